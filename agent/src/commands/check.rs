@@ -9,6 +9,7 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
 
+use zk_config::packaged_unit::find_credentials;
 use zk_wire::tool_output::CONFIG_WARNING;
 
 use crate::settings::ensemble::UNKNOWN_ID;
@@ -23,6 +24,9 @@ use crate::settings::{self, PortTlsMode, ServerSettings, SettingsSource, own_id}
 /// # Errors
 /// Returns the reason why the server would fail to start.
 pub fn run(source: &SettingsSource, scope: Option<ErrorScope>) -> Result<String, String> {
+    let credentials =
+        source.credentials.clone().or_else(|| find_credentials(source.file.as_deref()));
+    let source = SettingsSource { credentials, ..source.clone() };
     let load = |scope| {
         let checked =
             settings::load(&SettingsSource { check_scope: Some(scope), ..source.clone() });

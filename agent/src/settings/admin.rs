@@ -291,6 +291,7 @@ fn admin_port(
     if stores.key.is_none() {
         stores = TlsStores::read(values, "ssl.")?;
         stores.apply_credentials(source.credentials.as_deref());
+        stores.assume_credentials(source);
     }
     stores.clients = if needs_certificates {
         ClientCertificatePolicy::Need

@@ -46,6 +46,7 @@ pub fn read(
 
     let mut stores = TlsStores::read(values, "ssl.")?;
     stores.apply_credentials(source.credentials.as_deref());
+    stores.assume_credentials(source);
     stores.record_effective(values);
     if stores.key.is_none() {
         let remedy = "set it to the file that contains the server's certificate and key".to_owned();
@@ -99,4 +100,23 @@ pub fn open(stores: &TlsStores) -> Result<(TlsServer, LoadedTlsStores), TlsStore
 pub fn defer(values: &SettingValues, error: TlsStoreError) {
     let refusal = values.refuse(&error.key, &error.text, String::new());
     values.defer(error.scope, SettingError { is_transient: error.is_transient, ..refusal });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_check_assumes_the_credentials_of_a_stopped_unit() {
+        let values = SettingValues::default();
+        let source = |check_scope| SettingsSource {
+            credentials: Some("/run/credentials/zk-agent@stopped.service".into()),
+            check_scope,
+            ..SettingsSource::default()
+        };
+        assert!(read(&values, None, &source(None)).is_err());
+        assert!(read(&values, None, &source(Some(ErrorScope::Process))).is_err());
+        assert!(read(&values, None, &source(Some(ErrorScope::Host))).is_ok());
+        assert!(values.take_deferred().iter().all(|(_, scope)| *scope == ErrorScope::Process));
+    }
 }

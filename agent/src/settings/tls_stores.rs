@@ -9,8 +9,9 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use zk_config::packaged_unit::{CREDENTIALS_ROOT, has_credentials};
 use zk_config::password::PasswordFile;
-use zk_config::tls_stores::{StoreFile, StorePassword, store};
+use zk_config::tls_stores::{StoreFile, StorePassword, credential_store, store, with_credentials};
 pub(super) use zk_config::tls_stores::{admin_uses_tls, is_off};
 use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store::{self, LoadedStore, StoreError};
@@ -18,8 +19,9 @@ use zk_secure::tls::{
     CipherSuites, ClientCertificatePolicy, HostnameVerification, TlsConfig, TlsVersions,
 };
 
+use crate::settings::source::SettingsSource;
 use crate::settings::values::{ErrorScope, SettingError, SettingValues};
-use crate::settings::{credentials, files, paths};
+use crate::settings::{files, paths};
 
 /// A directory that exists only on hosts that were booted with systemd.
 const SYSTEMD: &str = "/run/systemd/system";
@@ -137,19 +139,22 @@ impl TlsStores {
     /// Falls back to the service manager's credentials `tls-keystore`, `tls-keystore-password` and
     /// `tls-truststore` for any store or password that is not configured.
     pub fn apply_credentials(&mut self, directory: Option<&Path>) {
-        let store = |name| {
-            let path = credentials::file(directory, name)?;
-            Some(StoreFile { path, password: StorePassword::Text(String::new()) })
-        };
-        self.key = self.key.take().or_else(|| store("tls-keystore"));
-        self.trust = self.trust.take().or_else(|| store("tls-truststore"));
-        if let Some(key) = &mut self.key
-            && matches!(&key.password, StorePassword::Text(text) if text.is_empty())
-            && let Some(path) = credentials::file(directory, "tls-keystore-password")
-        {
-            key.password = StorePassword::File(path);
-        }
+        self.key = with_credentials(self.key.take(), "keyStore", directory);
+        self.trust = with_credentials(self.trust.take(), "trustStore", directory);
         self.initial_stamps = self.stamps();
+    }
+
+    /// Lets a configuration check assume that a stopped unit will receive its missing stores as
+    /// credentials. The check then warns that it cannot read them, instead of failing.
+    pub fn assume_credentials(&mut self, source: &SettingsSource) {
+        if let Some(directory) = &source.credentials
+            && source.check_scope.is_some_and(|scope| scope < ErrorScope::Process)
+            && directory.starts_with(CREDENTIALS_ROOT)
+            && !has_credentials(directory)
+        {
+            self.key.get_or_insert_with(|| credential_store(directory, "keyStore"));
+            self.trust.get_or_insert_with(|| credential_store(directory, "trustStore"));
+        }
     }
 
     /// Records the effective values, including store paths that came from credentials.

@@ -10,6 +10,7 @@ pub mod password;
 pub mod hosts;
 pub mod unknown_keys;
 pub mod values;
+pub mod packaged_unit;
 pub mod source;
 pub mod files;
 pub mod stored_data;

@@ -1,7 +1,7 @@
 //! Reads the locations and passwords of the configured key stores and trust stores.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use zk_wire::tool_output::NO_EFFECT;
 
@@ -41,6 +41,32 @@ pub fn store(values: &SettingValues, family: &str, name: &str) -> Option<StoreFi
         None => StorePassword::Text(values.text_or_default(&key("password")).to_owned()),
     };
     Some(StoreFile { path, password })
+}
+
+/// Completes the client store `name` with the credentials in `directory`. A credential is used only
+/// for a location or password that is not configured.
+pub fn with_credentials(
+    configured: Option<StoreFile>,
+    name: &str,
+    directory: Option<&Path>,
+) -> Option<StoreFile> {
+    let Some(directory) = directory else { return configured };
+    let credential = credential_store(directory, name);
+    let mut store = configured.or(credential.path.exists().then_some(credential))?;
+    let password_file = directory.join("tls-keystore-password");
+    if name == "keyStore"
+        && matches!(&store.password, StorePassword::Text(text) if text.is_empty())
+        && password_file.exists()
+    {
+        store.password = StorePassword::File(password_file);
+    }
+    Some(store)
+}
+
+/// Returns the credential `tls-keystore` or `tls-truststore`, whether or not it exists.
+pub fn credential_store(directory: &Path, name: &str) -> StoreFile {
+    let path = directory.join(format!("tls-{}", name.to_ascii_lowercase()));
+    StoreFile { path, password: StorePassword::Text(String::new()) }
 }
 
 /// Returns whether the admin port accepts HTTPS, and therefore needs a key store.

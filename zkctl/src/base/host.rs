@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use zk_config::own_id::own_addresses;
+use zk_config::packaged_unit::{CREDENTIALS_VARIABLE, PackagedUnit, find_credentials};
 
 pub use crate::base::durable_file::parent;
 use crate::base::durable_file::{FileAccess, IfExists, create_dirs, write_file};
@@ -103,6 +104,27 @@ pub fn find_agent() -> Result<PathBuf> {
         let message = "cannot find zk-agent next to zkctl or in PATH; install the zk-agent package";
         CommandFailure::new(exit::FAILED, message)
     })
+}
+
+/// Runs `zk-agent check-config` on `file`, with the credentials of the server that uses `conf`.
+pub fn check_config(file: &Path, conf: &Path) -> Result<ProcessOutput> {
+    let mut command = Command::new(find_agent()?);
+    if let Some(directory) = find_credentials(Some(conf)).or_else(|| declared_credentials(conf)) {
+        command.env(CREDENTIALS_VARIABLE, directory);
+    }
+    run(command.arg("check-config").arg(file))
+}
+
+/// Returns the directory in which the unit for `conf` will receive TLS credentials, if it has any.
+fn declared_credentials(conf: &Path) -> Option<PathBuf> {
+    let unit = PackagedUnit::of_config(conf)?;
+    let output = run(Command::new("systemctl").arg("cat").arg(&unit.name)).ok()?;
+    output.stdout.lines().any(declares_tls_credential).then_some(unit.credentials)
+}
+
+fn declares_tls_credential(line: &str) -> bool {
+    let Some((key, value)) = line.trim().split_once('=') else { return false };
+    !key.starts_with(['#', ';']) && key.contains("Credential") && value.trim().starts_with("tls-")
 }
 
 /// The output and exit code of a finished process.
@@ -316,6 +338,14 @@ pub fn name() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tls_credentials_are_recognized_in_a_unit_file() {
+        assert!(declares_tls_credential("LoadCredential=tls-keystore:/k"));
+        assert!(declares_tls_credential("LoadCredentialEncrypted = tls-truststore"));
+        assert!(!declares_tls_credential("# LoadCredential=tls-keystore:/k"));
+        assert!(!declares_tls_credential("LoadCredential=superdigest:/s"));
+    }
 
     #[test]
     fn a_process_is_known_again_and_ended() {

@@ -5,7 +5,6 @@
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use nix::unistd;
 use serde_json::json;
@@ -194,8 +193,7 @@ impl UserFiles {
     }
 
     fn check(&self) -> Result<()> {
-        let output =
-            host::run(Command::new(host::find_agent()?).arg("check-config").arg(&self.conf))?;
+        let output = host::check_config(&self.conf, &self.conf)?;
         match output.code {
             0 => Ok(()),
             _ => Err(CommandFailure::new(

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use zk_config::ServerConfig;
+use zk_config::packaged_unit::find_credentials;
 use zk_config::password::{PasswordFile, PasswordFilePart};
 use zk_config::tls_stores::{self, StoreFile, StorePassword};
 use zk_secure::store;
@@ -31,8 +32,12 @@ pub fn configured(
     family: &str,
     name: &str,
 ) -> Result<Option<(PathBuf, String)>> {
-    let Some(StoreFile { path, password }) = tls_stores::store(config.values(), family, name)
-    else {
+    let mut file = tls_stores::store(config.values(), family, name);
+    if family == "ssl." {
+        let credentials = find_credentials(config.source().file.as_deref());
+        file = tls_stores::with_credentials(file, name, credentials.as_deref());
+    }
+    let Some(StoreFile { path, password }) = file else {
         return Ok(None);
     };
     let opens = |password: &str| {

@@ -216,8 +216,7 @@ impl ServerChange {
         host::write(&data.path().join("myid"), &self.id.unwrap_or(1).to_string())?;
         std::fs::write(&trial, settings.bytes()).map_err(|error| file_failure(conf_dir, &error))?;
 
-        let output =
-            host::run(Command::new(host::find_agent()?).arg("check-config").arg(trial.path()))?;
+        let output = host::check_config(trial.path(), &local.args.conf)?;
         let reason = output.stderr.replace(&*trial.path().to_string_lossy(), "the new zoo.cfg");
         match output.code {
             0 => self.check_certificate(&output.stdout),
