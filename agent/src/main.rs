@@ -139,6 +139,7 @@ fn run_history(options: &history::HistoryOptions) -> ExitCode {
             log_dir: log_dir_of(&dir).unwrap_or(dir),
             core: Default::default(),
             port: None,
+            admin_socket: None,
         }),
         // The client port is optional here, and a user who cannot read `myid` cannot determine it.
         None => load_offline(config.clone(), true).or_else(|_| load_offline(config.clone(), false)),

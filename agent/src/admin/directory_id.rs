@@ -9,6 +9,10 @@ use std::os::unix::fs::MetadataExt;
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::paths::DataPaths;
 
+/// The internal route on the admin socket that replaces `self` and `srvr` for local commands, which
+/// may have no certificate for the client port. It takes `directory` and optionally `backup_token`.
+pub const APPLIED_ZXID_PATH: &str = "/internal/applied-zxid";
+
 /// The two halves of the random ID in a data directory's `identity` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DirectoryId {

@@ -5,13 +5,14 @@
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
+use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use zk_secure::tls::TlsClient;
 use zk_wire::Zxid;
 use zk_wire::status::{MemberStatus, ServerStatus};
 
-use crate::admin::directory_id::DirectoryId;
+use crate::admin::directory_id::{APPLIED_ZXID_PATH, DirectoryId};
 use crate::disk::directory::log_extent::wait_until_logged;
 use crate::disk::directory::paths::{DataPaths, LOCK};
 use crate::settings::ClientTlsSettings;
@@ -26,13 +27,16 @@ const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 /// Returns the zxid of the last transaction that the server has applied, which is known to be
 /// committed, and waits for that transaction to reach the log.
 ///
-/// Returns `None` if the data directory's server is not serving on the configured port.
+/// Returns `None` if the data directory's server is not serving or cannot be reached.
 pub fn committed_zxid(settings: &OfflineToolSettings) -> Option<Zxid> {
     let paths = DataPaths::new(&settings.data_dir, Some(&settings.log_dir));
-    if !is_served_on_port(settings, &paths) {
-        return None;
-    }
-    let applied = ServerStatus::parse(&query(settings, b"srvr")?).zxid?;
+    let applied = match query_admin_socket(settings, None) {
+        Some(applied) => applied,
+        None if is_served_on_port(settings, &paths) => {
+            ServerStatus::parse(&query(settings, b"srvr")?).zxid?
+        }
+        None => return None,
+    };
     wait_until_logged(&paths, applied);
     Some(applied)
 }
@@ -40,10 +44,30 @@ pub fn committed_zxid(settings: &OfflineToolSettings) -> Option<Zxid> {
 /// Notifies the server of a successful backup, so that it can update its backup metric. Call this
 /// only after [`committed_zxid`] has confirmed the server's identity.
 pub fn report_backup(settings: &OfflineToolSettings) {
-    if let Some(directory) = DirectoryId::read(&DataPaths::new(&settings.data_dir, None)) {
+    if let Some(directory) = DirectoryId::read(&DataPaths::new(&settings.data_dir, None))
+        && query_admin_socket(settings, Some(directory.backup_token)).is_none()
+    {
         // A lost report only makes the latest backup appear older.
         query(settings, &[&b"self"[..], &directory.backup_token.to_be_bytes()].concat());
     }
+}
+
+/// Asks for the last applied zxid on the admin socket, which needs no certificate. This fails for
+/// an older server, and for any user other than root and the server's user.
+fn query_admin_socket(settings: &OfflineToolSettings, backup_token: Option<i64>) -> Option<Zxid> {
+    let directory = DirectoryId::read(&DataPaths::new(&settings.data_dir, None))?.public_id();
+    let report = backup_token.map(|token| format!("&backup_token={token}")).unwrap_or_default();
+    let request = format!("GET {APPLIED_ZXID_PATH}?directory={directory}{report} HTTP/1.0\r\n\r\n");
+
+    let mut socket = UnixStream::connect(settings.admin_socket.as_ref()?).ok()?;
+    socket.set_read_timeout(Some(QUERY_TIMEOUT)).ok()?;
+    socket.write_all(request.as_bytes()).ok()?;
+    let response = std::io::read_to_string(socket.take(RESPONSE_BYTES_MAX)).ok()?;
+    let (head, body) = response.split_once("\r\n\r\n")?;
+    if head.split(' ').nth(1) != Some("200") {
+        return None;
+    }
+    body.parse().ok().map(Zxid)
 }
 
 fn is_served_on_port(settings: &OfflineToolSettings, paths: &DataPaths) -> bool {

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use zk_config::membership::DynamicFileLookup;
+use zk_config::packaged_unit::PackagedUnit;
 use zk_config::shared_options::skip_unusable;
 use zk_core::Config;
 
@@ -25,6 +26,8 @@ pub struct OfflineToolSettings {
     /// The client address, with the TLS settings if the port requires TLS. This is `None` if the
     /// port was not requested or this process cannot use it.
     pub port: Option<(SocketAddr, Option<ClientTlsSettings>)>,
+    /// The path of the admin socket, if it is known.
+    pub admin_socket: Option<PathBuf>,
 }
 
 /// Loads the offline settings. If `needs_port` is true, also determines the client port, which may
@@ -63,5 +66,11 @@ fn assemble(
         emulate_353_ttl: values.flag("emulate353TTLNodes"),
         ..Config::default()
     };
-    Ok(OfflineToolSettings { data_dir, log_dir, core, port })
+    let admin_socket = match values.text("agent.adminSocket") {
+        Some(path) => Some(PathBuf::from(path)),
+        None => {
+            source.file.as_deref().and_then(PackagedUnit::of_config).map(|unit| unit.admin_socket)
+        }
+    };
+    Ok(OfflineToolSettings { data_dir, log_dir, core, port, admin_socket })
 }

@@ -153,7 +153,8 @@ fn not_serving(word: Word, core: &Replica) -> String {
     }
 }
 
-fn record_backup(info: &mut ServerInfo, token: Option<i64>, now: Now) {
+/// Records a successful backup if `token` is the backup token of the data directory.
+pub(super) fn record_backup(info: &mut ServerInfo, token: Option<i64>, now: Now) {
     if info.directory.is_some_and(|directory| Some(directory.backup_token) == token) {
         info.last_backup_ms = Some(now.wall_ms);
     }

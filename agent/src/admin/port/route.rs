@@ -9,6 +9,8 @@ use super::access::{
 use super::origin::CallerOrigin;
 use super::shared::{AdminState, HandlerResult};
 use super::{commands, history, members, membership, sessions, status, tree, writes};
+use crate::admin::directory_id::APPLIED_ZXID_PATH;
+use crate::admin::four_letter::record_backup;
 use crate::admin::health;
 use crate::admin::http::body::RequestBody;
 use crate::admin::http::{HttpConnection, HttpRequest, HttpResponse};
@@ -112,6 +114,7 @@ pub fn handle_request(
         ("/metrics", _) => {
             ("/metrics", check_read_access(&caller).and_then(|()| metrics(shared, request)))
         }
+        (APPLIED_ZXID_PATH, _) if origin.is_socket => ("other", applied_zxid(shared, request)),
         _ if api_name.is_some() => (
             api_name.unwrap_or("other"),
             api(shared, &caller, request, body).map(|json| HttpResponse::json(200, &json)),
@@ -217,6 +220,23 @@ fn probe(shared: &AdminState, request: &HttpRequest, is_liveness: bool) -> HttpR
 
     let (status, verdict) = if passes { (200, "ok\n") } else { (503, "failing\n") };
     HttpResponse::text(status, "text/plain; charset=utf-8", text + verdict)
+}
+
+/// Returns the last applied zxid in decimal, and records a backup if the request reports one.
+fn applied_zxid(shared: &AdminState, request: &HttpRequest) -> HandlerResult {
+    let expected = request.query_param("directory").unwrap_or_default().to_owned();
+    let token: Option<i64> = request.query_param("backup_token").and_then(|text| text.parse().ok());
+    let applied = shared.queries.ask(move |view| {
+        if view.info.directory?.public_id() != expected {
+            return None;
+        }
+        record_backup(view.info, token, view.now);
+        view.is_serving().then_some(view.core.status().zxid)
+    })?;
+    match applied {
+        Some(zxid) => Ok(HttpResponse::text(200, "text/plain", zxid.0.to_string())),
+        None => Err(HttpResponse::error(409, "this server is not serving from that directory")),
+    }
 }
 
 fn metrics(shared: &AdminState, request: &HttpRequest) -> HandlerResult {

@@ -180,3 +180,15 @@ fn only_a_successful_backup_of_the_current_state_sets_the_metric() {
     take(admin);
     zk_tests::wait::until("the download is recorded", || admin.metric(METRIC).is_some());
 }
+
+#[test]
+fn a_backup_uses_the_admin_socket_if_it_cannot_use_the_client_port() {
+    let (server, admin, _conn) = standalone(&["agent.adminSocket=admin.sock"]);
+    let config = "dataDir=data\nsecureClientPort=2281\nagent.adminSocket=admin.sock\n";
+    std::fs::write(server.home().join("no-stores.cfg"), config).unwrap();
+    let mut command = std::process::Command::new(zk_tests::program::agent_binary());
+    command.args(["backup", "--config", "no-stores.cfg", "--to", "backups"]);
+    let output = command.current_dir(server.home()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert!(admin.metric("zk_agent_last_backup_timestamp_seconds").is_some());
+}
