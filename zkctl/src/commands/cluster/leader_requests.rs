@@ -10,7 +10,7 @@ use zk_wire::ensemble::{Ensemble, MemberSpec};
 use zk_wire::request::ReconfigRequest;
 
 use super::args::{AdmitArgs, MoveLeaderArgs, RELOAD_COMMAND, RemoveMemberArgs, SaveListArgs};
-use super::change::print_progress;
+use super::change::{RECONFIG_ENABLED, print_progress};
 use super::local_server::wait_timeout;
 use super::peers::find_member_id;
 use super::save_membership::{SAVE_LIST_HINT, save_membership};
@@ -191,7 +191,9 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
                 ),
             );
         }
-        print_progress(ctx, SAVE_LIST_HINT);
+        if !zoo_cfg::read(&service.conf).is_ok_and(|settings| settings.is_on(RECONFIG_ENABLED)) {
+            print_progress(ctx, SAVE_LIST_HINT);
+        }
     }
     Ok(())
 }
