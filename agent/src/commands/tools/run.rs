@@ -41,7 +41,7 @@ A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
 options:
   --data            Show znode data, which is hidden by default.
   --path ZNODE      Show only this znode and its descendants.
-  --export          Print all data in the format that `zkctl import` reads.
+  --export          Print the snapshot in the format that `zkctl import` reads.
   --strict          Make verify also fail for damage that the server would skip at startup, such
                     as a damaged snapshot that the log can replace.
   --extended-types  Confirm that ZooKeeper will run with -Dzookeeper.extendedTypesEnabled=true.
