@@ -101,6 +101,8 @@ replicaCount: 5|replicaCount has no effect
 tls: {enabled: true, secret: zk-tls}|tls.enabled has no effect
 auth: {client: {enabled: false}}|auth.client has no effect
 log: {enabled: "false"}|counts as true
+tls: {secret: zk-tls, plain: false}|
+{tls: {secret: zk-tls, plain: false}, networkPolicy: {enabled: false}}|port 2181 stays open
 terminationGracePeriod: 30|raise terminationGracePeriod
 handOver: 2m|raise terminationGracePeriod
 maxUnavailable: 2|give 1 at most
