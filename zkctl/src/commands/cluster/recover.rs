@@ -162,7 +162,10 @@ fn check_peers(
                 }
                 None => {
                     return refuse(format!(
-                        "{host} is running but does not report its zxid; {stop}"
+                        "{host} is running but does not report its zxid, so it may have newer \
+                         data; make sure that its client port is reachable, and add --ca and \
+                         --cert if that port requires TLS. To recover from this host anyway and \
+                         discard the other members' data, {stop}"
                     ));
                 }
                 Some(info) if is_backup && info.zxid > Zxid::ZERO => {
