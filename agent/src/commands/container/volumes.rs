@@ -44,7 +44,7 @@ impl MountedVolumes {
     /// about unused volumes.
     ///
     /// # Errors
-    /// Fails if only one of two required volumes is mounted.
+    /// Fails if only one of two required volumes is mounted or would be used.
     pub fn apply(
         &self,
         requested: &mut EnvironmentSettings,
@@ -68,6 +68,20 @@ impl MountedVolumes {
                     data.display()
                 ));
             }
+        }
+
+        // Confluent's image ignores this variable, so the log may be on another volume.
+        if self.data.as_ref() == Some(&data)
+            && log == data
+            && stored(&data) == StoredDataFormat::ZooKeeper
+            && !has_log(&data)
+            && requested.variables.contains_key("ZOOKEEPER_DATA_LOG_DIR")
+        {
+            return Err(format!(
+                "$ZOOKEEPER_DATA_LOG_DIR: {} holds data, but no transaction log; remove the \
+                 variable, and mount the log volume or set $ZOO_DATA_LOG_DIR",
+                data.display()
+            ));
         }
 
         let keeps_log = is_log_named
@@ -230,6 +244,23 @@ mod tests {
             fs::write(data.join(file), "").unwrap();
             let [_, chosen] = volumes.apply(&mut requested, [data.clone(), log.clone()]).unwrap();
             assert_eq!(&chosen, expected, "after adding {file}");
+        }
+    }
+
+    #[test]
+    fn the_confluent_log_variable_does_not_hide_a_missing_log() {
+        let root = tempfile::tempdir().unwrap();
+        let data = root.path().join("d");
+        let volumes = MountedVolumes { data: Some(data.clone()), log: None };
+        let variables = [("ZOOKEEPER_DATA_LOG_DIR".to_owned(), data.display().to_string())];
+        let mut requested = EnvironmentSettings::from_variables(&variables.into(), &[]).unwrap();
+        for (file, starts) in
+            [("myid", true), ("version-2/snapshot.0", false), ("version-2/log.1", true)]
+        {
+            fs::create_dir_all(data.join(file).parent().unwrap()).unwrap();
+            fs::write(data.join(file), "").unwrap();
+            let chosen = volumes.apply(&mut requested, [root.path().join("data"), data.clone()]);
+            assert_eq!(chosen.is_ok(), starts, "after adding {file}");
         }
     }
 
