@@ -63,11 +63,11 @@ on_host "echo tickTme=1 | tee -a $config >> /etc/zk-agent/b.cfg"
 check "two servers are postponed" install_packages
 check "... and each has its own record" is zk-agent.service on_host "systemctl stop zk-agent@b; cat $record"
 
-set_drop_in 'Environment="JVMFLAGS=-Xmx1g -DmaxCnxns=100"' LoadCredential=users:/etc/zk-agent/users
+set_drop_in 'Environment="JVMFLAGS=-Xmx1g -DmaxCnxns=100"' LoadCredential=users:/etc/zk-agent/users BindPaths=/srv
 on_host "cp /srv/zoo.cfg $config; echo sasl.users=/run/credentials/zk-agent.service/users >> $config"
 on_host "mount --make-shared /run; systemctl restart zk-agent; echo zk-agent.service > $record"
 before=$(main_pid)
-check "an upgrade with a valid configuration and a credential" install_packages
+check "an upgrade with a valid configuration, a credential and a bind mount" install_packages
 refuses "... replaces the process" is "$before" main_pid
 check "... and leaves no record" on_host "test ! -e $record; zkctl health"
 [ "$failures" = 0 ]
