@@ -63,7 +63,7 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
 
     if change.data == DataDirAction::Keep {
         let is_active = local.running().is_some_and(|state| {
-            state.is_member && (state.is_serving || change.settings == local.settings)
+            state.is_serving || (state.is_member && change.settings == local.settings)
         });
         if let Some(warning) = check_unnoticed_recovery(&stored, &peers, is_active)? {
             print_progress(ctx, &warning);
