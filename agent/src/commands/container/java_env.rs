@@ -53,6 +53,7 @@ pub fn check(
             Ok(None) | Err(_) => continue,
         };
         all_text.push_str(&text);
+        all_text.push('\n');
         let name = script.display();
         let commands = shell_syntax::commands(&text);
         let mut words = server_words(&commands);
@@ -138,11 +139,18 @@ fn environment_value<'a>(
 ) -> Option<&'a str> {
     let reference = value.strip_prefix('$')?.trim_start_matches('{');
     let (name, default) = reference.split_once(":-").unwrap_or((reference, ""));
-    let reads = [format!("${name}"), format!("${{{name}}}"), format!("${{{name}:-")];
-    let read_count: usize = reads.iter().map(|read| scripts.matches(read.as_str()).count()).sum();
+    let is_name_part = |character: char| character.is_alphanumeric() || character == '_';
+    let is_only_read = scripts.match_indices(name).all(|(start, _)| {
+        let before = &scripts[..start];
+        let after = &scripts[start + name.len()..];
+        let is_in_longer_name = before.ends_with(is_name_part) || after.starts_with(is_name_part);
+        let is_braced_read =
+            before.ends_with("${") && (after.starts_with('}') || after.starts_with(":-"));
+        is_in_longer_name || is_braced_read || before.ends_with('$')
+    });
     let given = environment.get(name).filter(|given| !given.is_empty());
     let resolved = given.map_or(default, String::as_str);
-    (!resolved.is_empty() && read_count == scripts.matches(name).count()).then_some(resolved)
+    (!resolved.is_empty() && is_only_read).then_some(resolved)
 }
 
 /// Describes why the generated configuration `text` was refused. It is validated on its own, so the
@@ -279,6 +287,13 @@ mod tests {
         for value in ["${REQUIRED:-true}", "$REQUIRED", "$(cat $OTHER/required)"] {
             check_with("JVMFLAGS=OPTION", "", &format!("{LOGIN}={value}")).unwrap_err();
         }
+    }
+
+    #[test]
+    fn a_longer_name_is_not_an_assignment_to_the_variable() {
+        let option = format!("{LOGIN}=${{SASL:-false}}");
+        check_with("SASL_USER=a; JVMFLAGS=OPTION", "", &option).unwrap();
+        check_with("SASL=true; JVMFLAGS=OPTION", "", &option).unwrap_err();
     }
 
     #[test]
