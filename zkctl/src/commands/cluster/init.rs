@@ -61,13 +61,16 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
     }
     change.check(&local)?;
 
-    if change.data == DataDirAction::Keep {
-        let is_active = local.running().is_some_and(|state| {
-            state.is_serving || (state.is_member && change.settings == local.settings)
-        });
-        if let Some(warning) = check_unnoticed_recovery(&stored, &peers, is_active)? {
-            print_progress(ctx, &warning);
-        }
+    if change.data == DataDirAction::Keep
+        && let Some(RunningPeer { host, .. }) = possibly_recovered_peer(&stored, &peers)
+    {
+        let text = format!(
+            "warning: {host} is running but does not report its zxid, so this host keeps its \
+             data. If you ran cluster recover on {host}, stop this server, or it may serve the \
+             old data. Then make sure that the client port of {host} is reachable, and run this \
+             command again, with --ca and --cert if that port requires TLS"
+        );
+        print_progress(ctx, &text);
     }
 
     if change.data == DataDirAction::Keep
@@ -300,39 +303,16 @@ fn has_recovered_data(stored: &StoredDataSummary, peers: &[RunningPeer]) -> bool
     is_just_recovered(stored.zxid) && epochs.max().is_some_and(is_older)
 }
 
-/// Refuses to start a former member if a running peer cannot be asked whether it was recovered,
-/// because the former members could form a quorum with the old data.
-///
-/// Returns only a warning if a refusal would prevent nothing. `is_active` means that the server is
-/// already serving, or is already running with the requested configuration.
-fn check_unnoticed_recovery(
+/// Finds a peer whose status is unknown, so that a recovery there may have superseded this host's
+/// data without being noticed.
+fn possibly_recovered_peer<'a>(
     stored: &StoredDataSummary,
-    peers: &[RunningPeer],
-    is_active: bool,
-) -> Result<Option<String>> {
-    let Some(RunningPeer { host, .. }) = peers.iter().find(|peer| peer.is_silent) else {
-        return Ok(None);
-    };
+    peers: &'a [RunningPeer],
+) -> Option<&'a RunningPeer> {
     if stored.zxid.epoch() == 0 {
-        return Ok(None);
+        return None;
     }
-
-    let problem = format!(
-        "{host} is running but does not report its zxid, so a recovery there cannot be detected"
-    );
-    let remedy = "make sure that its client port is reachable, and run this command again, with \
-                  --ca and --cert if that port requires TLS";
-    if is_active || peers.iter().any(|peer| peer.is_serving) {
-        return Ok(Some(format!(
-            "warning: {problem}, and this host keeps its data. If {host} was recovered, {remedy}. \
-             Stop this server first, or it may serve the old data"
-        )));
-    }
-    let message = format!(
-        "{problem}; {remedy}. If {host} was not recovered, you can instead stop it first, or start \
-         this server unchanged with systemctl start zk-agent"
-    );
-    Err(CommandFailure::new(exit::CHECK_FAILED, message))
+    peers.iter().find(|peer| !peer.is_serving && peer.any_status().is_none())
 }
 
 /// Finds a peer whose ensemble supersedes the ensemble that this host's data belongs to.
@@ -363,8 +343,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_former_member_is_not_started_while_a_peer_is_silent() {
-        let check = |epoch: i32, is_silent: bool, is_active: bool| {
+    fn a_silent_peer_may_have_superseded_the_data_of_a_former_member() {
+        let is_suspected = |epoch: i32, is_silent: bool| {
             let stored = StoredDataSummary { zxid: Zxid::new(epoch, 3), ..Default::default() };
             let peers = [RunningPeer {
                 host: "zk1".to_owned(),
@@ -374,11 +354,10 @@ mod tests {
                 status: None,
                 foreign_status: None,
             }];
-            check_unnoticed_recovery(&stored, &peers, is_active)
+            possibly_recovered_peer(&stored, &peers).is_some()
         };
-        assert!(check(1, true, false).is_err());
-        assert!(check(1, true, true).unwrap().is_some());
-        assert!(check(1, false, false).unwrap().is_none());
-        assert!(check(0, true, false).unwrap().is_none());
+        assert!(is_suspected(1, true));
+        assert!(!is_suspected(1, false));
+        assert!(!is_suspected(0, true));
     }
 }
