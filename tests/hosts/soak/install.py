@@ -45,7 +45,7 @@ def enable_tls() -> None:
     first.shell(f"zkctl tls init {NAMES}; zkctl -s {first}:2181 tls enable; rm zk-tls/ca.key")
     for host in others:
         first.shell(f"scp zk-tls/ca.pem zk-tls/client.pem {host}:zk-tls")
-    run("docker", "cp", f"{first}:/root/zk-tls", ".")
+    run("docker", "cp", f"{first}:{first.shell('realpath zk-tls')}", ".")
 
 
 def require_logins() -> None:
