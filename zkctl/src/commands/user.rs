@@ -235,8 +235,8 @@ fn change(confs: &[PathBuf], edit: impl Fn(&mut UserFiles) -> Result<()>) -> Res
         );
     } else {
         print_notice(
-            "the server applies the change within ten seconds; run the same command on the other \
-             members' hosts",
+            "a running server applies the change within ten seconds; run the same command on the \
+             other members' hosts",
         );
     }
     Ok(())
