@@ -138,6 +138,11 @@ impl CommitPipeline {
         self.snapshots.is_postponed || self.snapshot_waits_for_log()
     }
 
+    /// Returns whether a transfer or export has postponed a snapshot that has not started yet.
+    pub fn is_snapshot_postponed(&self) -> bool {
+        self.snapshots.is_postponed
+    }
+
     fn snapshot_waits_for_log(&self) -> bool {
         self.snapshots.waits_for_log
     }

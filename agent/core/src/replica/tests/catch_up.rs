@@ -459,6 +459,22 @@ fn a_postponed_snapshot_starts_while_the_log_is_stalled() {
     assert!(bed.has(leader, "/large"), "{}", bed.logs());
 }
 
+#[test]
+fn a_leader_with_a_stalled_log_starts_a_postponed_snapshot_before_it_steps_down() {
+    let mut bed = two_need_snapshots_among(&[1, 2, 3, 4, 5, 6, 7]);
+    let leader = bed.leader().unwrap();
+    start_both_receivers(&mut bed, leader);
+    bed.step(leader, Event::SnapshotRequested);
+    bed.slow.insert(leader);
+    bed.create(4, "/last");
+
+    let exits = role_exits(&bed, leader);
+    let before = snapshots_taken(&bed, leader);
+    send_slices(&mut bed, leader, None, INIT_SECONDS);
+    assert!(role_exits(&bed, leader) > exits, "{}", bed.logs());
+    assert_eq!(snapshots_taken(&bed, leader), before + 1, "{}", bed.logs());
+}
+
 fn snapshots_taken(bed: &TestEnsemble, sid: Sid) -> usize {
     bed.nodes[&sid].lines.iter().filter(|line| line.contains(SNAPSHOT_TAKEN)).count()
 }

@@ -297,7 +297,7 @@ impl Leader {
     ///
     /// Writes through the followers still succeed in the meantime, so the timeout is only shortened
     /// if sync requests are waiting for this disk.
-    fn check_disk(&mut self, replica: &RoleContext) -> RoleResult {
+    fn check_disk(&mut self, replica: &mut RoleContext) -> RoleResult {
         let durable = replica.pipeline.durable();
         let now_ms = replica.now_ms();
         let followers_acked =
@@ -314,6 +314,11 @@ impl Leader {
         let limit_ms = replica.peers.limits.sync_ms.min(short_limit_ms);
         match self.clock.lagging {
             Some((_, since_ms)) if now_ms - since_ms > limit_ms => {
+                // The log may be waiting for this snapshot, which cannot start during an election.
+                // The log's backlog would then take the disk space that is reserved for it.
+                if replica.pipeline.is_snapshot_postponed() {
+                    replica.pipeline.replace_transfer_with_snapshot(&mut replica.cx);
+                }
                 leave("a quorum is waiting for this server's disk to finish a write")
             }
             _ => Ok(()),
