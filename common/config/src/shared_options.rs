@@ -31,7 +31,7 @@ pub fn skip_unusable<T>(
     let applied = source.overrides.iter().rfind(|(name, _)| keys::key_from_option(name) == key);
     let Some(option) = applied.filter(|option| {
         // A name such as `data.dir` belongs to another program, and is not a typo.
-        let intended = meant.as_ref().filter(|_| option.0.starts_with("zookeeper."));
+        let intended = if option.0.starts_with("zookeeper.") { meant.as_ref() } else { None };
         source.shared_options.contains(option)
             && !keys::is_essential(intended.unwrap_or(&key), &option.1)
     }) else {
