@@ -23,6 +23,8 @@ const STALLED_MS: i64 = 3000;
 const PAUSE_FACTOR: u32 = 100;
 /// The maximum idle time that a pacer credits toward a later burst of work.
 const BURST_MAX: Duration = Duration::from_millis(500);
+/// The amount of text after which a batch ends, because a single path can be a megabyte long.
+pub const BATCH_TEXT_BYTES: usize = 8 << 20;
 
 /// A closure that runs on the event loop and sends its result back to the calling thread.
 pub type AdminQuery = Box<dyn FnOnce(&mut ServerView<'_>) + Send>;
@@ -53,6 +55,24 @@ impl std::fmt::Display for QueryError {
 /// Locks a mutex and ignores poisoning, which cannot occur because a panic aborts the server.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Takes entries until there are `count_max`, or their text has reached [`BATCH_TEXT_BYTES`].
+pub fn take_batch<T>(
+    entries: impl Iterator<Item = T>,
+    count_max: usize,
+    text_bytes: fn(&T) -> usize,
+) -> Vec<T> {
+    let mut batch = Vec::new();
+    let mut total_bytes = 0;
+    for entry in entries.take(count_max) {
+        total_bytes += text_bytes(&entry);
+        batch.push(entry);
+        if total_bytes >= BATCH_TEXT_BYTES {
+            break;
+        }
+    }
+    batch
 }
 
 /// A rate limiter that schedules work from several threads in order of arrival.
@@ -242,6 +262,15 @@ mod tests {
         assert!(queue.next(clock::now().mono_ms).is_none());
         drop(queue);
         assert_eq!(queries.ask_without_timeout(|_| ()), Err(QueryError::Stopped));
+    }
+
+    #[test]
+    fn a_batch_ends_at_either_limit_and_leaves_the_remaining_entries() {
+        let half = BATCH_TEXT_BYTES / 2;
+        let mut sizes = [1, 2, 3, half, half, 3 * half, 4].into_iter();
+        for expected in [&[1, 2, 3][..], &[half, half], &[3 * half], &[4], &[]] {
+            assert_eq!(take_batch(&mut sizes, 3, |bytes| *bytes), expected);
+        }
     }
 
     #[test]

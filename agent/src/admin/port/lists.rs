@@ -15,7 +15,7 @@ use zk_core::tree::{DataTree, ZnodeKind};
 use super::rights::AccessRights;
 use super::shared::AdminState;
 use crate::admin::format::{interest_ops, minimum};
-use crate::admin::queries::QueryError;
+use crate::admin::queries::{BATCH_TEXT_BYTES, QueryError, take_batch};
 use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 
@@ -182,20 +182,14 @@ pub fn dump(rights: &AccessRights) -> Result<Json, QueryError> {
     let rights = rights.clone();
     let next_batch = move |first, view: &mut ServerView<'_>| {
         let tree = view.core.tree();
-        let mut batch = Vec::new();
-        let (numbers, next) = tree.in_slots(first, SLOTS_PER_BATCH);
-        for number in numbers {
-            if batch.len() == ITEMS_PER_BATCH {
-                return (batch, Some(number));
-            }
-            if let ZnodeKind::Ephemeral(owner) = tree.kind(number)
-                && let Some(path) = rights.visible_znode_path(tree, number)
-            {
-                batch.push((owner, path));
-            }
-        }
+        let (mut numbers, next) = tree.in_slots(first, SLOTS_PER_BATCH);
+        let ephemerals = numbers.by_ref().filter_map(|number| {
+            let ZnodeKind::Ephemeral(owner) = tree.kind(number) else { return None };
+            Some((owner, rights.visible_znode_path(tree, number)?))
+        });
+        let batch = take_batch(ephemerals, ITEMS_PER_BATCH, |(_, path)| path.len());
         let is_done = tree.ephemeral_count() == 0 || rights.is_too_large();
-        (batch, if is_done { None } else { next })
+        (batch, if is_done { None } else { numbers.next().or(next) })
     };
     let mut by_owner = BTreeMap::new();
     shared.queries.ask_in_batches(0, next_batch, |batch| {
@@ -226,7 +220,9 @@ fn for_each_watched_path<T: Send + 'static>(
         let table = view.core.watches();
         let mut batch = Vec::new();
         let mut work = 0;
-        while entry < table.entries() && work < 4 * ITEMS_PER_BATCH {
+        let mut text_bytes = 0;
+        while entry < table.entries() && work < 4 * ITEMS_PER_BATCH && text_bytes < BATCH_TEXT_BYTES
+        {
             let (path, watchers) = table.entry(entry);
             let on_data = watchers.filter(|(_, marks)| marks & !mark::CHILD != 0);
             let sessions: Vec<i64> = on_data
@@ -235,6 +231,7 @@ fn for_each_watched_path<T: Send + 'static>(
             entry += 1;
             work += 2 + sessions.len();
             if !sessions.is_empty() {
+                text_bytes += path.len();
                 batch.extend(copy(view.core.tree(), path).map(|path| (path, sessions)));
             }
         }

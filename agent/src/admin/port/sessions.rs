@@ -13,6 +13,7 @@ use super::login::admits_sasl_user;
 use super::shared::{AdminState, HandlerResult};
 use super::tree::limit_param;
 use crate::admin::http::{HttpRequest, HttpResponse};
+use crate::admin::queries::take_batch;
 use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 
@@ -111,15 +112,15 @@ pub fn session(
         let session = find(false).or_else(|| find(true))?;
         let tree = view.core.tree();
         let (ephemeral_count, numbers) = tree.owned_by(id);
-        let ephemerals: Vec<String> = numbers
-            .take(DETAILS_MAX)
-            .filter_map(|number| rights.visible_znode_path(tree, number))
-            .collect();
+        let visible =
+            numbers.take(DETAILS_MAX).filter_map(|number| rights.visible_znode_path(tree, number));
+        let ephemerals = take_batch(visible, DETAILS_MAX, String::len);
         let (watch_count, watches) = match session.conn {
             Some(conn) => {
                 let (count, watches) = view.core.watches().of_conn(conn);
                 let show = |(path, marks)| Some((rights.visible_path(tree, path)?, marks));
-                (count, watches.take(DETAILS_MAX).filter_map(show).collect::<Vec<_>>())
+                let visible = watches.take(DETAILS_MAX).filter_map(show);
+                (count, take_batch(visible, DETAILS_MAX, |(path, _)| path.len()))
             }
             None => (0, Vec::new()),
         };

@@ -11,7 +11,7 @@ use super::shared::{AdminState, HandlerResult};
 use crate::admin::four_letter::version;
 use crate::admin::health;
 use crate::admin::http::{HttpRequest, HttpResponse};
-use crate::admin::queries::lock;
+use crate::admin::queries::{lock, take_batch};
 use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 use crate::metrics::meters::hot_keys::{KeyCounts, hottest};
@@ -120,7 +120,8 @@ pub fn visible_paths(
         let show = |path: String| {
             rights.visible_path(view.core.tree(), &path).filter(|path| !path.is_empty())
         };
-        let batch: Vec<_> = rest.by_ref().take(64).map(show).collect();
+        let batch =
+            take_batch(rest.by_ref().map(show), 64, |path| path.as_ref().map_or(0, String::len));
         (batch, Some(rest).filter(|rest| rest.len() > 0))
     };
     shared.queries.ask_in_batches(paths.into_iter(), next_batch, |batch| shown.extend(batch))?;

@@ -17,6 +17,7 @@ use super::shared::{AdminState, HandlerResult};
 use super::status::visible_paths;
 use crate::admin::collect;
 use crate::admin::http::{HttpRequest, HttpResponse};
+use crate::admin::queries::{BATCH_TEXT_BYTES, take_batch};
 use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 
@@ -204,14 +205,22 @@ fn children_from(
         let fits = name.len() <= UNRESERVED_NAME_BYTES_MAX || rights.reserve(1, name.len());
         fits.then(|| (name.to_owned(), rights.permits(tree, number, perms::READ).then_some(info)))
     };
-    if first == 0 && tree.node(parent).children <= CHILDREN_PER_BATCH {
+    let name_bytes = tree.children(parent).map(|number| tree.name_bytes(number).len());
+    if first == 0
+        && tree.node(parent).children <= CHILDREN_PER_BATCH
+        && name_bytes.sum::<usize>() <= BATCH_TEXT_BYTES
+    {
         return (tree.children(parent).filter_map(child).collect(), None);
     }
 
     let (numbers, next) = tree.in_slots(first, SLOTS_PER_BATCH);
     let mut numbers =
         numbers.filter(|number| *number != ROOT && tree.node(*number).parent == parent);
-    let batch = numbers.by_ref().take(CHILDREN_PER_BATCH as usize).filter_map(child).collect();
+    let entries = numbers.by_ref().map_while(child);
+    let batch = take_batch(entries, CHILDREN_PER_BATCH as usize, |(name, _)| name.len());
+    if rights.is_too_large() {
+        return (batch, None);
+    }
     (batch, numbers.next().or(next))
 }
 
@@ -236,7 +245,7 @@ pub fn search(
         let mut numbers = numbers
             .filter(|number| *number != ROOT && contains_ignore_case(tree.name(*number), &text));
         let shown = numbers.by_ref().filter_map(|number| rights.visible_znode_path(tree, number));
-        let batch: Vec<String> = shown.take(wanted.min(ITEMS_PER_BATCH)).collect();
+        let batch = take_batch(shown, wanted.min(ITEMS_PER_BATCH), String::len);
         let remaining = wanted - batch.len();
         if remaining == 0 {
             return (batch, None);

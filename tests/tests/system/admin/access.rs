@@ -163,8 +163,28 @@ fn long_names_of_children_count_towards_that_bound() {
     for at in 0..180 {
         conn.ok(Op::CREATE, &record::create(&format!("/{at}{}", "a".repeat(1_000_000)), b"", 0));
     }
-    assert_eq!(admin.get("/api/children?path=/&limit=1").status, 503);
-    assert_eq!(admin.get("/api/children?path=/zookeeper").status, 200);
+    let refused = admin.get("/api/children?path=/&limit=1");
+    assert_eq!(refused.status, 503);
+    assert!(refused.text().contains("needs more memory"), "{}", refused.text());
+    let next = admin.get("/api/children?path=/zookeeper");
+    assert_eq!(next.status, 200, "{}", next.text());
+}
+
+#[test]
+fn lists_of_long_paths_are_complete_across_batches() {
+    let (_server, admin, mut conn) = standalone(&["forceSync=no"]);
+    let names: Vec<String> = (0..10).map(|index| format!("long{index}")).collect();
+    for name in &names {
+        let path = format!("/{name}{}", "a".repeat(1_000_000));
+        conn.create(&path, 1);
+        conn.ok(Op::EXISTS, &record::path_watch(&path, true));
+    }
+    for page in ["api/children?path=/", "api/search?text=long", "commands/dump", "commands/wchp"] {
+        let text = admin.get(&format!("/{page}")).text();
+        for name in &names {
+            assert_eq!(text.matches(name).count(), 1, "{name} in {page}");
+        }
+    }
 }
 
 #[test]
