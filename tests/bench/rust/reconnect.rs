@@ -117,19 +117,32 @@ impl TlsDialer {
 
         let started = Instant::now();
         let mut missing = links.len();
+        let mut failed: Vec<usize> = Vec::new();
         while missing > 0 {
             assert!(
                 started.elapsed() < LIMIT,
                 "{missing} clients received no handshake reply in time"
             );
-            poll.poll(&mut events, Some(Duration::from_secs(1))).expect("polling is available");
-            for Token(index) in events.iter().map(mio::event::Event::token) {
+            let timeout = Duration::from_secs(if failed.is_empty() { 1 } else { 0 });
+            poll.poll(&mut events, Some(timeout)).expect("polling is available");
+            // Retry only when idle. Real clients do not share a thread, so their retries cannot
+            // make each other's handshakes time out.
+            if events.is_empty()
+                && let Some(index) = failed.pop()
+            {
+                links[index] = self.dial(&requests[index], &poll, index);
+            }
+            for event in &events {
+                let Token(index) = event.token();
                 if links[index].session.is_some() {
                     continue;
                 }
-                if links[index].advance().is_err_and(|error| error.kind() != ErrorKind::WouldBlock)
-                {
-                    links[index] = self.dial(&requests[index], &poll, index);
+                let has_timed_out = event.is_read_closed() && !links[index].request.is_empty();
+                let is_failure = |error: io::Error| error.kind() != ErrorKind::WouldBlock;
+                if has_timed_out || links[index].advance().is_err_and(is_failure) {
+                    let socket = &mut links[index].socket;
+                    poll.registry().deregister(socket).expect("the socket is registered");
+                    failed.push(index);
                 }
                 missing -= usize::from(links[index].session.is_some());
             }

@@ -3,9 +3,8 @@
 //! The event loop does the I/O, and worker threads do the cryptography.
 //!
 //! When thousands of clients connect at once, their first bytes stay in the kernel until a worker
-//! is free, and handshakes that have already started take priority. This keeps each turn short.
+//! is free. This keeps each turn short.
 
-use std::collections::VecDeque;
 use std::io::{ErrorKind, Write};
 use std::net::{IpAddr, SocketAddr};
 
@@ -14,7 +13,9 @@ use zk_secure::identity::ClientIdSource;
 use zk_secure::tls::{Outcome, TlsServer};
 
 use super::ClientTable;
+use super::handshake_queue::HandshakeQueue;
 use super::hostname_verification::{HostnameVerdict, HostnameVerifier};
+use super::threads::find_connection;
 use crate::net::certificates::LoadedCertificates;
 use crate::net::clients::conn::{ClientConnection, HandshakeStage};
 use crate::net::clients::framing::{InvalidFrameLength, NO_TLS_ALERT};
@@ -52,8 +53,7 @@ pub struct ClientHandshakes {
     drops_early: bool,
     /// Whether handshakes are currently being refused.
     is_refusing: bool,
-    /// The slot and generation of each client that is ready for its next handshake step.
-    ready: VecDeque<(u32, u32)>,
+    ready: HandshakeQueue,
     /// The handshake threads. Each result includes the slot and generation of its connection.
     workers: ThreadPool<(u32, u32, HandshakeStepResult)>,
     hostname_verifier: HostnameVerifier,
@@ -71,7 +71,7 @@ impl ClientHandshakes {
             in_progress: 0,
             drops_early: secure.drops_early,
             is_refusing: false,
-            ready: VecDeque::new(),
+            ready: HandshakeQueue::default(),
             hostname_verifier: HostnameVerifier::new(secure.stores.checks_hosts, wake),
             workers: ThreadPool::new("handshakes", (cpus - 1).clamp(1, THREADS_MAX), wake),
             opened: Vec::new(),
@@ -193,9 +193,12 @@ impl ClientTable {
             self.finish_handshake(verdict, now_ms);
         }
 
+        if let Some(tls) = &mut self.tls {
+            tls.ready.discard_closed(|client| find_connection(&mut self.slots, client).is_none());
+        }
         for _ in 0..STEPS_MAX {
             let tls = self.tls.as_mut().filter(|tls| tls.has_work());
-            let Some(client) = tls.and_then(|tls| tls.ready.pop_front()) else {
+            let Some(client) = tls.and_then(|tls| tls.ready.pop()) else {
                 break;
             };
             self.read_handshake(client, now_ms);
@@ -235,8 +238,8 @@ impl ClientTable {
         if conn.stage == HandshakeStage::Handshaking {
             conn.stage = HandshakeStage::Queued;
             match stream.tls() {
-                Some(_) => tls.ready.push_front((slot, conn.generation)),
-                None => tls.ready.push_back((slot, conn.generation)),
+                Some(_) => tls.ready.push_started((slot, conn.generation)),
+                None => tls.ready.push_new((slot, conn.generation)),
             }
         }
     }
@@ -244,7 +247,7 @@ impl ClientTable {
     /// Reads a client's handshake data and passes it to a worker.
     fn read_handshake(&mut self, client @ (slot, _): (u32, u32), now_ms: i64) {
         let Some(tls) = &mut self.tls else { return };
-        let Some(conn) = super::threads::find_connection(&mut self.slots, client) else { return };
+        let Some(conn) = find_connection(&mut self.slots, client) else { return };
         conn.stage = HandshakeStage::Handshaking;
         let Some(stream) = conn.owner.stream() else { return };
         if stream.tls().is_none() {

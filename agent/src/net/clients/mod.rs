@@ -16,6 +16,7 @@ pub mod conn;
 mod counters;
 mod hostname_verification;
 mod threads;
+mod handshake_queue;
 mod handshake;
 mod liveness;
 mod close;

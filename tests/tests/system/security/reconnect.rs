@@ -4,7 +4,6 @@ use zk_tests::bench::reconnect;
 
 /// Goal: an idle connection with TLS costs less than 6 KiB, and all clients that return at once get their sessions back.
 #[test]
-#[ignore = "needs an idle machine"]
 fn two_thousand_clients_return_at_once() {
     const CLIENTS: usize = 2_000;
     let report = reconnect::run(CLIENTS, 120_000);
