@@ -33,6 +33,11 @@ pub(crate) fn exists(path: &Path) -> Result<bool> {
     path.try_exists().context("find", path)
 }
 
+/// Returns whether a listed file has since been removed, as a running server may do at any time.
+pub(crate) fn is_purged(path: &Path) -> bool {
+    path.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound)
+}
+
 /// Returns the sorted names of the files in `dir`, excluding subdirectories. A missing directory is
 /// treated as empty.
 pub(crate) fn file_names(dir: &Path) -> Result<Vec<String>> {

@@ -44,10 +44,10 @@ def check_backup(scenario: Scenario, host: Host, result: ToolResult, target: Pat
     shutil.rmtree(target)
 
 
-def check_listing(scenario: Scenario, result: ToolResult, listed: list[int], first_zxid: int) -> None:
-    """Asserts that a list of transactions is in order, and has every write from `first_zxid` on or a warning."""
+def check_listing(scenario: Scenario, result: ToolResult, listed: list[int], expected: range) -> None:
+    """Asserts that a list of transactions is in order, and has every write in `expected` or a warning."""
     assert listed == sorted(listed), f"{result.args[1]} is not in zxid order"
-    missing = {state.zxid for state in scenario.model.states[1:] if state.zxid >= first_zxid} - set(listed)
+    missing = {state.zxid for state in scenario.model.states[1:] if state.zxid in expected} - set(listed)
     assert result.stderr or not missing, f"{result.args[1]} silently omits {len(missing)} writes from {min(missing):#x}"
 
 
@@ -70,12 +70,15 @@ def export(scenario: Scenario, host: Host) -> None:
 
 
 def log(scenario: Scenario, host: Host) -> None:
-    result = host.tool("log", "--json")
+    last_zxid = scenario.model.latest.zxid
+    result = beside_writes(scenario, host, "log", "--json")
+    if result.stdout and "the server has purged this file" in result.stderr:
+        return
     # A member's log has a gap wherever it received a snapshot from the leader.
     assert result.returncode == 0 or host.is_damaged or len(scenario.hosts) > 1, describe(result)
     if result.returncode == 0:
         listed = [int(json.loads(line)["zxid"], 16) for line in result.stdout.splitlines()]
-        check_listing(scenario, result, listed, min(listed, default=scenario.model.latest.zxid))
+        check_listing(scenario, result, listed, range(min(listed, default=last_zxid), last_zxid + 1))
 
 
 def history(scenario: Scenario, host: Host) -> None:
@@ -91,7 +94,7 @@ def history(scenario: Scenario, host: Host) -> None:
     if not scenario.clock.has_jumped and not answer["more_before"]:
         covered += [state.zxid for state in scenario.model.states if state.sent_ms > answer["begins_ms"] + 1000]
     if covered:
-        check_listing(scenario, result, listed, min(covered))
+        check_listing(scenario, result, listed, range(min(covered), scenario.model.latest.zxid + 1))
 
 
 def past_state(scenario: Scenario, host: Host) -> None:

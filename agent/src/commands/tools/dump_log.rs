@@ -14,9 +14,13 @@ use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::apache::log::{NextRecord, ZooKeeperLogReader};
 use crate::disk::directory::layout::list_segments;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
+use crate::disk::files::is_purged;
 use crate::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};
 use crate::disk::source::MappedFile;
 use crate::history::{HistoryMoment, changes};
+
+/// How many times to list the files of a running server, which may purge them at any time.
+const ATTEMPTS_MAX: u32 = 5;
 
 /// The selection and output format of the transactions to print.
 #[derive(Clone, Debug)]
@@ -84,43 +88,45 @@ pub type ProgressFn<'p> = dyn FnMut(u64, u64) + 'p;
 ///
 /// # Errors
 /// Fails on an I/O error or a damaged log. Intact transactions are printed before the damage is
-/// reported.
+/// reported. Also fails if a server purges an unread file after the output has begun.
 pub fn dump(
     path: &Path,
     options: &DumpOptions,
     out: &mut dyn Write,
     progress: &mut ProgressFn<'_>,
 ) -> Result<u64> {
-    let (is_native, files) = find_log_files(path)?;
-    let mut total_bytes = 0;
-    for file in &files {
-        total_bytes += std::fs::metadata(file).context("read", file)?.len();
-    }
-
     let mut printer =
-        LogPrinter { options, out, progress, total_bytes, finished_bytes: 0, shown: 0 };
-    if is_native {
-        let set = match files[0].parent() {
-            Some(dir) if path.is_dir() => SegmentSet::list(dir)?,
-            _ => SegmentSet { segments: vec![ListedSegment::read(path, None)?], unfinished: None },
-        };
-        printer.print_segments(&set)?;
-    } else {
-        for file in &files {
-            printer.print_zookeeper_log(file)?;
+        LogPrinter { options, out, progress, total_bytes: 0, finished_bytes: 0, shown: 0 };
+    let is_present = path.exists();
+    let mut attempts = 1;
+    while let Err(error) = printer.print_log(path) {
+        let purged = if is_present { purged_file(&error, path) } else { None };
+        let Some(purged) = purged else { return Err(error) };
+        if printer.shown > 0 || attempts == ATTEMPTS_MAX {
+            let reason = "the server has purged this file, so the output is incomplete; try \
+                          again, and redirect the output to a file or use --since";
+            return Err(io::Error::other(reason)).context("read", purged);
         }
+        attempts += 1;
     }
 
-    let shown = printer.shown;
-    progress(total_bytes, total_bytes);
-    out.flush().context("print the transactions in", path)?;
-    Ok(shown)
+    (printer.progress)(printer.total_bytes, printer.total_bytes);
+    printer.out.flush().context("print the transactions in", path)?;
+    Ok(printer.shown)
+}
+
+/// Returns the file at or below `input` that caused `error` by being deleted or recycled.
+fn purged_file<'e>(error: &'e DiskError, input: &Path) -> Option<&'e Path> {
+    let (DiskError::Io { path, .. } | DiskError::Corrupt { path, .. }) = error else { return None };
+    (path.starts_with(input) && is_purged(path)).then_some(path)
 }
 
 /// Removes the advice to cut the log from a corruption error. The damage may predate the snapshots,
 /// in which case a cut would discard transactions unnecessarily.
 fn without_cut_advice(error: DiskError) -> DiskError {
-    let DiskError::Corrupt { .. } = error else { return error };
+    if !matches!(&error, DiskError::Corrupt { path, .. } if !is_purged(path)) {
+        return error;
+    }
     let remedy = "the output omits the damaged transactions; run zk-agent verify to see whether \
                   the server needs them";
     DiskError::Damaged { detail: error.cause(), remedy: remedy.into() }
@@ -167,6 +173,24 @@ struct LogPrinter<'d> {
 }
 
 impl LogPrinter<'_> {
+    fn print_log(&mut self, path: &Path) -> Result<()> {
+        let (is_native, files) = find_log_files(path)?;
+        self.finished_bytes = 0;
+        self.total_bytes = 0;
+        for file in &files {
+            self.total_bytes += std::fs::metadata(file).context("read", file)?.len();
+        }
+
+        if !is_native {
+            return files.iter().try_for_each(|file| self.print_zookeeper_log(file));
+        }
+        let set = match files[0].parent() {
+            Some(dir) if path.is_dir() => SegmentSet::list(dir)?,
+            _ => SegmentSet { segments: vec![ListedSegment::read(path, None)?], unfinished: None },
+        };
+        self.print_segments(&set)
+    }
+
     fn show(&mut self, offset: u64, zxid: Zxid, txn: &[u8]) -> io::Result<()> {
         (self.progress)(self.finished_bytes + offset, self.total_bytes);
         if !self.options.filter.matches(zxid, txn)

@@ -115,6 +115,28 @@ fn a_log_is_shown_from_a_directory_or_a_file_in_both_formats() {
     assert!(error.to_string().contains("no transaction log"), "{error}");
 }
 
+/// Dumps the log, and purges its first two segments while the first transaction is being read.
+fn dump_during_purge(options: &DumpOptions) -> Result<u64, DiskError> {
+    let test = populated_dir();
+    let mut purged = vec![segment(&test, 1), segment(&test, 2)];
+    let mut purge = |_, _| {
+        for path in purged.drain(..) {
+            fs::remove_file(path).unwrap();
+        }
+    };
+    dump(test.path(), options, &mut Vec::new(), &mut purge)
+}
+
+#[test]
+fn a_purge_fails_a_dump_only_if_it_leaves_a_gap_in_the_output() {
+    let error = dump_during_purge(&DumpOptions::default()).unwrap_err();
+    assert!(error.to_string().contains("the server has purged this file"), "{error}");
+
+    let mut options = DumpOptions::default();
+    options.filter.path = Some("/unchanged".to_owned());
+    assert_eq!(dump_during_purge(&options).unwrap(), 0);
+}
+
 #[test]
 fn verify_finds_damage_in_every_kind_of_file() {
     let test = populated_dir();

@@ -20,6 +20,7 @@ use crate::disk::directory::past_files::list_past;
 use crate::disk::directory::paths::{DataPaths, LOCK};
 use crate::disk::directory::provenance;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
+use crate::disk::files::is_purged;
 use crate::disk::log::segment_set::{LogItem, SegmentSet};
 use crate::disk::log::writer::IDLE_MARK_DELAY;
 use crate::disk::recovery::{lost_files, recover};
@@ -278,16 +279,17 @@ impl DirectoryVerifier<'_> {
                 Ok(summary) => {
                     self.report_intact(path, Some(&format!("{} znodes", summary.znodes)));
                 }
+                Err(_) if is_purged(path) => {}
                 Err(detail) => damaged.push(format!("{}: {detail}", path.display())),
             }
             self.file_done(path);
         }
         for (_, path) in &files.logs {
-            let (is_good, line) = self.check_zookeeper_log(path)?;
-            if is_good {
-                self.report_intact(path, Some(&line));
-            } else {
-                damaged.push(format!("{}: {line}", path.display()));
+            match self.check_zookeeper_log(path) {
+                Ok((true, contents)) => self.report_intact(path, Some(&contents)),
+                Ok((false, detail)) => damaged.push(format!("{}: {detail}", path.display())),
+                Err(_) if is_purged(path) => {}
+                Err(error) => return Err(error),
             }
             self.file_done(path);
         }
@@ -329,10 +331,6 @@ impl DirectoryVerifier<'_> {
             }
         }
     }
-}
-
-fn is_purged(path: &Path) -> bool {
-    matches!(path.try_exists(), Ok(false))
 }
 
 /// Returns the error that the server would report for these files at startup, if any. If the server
