@@ -290,7 +290,7 @@ impl CommitPipeline {
         self.outstanding = OutstandingChanges::default();
         self.sessions.detach_all();
         self.closed_early.clear();
-        self.snapshots.waits_for_log = false;
+        self.snapshots.stop_waiting_for_log();
         self.ending = session_close::SessionCleanup::default();
     }
 

@@ -42,6 +42,15 @@ enum ActiveSnapshot {
     },
 }
 
+/// The reason why a requested snapshot has not started yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SnapshotDelay {
+    /// The log has to catch up with the tree.
+    Log,
+    /// A transfer or export was using the tree's cursor.
+    Transfer,
+}
+
 /// An amount of transaction log data.
 #[derive(Clone, Copy, Debug, Default)]
 struct LogAmount {
@@ -52,10 +61,7 @@ struct LogAmount {
 #[derive(Debug)]
 pub(super) struct SnapshotScheduler {
     running: ActiveSnapshot,
-    /// Whether a snapshot is waiting for the log to catch up with the tree.
-    pub waits_for_log: bool,
-    /// Whether a transfer or export has postponed a snapshot that has not started yet.
-    is_postponed: bool,
+    delay: Option<SnapshotDelay>,
     /// Whether a transfer was interrupted for a snapshot that has not started yet.
     is_overdue: bool,
     /// The bytes logged minus the bytes sent since the last transfer or export began.
@@ -78,8 +84,7 @@ impl SnapshotScheduler {
         let mut rng = SeededRng::new(config.seed);
         SnapshotScheduler {
             running: ActiveSnapshot::None,
-            waits_for_log: false,
-            is_postponed: false,
+            delay: None,
             is_overdue: false,
             transfer_deficit_bytes: 0,
             last: Zxid::NONE,
@@ -99,6 +104,11 @@ impl SnapshotScheduler {
 
     pub fn deadline_ms(&self) -> i64 {
         self.retry_at_ms.unwrap_or(i64::MAX)
+    }
+
+    /// Withdraws a snapshot that is waiting for the log, so that the tree can advance again.
+    pub fn stop_waiting_for_log(&mut self) {
+        self.delay.take_if(|delay| *delay == SnapshotDelay::Log);
     }
 
     /// Marks the disk snapshot as finished. Returns whether it had been received from the leader.
@@ -135,16 +145,16 @@ impl CommitPipeline {
     /// The tree must not advance past the disk in the meantime. To catch up with it, the log might
     /// need the disk space that is reserved for the snapshot.
     pub(super) fn is_snapshot_waiting(&self) -> bool {
-        self.snapshots.is_postponed || self.snapshot_waits_for_log()
+        self.snapshots.delay.is_some()
     }
 
     /// Returns whether a transfer or export has postponed a snapshot that has not started yet.
     pub fn is_snapshot_postponed(&self) -> bool {
-        self.snapshots.is_postponed
+        self.snapshots.delay == Some(SnapshotDelay::Transfer)
     }
 
     fn snapshot_waits_for_log(&self) -> bool {
-        self.snapshots.waits_for_log
+        self.snapshots.delay == Some(SnapshotDelay::Log)
     }
 
     pub fn has_long_log(&self) -> bool {
@@ -170,9 +180,11 @@ impl CommitPipeline {
         let is_useful =
             self.snapshots.running == ActiveSnapshot::None && self.snapshots.last != self.applied();
         let is_ahead = self.applied() > self.durable && !bugs::on(PlantedBug::Zk4882);
-        self.snapshots.waits_for_log = is_useful && is_ahead;
-        self.snapshots.is_postponed =
-            matches!(self.snapshots.running, ActiveSnapshot::Sending { disk_busy: false, .. });
+        self.snapshots.delay = match self.snapshots.running {
+            ActiveSnapshot::Sending { disk_busy: false, .. } => Some(SnapshotDelay::Transfer),
+            _ if is_useful && is_ahead => Some(SnapshotDelay::Log),
+            _ => None,
+        };
         if is_useful && !is_ahead {
             self.begin_snapshot(cx, ActiveSnapshot::ToDisk);
         }
@@ -192,7 +204,7 @@ impl CommitPipeline {
     fn begin_snapshot(&mut self, cx: &mut StepContext, running: ActiveSnapshot) {
         let snapshots = &mut self.snapshots;
         snapshots.running = running;
-        snapshots.is_postponed = false;
+        snapshots.delay = None;
         snapshots.is_overdue = false;
         snapshots.logged = LogAmount::default();
         snapshots.limits = draw_limits(cx.config, &mut snapshots.rng);
