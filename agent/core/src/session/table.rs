@@ -315,13 +315,14 @@ impl SessionTable {
         }
     }
 
-    /// Gives every session at least its full timeout. A later deadline is kept, because a learner's
-    /// lease may depend on it.
-    pub fn extend_timeouts(&mut self) {
+    /// Postpones the expiry of every session by `added_ms`, but at most to its full timeout. A later
+    /// deadline is kept, because a learner's lease may depend on it.
+    pub fn extend_timeouts(&mut self, added_ms: i64) {
         for slot in 0..self.slots.end() as u32 {
             if let Some(session) = self.slots.get(slot) {
                 let renewed_ms = self.expiry_bucket_ms(session.timeout_ms);
-                let deadline_ms = session.deadline_ms.max(renewed_ms);
+                let extended_ms = session.deadline_ms.saturating_add(added_ms).min(renewed_ms);
+                let deadline_ms = session.deadline_ms.max(extended_ms);
                 self.slots[slot].deadline_ms = deadline_ms;
             }
         }

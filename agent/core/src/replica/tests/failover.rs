@@ -50,6 +50,33 @@ fn a_leader_whose_packet_is_still_arriving_is_not_silent() {
 
 #[test]
 fn sessions_survive_while_the_quorum_depends_on_a_synchronizing_follower() {
+    check_sessions_survive(|bed| bed.crash(2));
+}
+
+#[test]
+fn sessions_survive_if_the_other_follower_fails_without_closing_its_connection() {
+    check_sessions_survive(|bed| bed.nodes.get_mut(&2).unwrap().replica = None);
+}
+
+#[test]
+fn repeated_stalls_of_a_follower_do_not_keep_a_silent_session_alive() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.session_timeout_max_ms = 6_000);
+    bed.create(3, "/opens-the-session");
+    bed.crash(1);
+    for _ in 0..10 {
+        bed.delayed.insert(2);
+        let frozen = bed.nodes.get_mut(&2).unwrap().replica.take();
+        bed.advance_time(3_000);
+        bed.nodes.get_mut(&2).unwrap().replica = frozen;
+        bed.release(2);
+        bed.advance_time(1_000);
+    }
+    assert_eq!(bed.replica(3).leading_epoch(), Some(1), "{}", bed.logs());
+    assert_eq!(bed.replica(3).sessions().count(), 0, "{}", bed.logs());
+}
+
+/// Makes follower 2 fail while follower 1 is synchronizing.
+fn check_sessions_survive(fail: fn(&mut TestEnsemble)) {
     let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
         config.session_timeout_max_ms = 6_000;
         config.ensemble.as_mut().unwrap().init_ticks = 20;
@@ -61,7 +88,7 @@ fn sessions_survive_while_the_quorum_depends_on_a_synchronizing_follower() {
     bed.start(1);
     bed.advance_time(1_000);
 
-    bed.crash(2);
+    fail(&mut bed);
     bed.advance_time(10_000);
     assert_eq!(bed.leader(), Some(3), "{}", bed.logs());
     assert!(!bed.nodes[&1].serves);

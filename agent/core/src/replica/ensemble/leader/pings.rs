@@ -31,6 +31,8 @@ pub(super) struct LeaderTimers {
     /// The zxid at which the leader's disk is stuck behind a quorum of followers, and the time at
     /// which that was first noticed.
     lagging: Option<(Zxid, i64)>,
+    /// The last time at which all sessions were extended because no quorum was answering.
+    sessions_extended_ms: i64,
 }
 
 impl LeaderTimers {
@@ -41,6 +43,7 @@ impl LeaderTimers {
             round: 0,
             next_check_ms: now_ms,
             lagging: None,
+            sessions_extended_ms: now_ms,
         }
     }
 
@@ -115,6 +118,12 @@ impl PingState {
 
     pub fn unanswered_count(&self) -> usize {
         self.unanswered.len()
+    }
+
+    /// Returns whether the learner has sent nothing since `time_ms`, although it owed a reply then.
+    fn is_silent_since(&self, time_ms: i64) -> bool {
+        self.last_packet_ms <= time_ms
+            && self.unanswered.front().is_some_and(|(_, sent_ms)| *sent_ms <= time_ms)
     }
 
     /// Returns the latest round that the learner has answered.
@@ -266,17 +275,27 @@ impl Leader {
         Ok(())
     }
 
-    /// Keeps all sessions alive while the quorum depends on a follower that is still synchronizing.
+    /// Keeps all sessions alive while the quorum depends on a synchronizing or silent follower.
     ///
     /// No server has a lease to answer clients then, so their silence does not show that they have
     /// failed. A brief reconnection extends nothing, so a flapping link keeps no session alive.
-    fn extend_sessions_without_quorum(&self, replica: &mut RoleContext) {
+    fn extend_sessions_without_quorum(&mut self, replica: &mut RoleContext) {
         let now_ms = replica.now_ms();
-        if self.lacks_quorum(replica.peers)
-            && now_ms - self.confirmed_ms(replica.peers, now_ms) >= extension::HUNG_MS
-        {
-            replica.pipeline.sessions_mut().extend_timeouts();
+        let hung_since_ms = now_ms - extension::HUNG_MS;
+        let confirmed_ms = self.confirmed_ms(replica.peers, now_ms);
+        let answering = self.ids_with_leader(|learner| {
+            learner.acknowledges() && !learner.pings.is_silent_since(hung_since_ms)
+        });
+        if confirmed_ms > hung_since_ms || replica.peers.electorate().is_quorum(&answering) {
+            return;
         }
+
+        // A follower may stall repeatedly, for example for garbage collection. Adding only the
+        // length of each stall lets the sessions of dead clients still expire.
+        let stalled_ms = now_ms - confirmed_ms.max(self.clock.sessions_extended_ms);
+        let added_ms = if self.lacks_quorum(replica.peers) { i64::MAX } else { stalled_ms };
+        replica.pipeline.sessions_mut().extend_timeouts(added_ms);
+        self.clock.sessions_extended_ms = now_ms;
     }
 
     /// Starts the acknowledgment timer of each follower that is behind and has no timer running.
