@@ -4,8 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use zk_config::stored_data::{DirectoryRole, StoredDataFormat, ZOOKEEPER_SUBDIRECTORY};
+use zk_wire::Zxid;
 
 use super::image_variables::EnvironmentSettings;
+use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::directory::set_aside::log_dir_of;
 
 /// Each image's outermost mount point, data directory and log directory.
@@ -73,8 +75,7 @@ impl MountedVolumes {
         // Confluent's image ignores this variable, so the log may be on another volume.
         if self.data.as_ref() == Some(&data)
             && log == data
-            && stored(&data) == StoredDataFormat::ZooKeeper
-            && !has_log(&data)
+            && !snapshots_without_log(&data).is_empty()
             && requested.variables.contains_key("ZOOKEEPER_DATA_LOG_DIR")
         {
             return Err(format!(
@@ -90,8 +91,9 @@ impl MountedVolumes {
         if self.data.as_ref() == Some(&data) && !keeps_log {
             log = match &self.log {
                 Some(volume) if has_log(volume) || !has_log(&data) => volume.clone(),
-                // With both in one directory, the import could not tell that the log is missing.
-                None if lacks_zookeeper_log(&data) => log,
+                // The snapshot of ZooKeeper's first startup shows that a log is missing, but the
+                // import can tell only if the log has its own directory.
+                None if snapshots_without_log(&data).contains(&Zxid::ZERO) => log,
                 _ => data.clone(),
             };
         }
@@ -166,12 +168,13 @@ fn has_log(directory: &Path) -> bool {
     StoredDataFormat::of(DirectoryRole::Log, directory) != StoredDataFormat::None
 }
 
-/// Returns whether ZooKeeper has used `data`, but kept its log elsewhere. A refused import leaves
-/// zk-agent's metadata behind, so the directory may be in either format.
-fn lacks_zookeeper_log(data: &Path) -> bool {
-    stored(data) != StoredDataFormat::None
-        && data.join(ZOOKEEPER_SUBDIRECTORY).exists()
-        && !has_log(data)
+/// Returns the zxids of the ZooKeeper snapshots in `data`, unless it also holds a log.
+fn snapshots_without_log(data: &Path) -> Vec<Zxid> {
+    if has_log(data) {
+        return Vec::new();
+    }
+    let files = ZooKeeperFiles::list(&data.join(ZOOKEEPER_SUBDIRECTORY)).unwrap_or_default();
+    files.snapshots.into_iter().map(|(zxid, ..)| zxid).collect()
 }
 
 /// Returns the name of the directory's variable, without the prefix that depends on the image.
@@ -236,6 +239,7 @@ mod tests {
         let mut requested = EnvironmentSettings::from_variables(&variables.into(), &[]).unwrap();
         for (file, expected) in [
             ("myid", &data),
+            ("version-2/snapshot.2a", &data),
             ("version-2/snapshot.0", &log),
             ("zk-agent/identity", &log),
             ("version-2/log.1", &data),
@@ -254,9 +258,12 @@ mod tests {
         let volumes = MountedVolumes { data: Some(data.clone()), log: None };
         let variables = [("ZOOKEEPER_DATA_LOG_DIR".to_owned(), data.display().to_string())];
         let mut requested = EnvironmentSettings::from_variables(&variables.into(), &[]).unwrap();
-        for (file, starts) in
-            [("myid", true), ("version-2/snapshot.0", false), ("version-2/log.1", true)]
-        {
+        for (file, starts) in [
+            ("myid", true),
+            ("version-2/snapshot.2a", false),
+            ("zk-agent/identity", false),
+            ("version-2/log.1", true),
+        ] {
             fs::create_dir_all(data.join(file).parent().unwrap()).unwrap();
             fs::write(data.join(file), "").unwrap();
             let chosen = volumes.apply(&mut requested, [root.path().join("data"), data.clone()]);
