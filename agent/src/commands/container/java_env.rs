@@ -41,7 +41,7 @@ pub fn check(
     }
     let mut pending = VecDeque::from(SCRIPTS.map(|name| (directory.join(name), FileUse::Script)));
     let mut visited = BTreeSet::new();
-    let mut all_text = String::new();
+    let mut all_commands = Vec::new();
     let mut protections = Vec::new();
     while let Some((script, usage)) = pending.pop_front() {
         if !visited.insert((script.clone(), usage)) {
@@ -52,8 +52,6 @@ pub fn check(
             Err(error) if usage != FileUse::OtherData => return Err(error),
             Ok(None) | Err(_) => continue,
         };
-        all_text.push_str(&text);
-        all_text.push('\n');
         let name = script.display();
         let commands = shell_syntax::commands(&text);
         let mut words = server_words(&commands);
@@ -115,11 +113,12 @@ pub fn check(
         if !ignored.is_empty() {
             warnings.push(format!("{name} has no effect; to set {}, {REMEDY}", ignored.join(", ")));
         }
+        all_commands.extend(commands);
     }
 
     // This comes last, because any of the scripts could assign a variable that a value refers to.
     for (name, key, value) in &protections {
-        if environment_value(value, &all_text, environment)
+        if environment_value(value, &all_commands, environment)
             .is_none_or(|known| applied.lacks(key, known))
         {
             return Err(format!(
@@ -134,23 +133,15 @@ pub fn check(
 /// `None` for any other value, and for a variable that `scripts` might assign.
 fn environment_value<'a>(
     value: &'a str,
-    scripts: &str,
+    scripts: &[ShellCommand],
     environment: &'a EnvVariables,
 ) -> Option<&'a str> {
     let reference = value.strip_prefix('$')?.trim_start_matches('{');
     let (name, default) = reference.split_once(":-").unwrap_or((reference, ""));
-    let is_name_part = |character: char| character.is_alphanumeric() || character == '_';
-    let is_only_read = scripts.match_indices(name).all(|(start, _)| {
-        let before = &scripts[..start];
-        let after = &scripts[start + name.len()..];
-        let is_in_longer_name = before.ends_with(is_name_part) || after.starts_with(is_name_part);
-        let is_braced_read =
-            before.ends_with("${") && (after.starts_with('}') || after.starts_with(":-"));
-        is_in_longer_name || is_braced_read || before.ends_with('$')
-    });
+    let may_change = scripts.iter().any(|command| command.may_assign(name));
     let given = environment.get(name).filter(|given| !given.is_empty());
     let resolved = given.map_or(default, String::as_str);
-    (!resolved.is_empty() && is_only_read).then_some(resolved)
+    (!resolved.is_empty() && !may_change).then_some(resolved)
 }
 
 /// Describes why the generated configuration `text` was refused. It is validated on its own, so the
@@ -294,6 +285,13 @@ mod tests {
         let option = format!("{LOGIN}=${{SASL:-false}}");
         check_with("SASL_USER=a; JVMFLAGS=OPTION", "", &option).unwrap();
         check_with("SASL=true; JVMFLAGS=OPTION", "", &option).unwrap_err();
+    }
+
+    #[test]
+    fn only_a_real_comment_hides_an_assignment() {
+        let option = format!("{LOGIN}=${{SASL:-false}}");
+        check_with("JVMFLAGS=OPTION # SASL=true", "", &option).unwrap();
+        check_with("v=${v%% #*}; SASL=true\nJVMFLAGS=OPTION", "", &option).unwrap_err();
     }
 
     #[test]

@@ -27,6 +27,21 @@ impl ShellCommand {
         }
         assigned
     }
+
+    /// Returns whether the command mentions the variable `name` other than to expand it.
+    pub fn may_assign(&self, name: &str) -> bool {
+        self.words.iter().any(|word| {
+            word.match_indices(name).any(|(start, _)| {
+                let before = &word[..start];
+                let after = &word[start + name.len()..];
+                let is_in_longer_name =
+                    before.ends_with(is_name_character) || after.starts_with(is_name_character);
+                let is_braced_expansion =
+                    before.ends_with("${") && (after.starts_with('}') || after.starts_with(":-"));
+                !(is_in_longer_name || is_braced_expansion || before.ends_with('$'))
+            })
+        })
+    }
 }
 
 /// The state of the tokenizer at one level of nesting.
@@ -37,6 +52,8 @@ struct NestingLevel {
     quote: Option<char>,
     /// The character that returns to the enclosing level.
     closer: Option<char>,
+    /// The number of unclosed `${`, inside which `#` starts no comment.
+    open_expansions: usize,
 }
 
 impl NestingLevel {
@@ -104,7 +121,15 @@ pub fn commands(script: &str) -> Vec<ShellCommand> {
             ('(', quote) if quote.is_none() || level.word.ends_with('$') => {
                 enclosing.push(level.enter(')'));
             }
-            ('#', None) if level.word.is_empty() => {
+            ('{', _) if level.word.ends_with('$') => {
+                level.open_expansions += 1;
+                level.word.push(character);
+            }
+            ('}', _) => {
+                level.open_expansions = level.open_expansions.saturating_sub(1);
+                level.word.push(character);
+            }
+            ('#', None) if level.word.is_empty() && level.open_expansions == 0 => {
                 // In backticks, a comment also ends at the closing backtick.
                 let ends = ['\n', if level.closer == Some('`') { '`' } else { '\n' }];
                 while characters.next_if(|(_, next)| !ends.contains(next)).is_some() {}
