@@ -372,7 +372,16 @@ fn shared_java_options_neither_stop_the_server_nor_hide_its_data() {
     let file = state.path().join("jvm.options");
     std::fs::write(&file, "-Dzookeeper.dataDir=/other").unwrap();
     let flags = format!("-Dzookeeper.dataDir={} @{}", state.path().display(), file.display());
-    let config = zk_config::ServerConfig::read(&source_with_flags("JVMFLAGS", &flags)).unwrap();
+    for variable in ["JVMFLAGS", "JDK_JAVA_OPTIONS"] {
+        let config = zk_config::ServerConfig::read(&source_with_flags(variable, &flags)).unwrap();
+        assert_eq!(config.data_dir().unwrap().unwrap(), state.path(), "{variable}");
+    }
+
+    let stale = state.path().join("stale");
+    std::fs::create_dir_all(stale.join("version-2")).unwrap();
+    std::fs::write(stale.join("version-2/snapshot.0"), "").unwrap();
+    let flags = format!("-Dzookeeper.dataDir={} @{}", stale.display(), file.display());
+    let config = zk_config::ServerConfig::read(&source("JDK_JAVA_OPTIONS", &flags)).unwrap();
     assert_eq!(config.data_dir().unwrap().unwrap(), state.path());
 }
 

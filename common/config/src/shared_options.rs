@@ -58,12 +58,14 @@ pub fn skip_unusable<T>(
     }
 }
 
-/// Returns the directory that the options would select for `role` without the shared options.
-pub fn dedicated_directory(source: &SettingsSource, role: DirectoryRole) -> Option<PathBuf> {
-    let (_, path) = source.overrides.iter().rfind(|option| {
-        keys::key_from_option(&option.0) == role.key() && !source.shared_options.contains(option)
-    })?;
-    std::path::absolute(path).ok()
+/// Returns the directories that the options name for `role`, in descending order of precedence.
+pub fn named_directories(
+    source: &SettingsSource,
+    role: DirectoryRole,
+) -> impl Iterator<Item = PathBuf> {
+    let options = source.overrides.iter().rev();
+    let named = options.filter(move |(name, _)| keys::key_from_option(name) == role.key());
+    named.filter_map(|(_, path)| std::path::absolute(path).ok())
 }
 
 /// Returns whether a shared option for `role` points to `named`, although the data is in `default`.
