@@ -2,11 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use zk_config::packaged_unit::{CREDENTIALS_VARIABLE, SERVICE_CONFIG};
+
 use crate::settings::offline::{self, OfflineToolSettings};
 use crate::settings::{SettingError, SettingsSource, own_id};
-
-/// The configuration file of the packaged service.
-const PACKAGED_CONFIG: &str = "/etc/zk-agent/zoo.cfg";
 
 /// Combines all sources of settings: the configuration file, the `-D` options from the command
 /// line, and the Java flags in the environment.
@@ -22,7 +21,7 @@ pub fn settings_source(
     SettingsSource {
         file: config,
         state_dir: state_dir(),
-        credentials: std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from),
+        credentials: std::env::var_os(CREDENTIALS_VARIABLE).map(PathBuf::from),
         own_addresses: Some(own_id::own_addresses as fn() -> _),
         ..source
     }
@@ -42,10 +41,10 @@ pub fn load_offline(
 /// This is the packaged service's file, unless the user has data in the default data directory.
 pub fn default_config_file() -> Option<PathBuf> {
     let has_user_data = state_dir().is_some_and(|dir| dir.join("zk-agent").is_dir());
-    if has_user_data || !Path::new(PACKAGED_CONFIG).is_file() {
+    if has_user_data || !Path::new(SERVICE_CONFIG).is_file() {
         return None;
     }
-    Some(PACKAGED_CONFIG.into())
+    Some(SERVICE_CONFIG.into())
 }
 
 /// Returns the data directory of a server that runs without a configuration file.

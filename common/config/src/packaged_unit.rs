@@ -4,6 +4,10 @@
 
 use std::path::{Path, PathBuf};
 
+/// The configuration file of `zk-agent.service`.
+pub const SERVICE_CONFIG: &str = "/etc/zk-agent/zoo.cfg";
+/// The default admin socket of `zk-agent.service`.
+pub const SERVICE_SOCKET: &str = "/run/zk-agent/admin.sock";
 /// The environment variable in which systemd passes a unit's credentials directory.
 pub const CREDENTIALS_VARIABLE: &str = "CREDENTIALS_DIRECTORY";
 /// The parent of the credentials directories of all system units.
@@ -22,14 +26,14 @@ impl PackagedUnit {
     /// Returns the unit that reads `file`, or `None` unless the file is `/etc/zk-agent/*.cfg`.
     pub fn of_config(file: &Path) -> Option<PackagedUnit> {
         let file = std::path::absolute(file).ok()?;
-        if file.parent()? != Path::new("/etc/zk-agent") {
+        if file.parent() != Path::new(SERVICE_CONFIG).parent() {
             return None;
         }
         let (name, instance) = match file.file_name()?.to_str()?.strip_suffix(".cfg")? {
             "zoo" => ("zk-agent.service".to_owned(), ""),
             instance => (format!("zk-agent@{instance}.service"), instance),
         };
-        let admin_socket = Path::new("/run/zk-agent").join(instance).join("admin.sock");
+        let admin_socket = Path::new(SERVICE_SOCKET).with_file_name(instance).join("admin.sock");
         let credentials = Path::new(CREDENTIALS_ROOT).join(&name);
         Some(PackagedUnit { name, admin_socket, credentials })
     }

@@ -7,6 +7,7 @@ use zk_config::client::ClientEndpoints;
 pub use zk_config::membership::stored_id;
 use zk_config::membership::{self, DynamicFileLookup};
 pub use zk_config::names::DYNAMIC_CONFIG_FILE;
+pub use zk_config::packaged_unit::SERVICE_CONFIG;
 use zk_config::servers::ConfiguredMembership;
 pub use zk_config::servers::RULES;
 use zk_config::values::SettingError;
@@ -16,9 +17,6 @@ use zk_wire::properties::PropertiesDocument;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
-
-/// The path of the configuration file that the packages install.
-pub const PACKAGED_PATH: &str = "/etc/zk-agent/zoo.cfg";
 
 impl From<SettingError> for CommandFailure {
     fn from(refusal: SettingError) -> CommandFailure {

@@ -36,7 +36,7 @@ pub enum UserCommand {
 #[derive(Clone, Debug, clap::Args)]
 pub struct UserConfigArgs {
     /// The server's configuration file. If this host runs several servers, give one file for each
-    #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED_PATH, num_args = 1..)]
+    #[arg(long, value_name = "FILE", default_value = zoo_cfg::SERVICE_CONFIG, num_args = 1..)]
     pub conf: Vec<PathBuf>,
 }
 

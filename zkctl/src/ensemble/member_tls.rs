@@ -53,7 +53,7 @@ impl TlsConnectTarget {
             return None;
         }
 
-        let packaged = Path::new(zoo_cfg::PACKAGED_PATH);
+        let packaged = Path::new(zoo_cfg::SERVICE_CONFIG);
         let running =
             AdminClient::local(ctx).ok().flatten().and_then(|client| client.settings().ok());
         let mut documents = Vec::from_iter(

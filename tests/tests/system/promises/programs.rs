@@ -59,8 +59,10 @@ fn environment_variables_stay() {
     };
     let mut today = Names::new();
     for program in ["agent", "zkctl"] {
-        // Both read Java's options by the table of keys.
-        let code = sources(format!("{program}/src")) + &read("common/config/src/keys/options.rs");
+        // zk-config defines the variables for Java's options and for systemd's credentials.
+        let code = sources(format!("{program}/src"))
+            + &read("common/config/src/keys/options.rs")
+            + &read("common/config/src/packaged_unit.rs");
         today.extend(code.split('"').filter(is_name).map(|name| format!("{program}: {name}")));
     }
     check("environment.txt", &today);

@@ -58,7 +58,7 @@ pub enum ListenScope {
 #[derive(Clone, Debug, clap::Args)]
 pub struct LocalServerArgs {
     /// The server's configuration file
-    #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED_PATH)]
+    #[arg(long, value_name = "FILE", default_value = zoo_cfg::SERVICE_CONFIG)]
     pub conf: PathBuf,
     /// The data directory to use if the configuration file does not set one
     #[arg(long, value_name = "DIR", default_value = DEFAULT_DATA_DIR)]
@@ -165,7 +165,7 @@ pub struct RemoveMemberArgs {
 #[derive(Clone, Debug, clap::Args)]
 pub struct SaveListArgs {
     /// The server's configuration file
-    #[arg(long, value_name = "FILE", default_value = zoo_cfg::PACKAGED_PATH)]
+    #[arg(long, value_name = "FILE", default_value = zoo_cfg::SERVICE_CONFIG)]
     pub conf: PathBuf,
     /// The command that makes the server reload its configuration
     #[arg(long, value_name = "COMMAND", default_value = RELOAD_COMMAND)]

@@ -179,7 +179,7 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
 
     let Some((client, report)) = local else { return Ok(()) };
     let service =
-        SaveListArgs { conf: zoo_cfg::PACKAGED_PATH.into(), reload: RELOAD_COMMAND.to_owned() };
+        SaveListArgs { conf: zoo_cfg::SERVICE_CONFIG.into(), reload: RELOAD_COMMAND.to_owned() };
     if client.is_service_socket() && service.conf.exists() {
         if membership.servers.contains_key(&report.id)
             && let Err(failure) = save_membership(ctx, &service)

@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 use zk_config::client::ClientEndpoints;
 pub use zk_config::hosts::is_wildcard;
+use zk_config::packaged_unit::PackagedUnit;
 use zk_config::servers::ConfiguredMembership;
 use zk_config::tls_stores::{MemberNameCheck, member_name_check};
 use zk_config::{ServerConfig, membership, names};
@@ -341,16 +342,13 @@ fn socket(
     settings: &PropertiesDocument,
     conf: &Path,
 ) -> Option<AdminClient> {
-    let packaged = Path::new(zoo_cfg::PACKAGED_PATH);
+    let packaged = Path::new(zoo_cfg::SERVICE_CONFIG);
     let path = match settings.path("agent.adminSocket") {
         Some(path) => PathBuf::from(path),
         None if conf == packaged || ctx.admin.is_some() || ctx.default_admin.is_some() => {
             return AdminClient::for_local_socket(ctx);
         }
-        None if conf.parent() == packaged.parent() => {
-            Path::new("/run/zk-agent").join(conf.file_stem()?).join("admin.sock")
-        }
-        None => return None,
+        None => PackagedUnit::of_config(conf)?.admin_socket,
     };
     Some(AdminClient::for_socket(&path, request_timeout(ctx)))
 }

@@ -68,7 +68,7 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
         None if !is_quorum_lost => {
             Some(configuration(ctx)?.ok_or_else(|| standalone_failure(ctx))?)
         }
-        None => configured_membership(Path::new(zoo_cfg::PACKAGED_PATH), &named).unwrap_or_else(
+        None => configured_membership(Path::new(zoo_cfg::SERVICE_CONFIG), &named).unwrap_or_else(
             |failure| {
                 eprintln!("zkctl: only the servers given by -s are shown: {failure}");
                 None

@@ -177,7 +177,7 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
 fn default_tls_server(installed: &[PathBuf]) -> Option<&PathBuf> {
     let conf = match installed {
         [only] => only,
-        all => all.iter().find(|conf| *conf == Path::new(zoo_cfg::PACKAGED_PATH))?,
+        all => all.iter().find(|conf| *conf == Path::new(zoo_cfg::SERVICE_CONFIG))?,
     };
     let (endpoints, _) = zoo_cfg::own_endpoints(&zoo_cfg::load(conf).ok()?).ok()?;
     endpoints.tls_only().map(|_| conf)
@@ -185,7 +185,7 @@ fn default_tls_server(installed: &[PathBuf]) -> Option<&PathBuf> {
 
 /// Returns the configuration files of the packaged service, its instances and the container image.
 fn installed_configs() -> Vec<PathBuf> {
-    let packaged = Path::new(zoo_cfg::PACKAGED_PATH);
+    let packaged = Path::new(zoo_cfg::SERVICE_CONFIG);
     let mut configs = Vec::new();
     // If this user cannot access the directory, assume that the file exists.
     if packaged.try_exists().unwrap_or(true) {

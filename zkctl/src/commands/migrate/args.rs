@@ -6,7 +6,7 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, clap::Args)]
 pub struct CommonMigrateArgs {
     /// zk-agent's configuration file
-    #[arg(long, value_name = "FILE", default_value = "/etc/zk-agent/zoo.cfg")]
+    #[arg(long, value_name = "FILE", default_value = crate::base::zoo_cfg::SERVICE_CONFIG)]
     pub to: PathBuf,
     /// zk-agent's data directory
     #[arg(long, value_name = "DIR", default_value = "/var/lib/zk-agent")]

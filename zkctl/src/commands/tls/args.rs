@@ -87,7 +87,7 @@ pub struct TlsEnableArgs {
     #[arg(value_parser = value_parser!(u16).range(1..))]
     pub port: u16,
     /// The path of the configuration file on each host
-    #[arg(long, value_name = "FILE", default_value = "/etc/zk-agent/zoo.cfg")]
+    #[arg(long, value_name = "FILE", default_value = crate::base::zoo_cfg::SERVICE_CONFIG)]
     pub conf: String,
     /// The remote shell, which is called as COMMAND HOST SCRIPT (default: ssh for other hosts;
     /// scripts for this host run directly)

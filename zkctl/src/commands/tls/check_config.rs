@@ -125,7 +125,7 @@ impl CheckedConfig {
     /// The check is advisory, because a systemd drop-in may add the server to other groups. It is
     /// skipped if it cannot run.
     fn warn_of_unreadable(&self, conf: &Path, state: &TlsConfigState) {
-        let packaged_dir = host::parent(Path::new(zoo_cfg::PACKAGED_PATH));
+        let packaged_dir = host::parent(Path::new(zoo_cfg::SERVICE_CONFIG));
         if !conf.canonicalize().is_ok_and(|conf| conf.starts_with(packaged_dir)) {
             return;
         }

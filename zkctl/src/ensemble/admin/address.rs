@@ -9,8 +9,6 @@ use crate::session::four_letter::host;
 /// The default value of `admin.serverPort`.
 const DEFAULT_PORT: &str = "8080";
 
-/// The admin socket of `zk-agent.service`.
-pub const SERVICE_SOCKET: &str = "/run/zk-agent/admin.sock";
 /// The default client port of `zk-agent.service`, as an address suffix.
 const SERVICE_CLIENT_PORT: &str = ":2181";
 

@@ -11,11 +11,12 @@ use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use zk_config::packaged_unit::SERVICE_SOCKET;
 use zk_wire::tool_output::is_no_session;
 use zkclient::Sasl;
 use zkclient::security::ClientSecurity;
 
-use super::address::{AdminAddress, SERVICE_SOCKET};
+use super::address::AdminAddress;
 use super::http::{self, AdminResponse, ResponseHead};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::in_parallel;

@@ -9,10 +9,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use zk_config::packaged_unit::SERVICE_SOCKET;
 use zk_wire::ensemble::Ensemble;
 use zk_wire::status::ServerMode;
 
-use super::address::{AdminAddress, SERVICE_SOCKET};
+use super::address::AdminAddress;
 use super::client::AdminClient;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::{host, zoo_cfg};
