@@ -103,7 +103,11 @@ impl FileInventory {
         let segments = measure(&paths.logs, &[LOG_PREFIX, SPARE_PREFIX])?;
         let total = |files: &[(String, u64)]| files.iter().map(|(_, size)| size).sum();
         self.used = DiskUsage { snapshot_bytes: total(&snapshots), log_bytes: total(&segments) };
-        let files = [snapshots, segments].concat();
+        let mut files = [snapshots, segments].concat();
+        // A growing temporary file changes no header, and rereading the headers would delay the log.
+        for (_, size) in files.iter_mut().filter(|(name, _)| name.starts_with(TEMPORARY_PREFIX)) {
+            *size = 0;
+        }
         if files != self.files {
             let past = list_past(paths)?.into_iter();
             self.past = past
@@ -141,4 +145,38 @@ fn measure(dir: &Path, prefixes: &[&str]) -> Result<Vec<(String, u64)>> {
     };
     let with_size = |name: String| dir.join(&name).metadata().ok().map(|file| (name, file.len()));
     Ok(file_names(dir)?.into_iter().filter(is_own).filter_map(with_size).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::disk::files::temporary_path;
+    use crate::disk::snapshots::snapshot::SnapshotFile;
+
+    #[test]
+    fn a_growing_snapshot_is_measured_without_reading_the_other_files() {
+        let home = tempfile::tempdir().unwrap();
+        let paths = DataPaths::new(home.path(), None);
+        fs::create_dir_all(&paths.data).unwrap();
+        SnapshotFile::create(&paths.data, Zxid(1), 7).unwrap().finish().unwrap();
+        let (_, complete) = list_snapshots(&paths.data).unwrap().remove(0);
+        let size = complete.metadata().unwrap().len();
+        let growing = temporary_path(&complete);
+        let mut inventory = FileInventory::default();
+        fs::write(&growing, [0; 10]).unwrap();
+        inventory.refresh(&paths).unwrap();
+
+        // The inventory would notice this damage if it read the snapshot again.
+        fs::write(&complete, vec![0; size as usize]).unwrap();
+        fs::write(&growing, [0; 20]).unwrap();
+        inventory.refresh(&paths).unwrap();
+        assert_eq!(inventory.used.snapshot_bytes, size + 20);
+        assert_eq!(inventory.current.states.len(), 1);
+
+        fs::remove_file(&growing).unwrap();
+        inventory.refresh(&paths).unwrap();
+        assert!(inventory.current.states.is_empty());
+    }
 }

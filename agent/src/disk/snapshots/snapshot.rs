@@ -362,7 +362,9 @@ impl<'a> SnapshotReader<'a> {
 /// Returns whether the header and trailer are intact. This is a cheap check that skips the pieces.
 pub fn looks_complete(path: &Path) -> bool {
     let check = || -> Result<bool, SnapshotError> {
-        let mut reader = SnapshotReader::new(MappedFile::open(path)?)?;
+        let mut file = MappedFile::open(path)?;
+        file.limit_read_ahead();
+        let mut reader = SnapshotReader::new(file)?;
         let bytes = PIECE_HEAD_BYTES + TRAILER_BYTES;
         let Some(offset) = reader.window.size().checked_sub(bytes as u64) else { return Ok(false) };
         let Some(end) = reader.window.view(offset, bytes)? else { return Ok(false) };
