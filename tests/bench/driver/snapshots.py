@@ -34,19 +34,22 @@ def snapshots(turn: Turn) -> None:
     turn.record(WRITES_TABLE, "p99, during snapshots ÷ quiet", during_us / quiet_us)
 
     # Deleting a large file can stall the disk, so this run shows the cost of writing a snapshot alone.
-    turn.servers.stop()
-    turn.servers.start(f"snapCount={turn.settings.count(SNAP_COUNT)}\nautopurge.snapRetainCount=1000")
-    turn.pause()
+    restart(turn, znodes, f"snapCount={turn.settings.count(SNAP_COUNT)}\nautopurge.snapRetainCount=1000")
     record_writes(turn, "during snapshots, none deleted", write_latencies_us(turn, znodes, during_snapshots=True))
+
+
+def restart(turn: Turn, znodes: str, setting: str) -> None:
+    """The warm-up also outlasts the stalls of a virtual machine that returns the old process's memory to its host."""
+    turn.servers.stop()
+    turn.servers.start(setting)
+    turn.pause()
+    turn.run(Row("mixed", 20, 5, "-x 0.5"), f"{znodes} {lasting(turn, 12)}")
+    turn.pause()
 
 
 def restart_and_read(turn: Turn, znodes: str, table: str, snap_count: int) -> None:
     servers = turn.servers
-    servers.stop()
-    servers.start(f"snapCount={turn.settings.count(snap_count)}")
-    turn.pause()
-    turn.run(Row("mixed", 20, 5, "-x 0.5"), f"{znodes} {lasting(turn, 12)}")
-    turn.pause()
+    restart(turn, znodes, f"snapCount={turn.settings.count(snap_count)}")
     earlier = servers.snapshots()
     figures = turn.run(Row("mixed", 20, 1, "-x 0.5 -R 2000"), f"{znodes} {lasting(turn, LOAD_S, 1)}")
     turn.record_figures(table, figures, p50_us="p50, µs", p999_us="p99.9, µs", max_us="worst, µs")
