@@ -33,6 +33,7 @@ suites full-load --rounds 3 --configs 'ours zk39 nullsync' \
     --rows 'get 100 1|get 1 100|get 100 10|set 100 10|multi 10 10|create 100 10'
 suites resources --suites 'disk memory sessions library'
 suites background --suites 'snapshots history burst' --configs ours --systems ours
+suites slow-disk --suites slowdisk --rounds 3
 part disk-sharing tests/bench/disk_sharing.py "$target"
 part large-tree tests/bench/large_tree/run.sh --program "$ZK_AGENT_BIN"
 part upgrade env ZK_TEST="$target/release/zk-test" tests/bench/large_tree/upgrade.sh

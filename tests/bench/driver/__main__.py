@@ -18,6 +18,7 @@ from .history import history
 from .samples import Sample, read_samples
 from .servers import Servers
 from .settings import Config, Settings, parse
+from .slowdisk import slowdisk
 from .snapshots import snapshots
 from .suites import library, matrix, memory, sessions
 from .turn import Results, Turn
@@ -25,7 +26,7 @@ from .turn import Results, Turn
 NICENESS = -15
 ENDINGS = signal.SIGINT, signal.SIGTERM, signal.SIGHUP
 SUITE_BY_NAME = {
-    suite.__name__: suite for suite in (matrix, disk, memory, burst, snapshots, sessions, library, history)
+    suite.__name__: suite for suite in (matrix, disk, memory, burst, slowdisk, snapshots, sessions, library, history)
 }
 JOBS_BY_NAME = {suite.__name__: suite for suite in (cloud, jobs.jobs, jobs.tls, jobs.kafka)}
 Plan = list[tuple[str, Config]]

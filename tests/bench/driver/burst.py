@@ -8,7 +8,7 @@ from pathlib import Path
 import zk
 
 from . import host
-from .suites import ZNODES, fill
+from .suites import ZNODES, call, fill
 from .turn import Turn
 
 TABLE = "burst of large writes: resident, MiB"
@@ -47,16 +47,6 @@ def burst(turn: Turn) -> None:
                 for client in clients:
                     call(client, zk.read(zk.EXISTS, PATH))
             record_memory(turn, f"after {checkpoint_s} s")
-
-
-def call(client: zk.Client, *requests: zk.Request) -> None:
-    try:
-        client.send(*requests)
-        for _ in requests:
-            if code := client.answer()[0]:
-                raise host.BenchError(f"a request for {PATH} failed with code {code}")
-    except OSError as error:
-        raise host.BenchError(f"a request for {PATH} failed: {error}") from error
 
 
 def record_memory(turn: Turn, moment: str, field: str = "VmRSS:") -> None:

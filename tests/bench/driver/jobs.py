@@ -28,6 +28,7 @@ SYSTEMS_BY_SUITE = {
     "tls": "ours zk39 etcd",
     "kafka": "ours zk39",
     "burst": "ours zk39",
+    "slowdisk": "ours zk39",
 }
 # The clients print these figures for each workload.
 CLIENT_FIGURES = (RATE, "p50, µs", P99, "load of the clients' core")

@@ -1,6 +1,7 @@
 """Starts and stops the servers of one configuration."""
 
 import contextlib
+import os
 import re
 import subprocess
 import time
@@ -64,6 +65,8 @@ class Servers:
         self.ports = zk.free_ports(1 if config.is_null else config.size)
         self.client_ports = zk.free_ports(config.size) if certificates else self.ports
         self.processes: list[subprocess.Popen[bytes]] = []
+        # Additional environment variables for each server, by client port.
+        self.environments: dict[int, dict[str, str]] = {}
         self.zoo_cfg = ZOO_CFG
         self.peer_ports = take_peer_ports(config.size)
         if config.size > 1:
@@ -77,8 +80,10 @@ class Servers:
         cores = host.SERVER_CORE if self.config.is_pinned else host.ALL_CORES
         began_s = time.monotonic()
         with (self.home / "output").open("ab") as output:
-            for command in commands:
-                self.processes.append(subprocess.Popen(host.on_cores(cores, *command), stdout=output, stderr=output))
+            for port, command in zip(self.ports, commands, strict=True):
+                environment = os.environ | self.environments.get(port, {})
+                pinned = host.on_cores(cores, *command)
+                self.processes.append(subprocess.Popen(pinned, env=environment, stdout=output, stderr=output))
         # The pauses of zk.wait are longer than a start.
         while not all(map(self._answers, self.ports)):
             if time.monotonic() - began_s > START_S_MAX or not self.are_running():

@@ -10,7 +10,7 @@ from pathlib import Path
 from . import host
 from .workloads import ALL_WORKLOADS
 
-SUITES = "cloud jobs tls kafka matrix disk memory burst snapshots sessions library history"
+SUITES = "cloud jobs tls kafka matrix disk memory burst slowdisk snapshots sessions library history"
 SYSTEMS = "ours zk39 etcd nullsync"
 MODES = "get exists children wide set mixed multi create createseq eph churn fanout watchmany sessions"
 CONFIGS = "ours-1-pin zk39-1-pin null-1-pin"
@@ -165,7 +165,7 @@ def parse() -> Settings:
     add("--job-rounds", type=parse_rounds, default=5, help="the same for cloud, jobs, tls and kafka")
     add("--seconds", type=parse_seconds, default=2, help="seconds of each row of jobs, tls, matrix and library")
     add("--cloud-seconds", type=parse_seconds, default=1, help="the same for cloud")
-    add("--systems", type=parse_systems, default=SYSTEMS, help="servers of cloud, jobs, tls, kafka and burst")
+    add("--systems", type=parse_systems, default=SYSTEMS, help="servers of cloud, jobs, tls, kafka, burst, slowdisk")
     add("--workloads", type=parse_workloads, default="", help="workloads of cloud, jobs and tls, as in 'single|500 KB'")
     add("--previous", type=Path, metavar="BINARY", help="a second zk-agent to measure in the same run")
     add("--configs", type=parse_configs, default=CONFIGS, help="servers of the other suites; '' means all")
@@ -178,7 +178,7 @@ def parse() -> Settings:
     add("--check", action="store_true", help="only check the options")
     settings = Settings(**vars(parser.parse_args()))
     given = {word.partition("=")[0] for word in sys.argv}
-    for option, suites in ("--systems", "cloud jobs tls kafka burst"), ("--workloads", "cloud jobs tls"):
+    for option, suites in ("--systems", "cloud jobs tls kafka burst slowdisk"), ("--workloads", "cloud jobs tls"):
         if option in given and set(settings.suites).isdisjoint(suites.split()):
             parser.error(f"{option} has no effect; add some of '{suites}' to --suites")
     unused = {"--rounds", "--configs", "--rows"} & given

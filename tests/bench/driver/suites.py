@@ -38,6 +38,16 @@ LIBRARY_ROWS = [Row("get", 1, 1), Row("set", 1, 1), Row("get", 1, 100), Row("get
 LIBRARY_TABLES = {"ops_s": "library: ops/s", "p50_us": "library: p50, µs", "generator_cpu_us": "library: CPU µs/op"}
 
 
+def call(client: zk.Client, *requests: zk.Request) -> None:
+    try:
+        client.send(*requests)
+        for _ in requests:
+            if code := client.answer()[0]:
+                raise host.BenchError(f"a request failed with code {code}")
+    except OSError as error:
+        raise host.BenchError(f"a request failed: {error}") from error
+
+
 def fill(turn: Turn, count: int) -> str:
     """Creates znodes, and returns the options that make a generator use them."""
     is_large = count >= MANY_ZNODES
