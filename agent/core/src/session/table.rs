@@ -315,8 +315,8 @@ impl SessionTable {
         }
     }
 
-    /// Postpones the expiry of every session by `added_ms`, but at most to its full timeout. A later
-    /// deadline is kept, because a learner's lease may depend on it.
+    /// Postpones the expiry of every session by `added_ms`, but at most to its full timeout. A
+    /// later deadline is kept, because a learner's lease may depend on it.
     pub fn extend_timeouts(&mut self, added_ms: i64) {
         for slot in 0..self.slots.end() as u32 {
             if let Some(session) = self.slots.get(slot) {

@@ -104,7 +104,7 @@ impl FileInventory {
         let total = |files: &[(String, u64)]| files.iter().map(|(_, size)| size).sum();
         self.used = DiskUsage { snapshot_bytes: total(&snapshots), log_bytes: total(&segments) };
         let mut files = [snapshots, segments].concat();
-        // A growing temporary file changes no header, and rereading the headers would delay the log.
+        // A growing temporary file changes no header, and rereading headers would delay the log.
         for (_, size) in files.iter_mut().filter(|(name, _)| name.starts_with(TEMPORARY_PREFIX)) {
             *size = 0;
         }
