@@ -2,8 +2,11 @@
 //!
 //! This is for commands that run outside the unit. The server uses only its own environment.
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
+/// The directory with the configuration files of all packaged units.
+pub const CONFIG_DIR: &str = "/etc/zk-agent";
 /// The configuration file of `zk-agent.service`.
 pub const SERVICE_CONFIG: &str = "/etc/zk-agent/zoo.cfg";
 /// The default admin socket of `zk-agent.service`.
@@ -26,17 +29,37 @@ impl PackagedUnit {
     /// Returns the unit that reads `file`, or `None` unless the file is `/etc/zk-agent/*.cfg`.
     pub fn of_config(file: &Path) -> Option<PackagedUnit> {
         let file = std::path::absolute(file).ok()?;
-        if file.parent() != Path::new(SERVICE_CONFIG).parent() {
+        if !is_in_config_dir(&file) {
             return None;
         }
         let (name, instance) = match file.file_name()?.to_str()?.strip_suffix(".cfg")? {
             "zoo" => ("zk-agent.service".to_owned(), ""),
             instance => (format!("zk-agent@{instance}.service"), instance),
         };
-        let admin_socket = Path::new(SERVICE_SOCKET).with_file_name(instance).join("admin.sock");
+        let admin_socket = instance_socket(instance.as_ref());
         let credentials = Path::new(CREDENTIALS_ROOT).join(&name);
         Some(PackagedUnit { name, admin_socket, credentials })
     }
+}
+
+/// Returns whether `file` is directly in [`CONFIG_DIR`].
+pub fn is_in_config_dir(file: &Path) -> bool {
+    file.parent() == Some(Path::new(CONFIG_DIR))
+}
+
+/// Returns the default admin socket for a configuration file in [`CONFIG_DIR`].
+///
+/// A file without the `.cfg` extension is assumed to belong to the instance of the same name,
+/// because a drop-in can change which file a unit reads.
+pub fn default_admin_socket(file: &Path) -> Option<PathBuf> {
+    if let Some(unit) = PackagedUnit::of_config(file) {
+        return Some(unit.admin_socket);
+    }
+    file.file_stem().filter(|_| is_in_config_dir(file)).map(instance_socket)
+}
+
+fn instance_socket(instance: &OsStr) -> PathBuf {
+    Path::new(SERVICE_SOCKET).with_file_name(instance).join("admin.sock")
 }
 
 /// Returns the credentials directory from the environment, or else the directory of the unit that
@@ -68,5 +91,13 @@ mod tests {
         assert_eq!(instance.name, "zk-agent@2.service");
         assert_eq!(instance.admin_socket, Path::new("/run/zk-agent/2/admin.sock"));
         assert!(unit("/srv/zoo.cfg").is_none());
+    }
+
+    #[test]
+    fn a_file_with_another_extension_has_the_socket_of_its_instance() {
+        let socket = |file: &str| default_admin_socket(Path::new(file));
+        assert_eq!(socket("/etc/zk-agent/2.conf"), Some("/run/zk-agent/2/admin.sock".into()));
+        assert_eq!(socket("/etc/zk-agent/zoo.cfg"), Some(SERVICE_SOCKET.into()));
+        assert_eq!(socket("/srv/2.conf"), None);
     }
 }

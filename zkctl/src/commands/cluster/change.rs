@@ -257,7 +257,7 @@ impl ServerChange {
         }
 
         let conf = &local.args.conf;
-        let is_packaged = conf.parent() == Path::new(zoo_cfg::SERVICE_CONFIG).parent();
+        let is_packaged = zk_config::packaged_unit::is_in_config_dir(conf);
         if !local.data_dir.exists() {
             host::create_dir(&local.data_dir)?;
             if is_packaged {

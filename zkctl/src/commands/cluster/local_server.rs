@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 use zk_config::client::ClientEndpoints;
 pub use zk_config::hosts::is_wildcard;
-use zk_config::packaged_unit::PackagedUnit;
+use zk_config::packaged_unit::default_admin_socket;
 use zk_config::servers::ConfiguredMembership;
 use zk_config::tls_stores::{MemberNameCheck, member_name_check};
 use zk_config::{ServerConfig, membership, names};
@@ -348,7 +348,7 @@ fn socket(
         None if conf == packaged || ctx.admin.is_some() || ctx.default_admin.is_some() => {
             return AdminClient::for_local_socket(ctx);
         }
-        None => PackagedUnit::of_config(conf)?.admin_socket,
+        None => default_admin_socket(conf)?,
     };
     Some(AdminClient::for_socket(&path, request_timeout(ctx)))
 }

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use zk_config::packaged_unit::CONFIG_DIR;
 use zk_config::tls_stores::{MemberNameCheck, member_name_check};
 use zk_config::zookeeper::names_a_file;
 use zk_config::{ServerConfig, keys, paths};
@@ -15,7 +16,7 @@ use super::rejections;
 use super::steps::{QuorumTlsStep, TlsConfigState};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::read_access::ServerUser;
-use crate::base::{host, zoo_cfg};
+use crate::base::zoo_cfg;
 use crate::ensemble::tls_stores;
 use crate::output::printer::print_notice;
 
@@ -125,8 +126,7 @@ impl CheckedConfig {
     /// The check is advisory, because a systemd drop-in may add the server to other groups. It is
     /// skipped if it cannot run.
     fn warn_of_unreadable(&self, conf: &Path, state: &TlsConfigState) {
-        let packaged_dir = host::parent(Path::new(zoo_cfg::SERVICE_CONFIG));
-        if !conf.canonicalize().is_ok_and(|conf| conf.starts_with(packaged_dir)) {
+        if !conf.canonicalize().is_ok_and(|conf| conf.starts_with(CONFIG_DIR)) {
             return;
         }
         let data = Path::new(state.data_dir.as_deref().unwrap_or_default());
