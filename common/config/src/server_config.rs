@@ -4,7 +4,6 @@
 //! Each method validates only the keys that it needs. A tool can therefore find the data directory
 //! in a file that the server would refuse for another reason.
 
-use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use zk_wire::properties::{PropertiesDocument, PropertyEntry, parse_bytes};
@@ -13,7 +12,7 @@ use crate::client::{self, ClientEndpoints};
 use crate::membership::{self, DynamicFileLookup};
 use crate::servers::ConfiguredMembership;
 use crate::source::SettingsSource;
-use crate::stored_data::{DirectoryRole, StoredDataFormat};
+use crate::stored_data::DirectoryRole;
 use crate::values::{SettingError, SettingOrigin, SettingValues};
 use crate::{files, keys, names, paths, shared_options};
 
@@ -96,12 +95,8 @@ impl ServerConfig {
         default: Option<PathBuf>,
     ) -> Result<Option<PathBuf>, SettingError> {
         let Some(named) = paths::directory(&self.values, role.key())? else { return Ok(default) };
-        let candidates = shared_options::named_directories(&self.source, role).chain(default);
-        let best =
-            candidates.min_by_key(|directory| Reverse(StoredDataFormat::of(role, directory)));
-        let hidden = best.filter(|directory| {
-            shared_options::hides_data(&self.values, &self.source, role, &named, directory)
-        });
+        let hidden =
+            shared_options::hidden_directory(&self.values, &self.source, role, &named, default);
         Ok(Some(hidden.unwrap_or(named)))
     }
 

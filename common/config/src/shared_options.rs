@@ -58,32 +58,36 @@ pub fn skip_unusable<T>(
     }
 }
 
-/// Returns the directories that the options name for `role`, in descending order of precedence.
-pub fn named_directories(
-    source: &SettingsSource,
-    role: DirectoryRole,
-) -> impl Iterator<Item = PathBuf> {
-    let options = source.overrides.iter().rev();
-    let named = options.filter(move |(name, _)| keys::key_from_option(name) == role.key());
-    named.filter_map(|(_, path)| std::path::absolute(path).ok())
-}
-
-/// Returns whether a shared option for `role` points to `named`, although the data is in `default`.
-/// If so, adds a warning.
-pub fn hides_data(
+/// Returns the directory that holds the data, with a warning, if a shared option for `role` hides it
+/// by pointing to `named`.
+///
+/// The candidates are the directories that overridden options name, followed by `default`.
+pub fn hidden_directory(
     values: &SettingValues,
     source: &SettingsSource,
     role: DirectoryRole,
     named: &Path,
-    default: &Path,
-) -> bool {
+    default: Option<PathBuf>,
+) -> Option<PathBuf> {
     let key = role.key();
-    let applied = source.overrides.iter().rfind(|(name, _)| keys::key_from_option(name) == key);
-    let hides = values.origin(key) == SettingOrigin::CommandLine
-        && applied.is_some_and(|option| source.shared_options.contains(option))
-        && StoredDataFormat::of(role, default) > StoredDataFormat::of(role, named);
-    if hides {
-        values.warn(key, format!("{NO_EFFECT}: the data is in {}", default.display()));
+    let mut options =
+        source.overrides.iter().rev().filter(|(name, _)| keys::key_from_option(name) == key);
+    let applied = options.next()?;
+    if values.origin(key) != SettingOrigin::CommandLine || !source.shared_options.contains(applied)
+    {
+        return None;
     }
-    hides
+
+    let overridden = options.filter_map(|(_, path)| std::path::absolute(path).ok());
+    let mut hidden = None;
+    let mut best_format = StoredDataFormat::of(role, named);
+    for candidate in overridden.chain(default) {
+        let format = StoredDataFormat::of(role, &candidate);
+        if format > best_format {
+            (hidden, best_format) = (Some(candidate), format);
+        }
+    }
+    let hidden = hidden?;
+    values.warn(key, format!("{NO_EFFECT}: the data is in {}", hidden.display()));
+    Some(hidden)
 }
