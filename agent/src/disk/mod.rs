@@ -11,6 +11,7 @@ pub mod files;
 pub mod source;
 pub mod directory;
 pub mod log;
+pub(crate) mod retries;
 pub mod replay;
 pub mod snapshots;
 pub mod apache;

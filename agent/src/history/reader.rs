@@ -15,11 +15,8 @@ use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, IoErrorContext};
 use crate::disk::files::exists;
-use crate::disk::log::writer::IDLE_MARK_DELAY;
+use crate::disk::retries::ReadRetries;
 use crate::sys::file::modified_ms;
-
-/// How many times to try a search while the server keeps changing the files.
-const ATTEMPTS_MAX: u32 = 10;
 
 /// The location and limits of a history search.
 #[derive(Clone, Copy)]
@@ -64,18 +61,13 @@ impl HistorySearch<'_> {
     /// Runs `work`, and retries after a disk error in case the server changed the files during the
     /// search. An error that occurs twice in a row is considered permanent.
     pub fn run<T>(self, mut work: impl FnMut(&HistoryReader<'_>) -> Result<T>) -> Result<T> {
-        let mut attempt = || work(&HistoryReader::open(self)?);
-        let mut last_cause = String::new();
-        for _ in 1..ATTEMPTS_MAX {
-            match attempt() {
-                Err(HistoryError::Disk(error)) if error.cause() != last_cause => {
-                    last_cause = error.cause()
-                }
+        let mut retries = ReadRetries::default();
+        loop {
+            match HistoryReader::open(self).and_then(|reader| work(&reader)) {
+                Err(HistoryError::Disk(error)) if retries.is_new(&error) && retries.wait() => {}
                 result => return result,
             }
-            std::thread::sleep(IDLE_MARK_DELAY);
         }
-        attempt()
     }
 }
 

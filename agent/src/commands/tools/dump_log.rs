@@ -16,11 +16,9 @@ use crate::disk::directory::layout::list_segments;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::is_purged;
 use crate::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};
+use crate::disk::retries::ReadRetries;
 use crate::disk::source::MappedFile;
 use crate::history::{HistoryMoment, changes};
-
-/// How many times to list the files of a running server, which may purge them at any time.
-const ATTEMPTS_MAX: u32 = 5;
 
 /// The selection and output format of the transactions to print.
 #[derive(Clone, Debug)]
@@ -98,16 +96,15 @@ pub fn dump(
     let mut printer =
         LogPrinter { options, out, progress, total_bytes: 0, finished_bytes: 0, shown: 0 };
     let is_present = path.exists();
-    let mut attempts = 1;
+    let mut retries = ReadRetries::default();
     while let Err(error) = printer.print_log(path) {
         let purged = if is_present { purged_file(&error, path) } else { None };
-        let Some(purged) = purged else { return Err(error) };
-        if printer.shown > 0 || attempts == ATTEMPTS_MAX {
+        let Some(purged) = purged else { return Err(without_cut_advice(error)) };
+        if printer.shown > 0 || !retries.wait() {
             let reason = "the server has purged this file, so the output is incomplete; try \
                           again, and redirect the output to a file or use --since";
             return Err(io::Error::other(reason)).context("read", purged);
         }
-        attempts += 1;
     }
 
     (printer.progress)(printer.total_bytes, printer.total_bytes);
@@ -124,7 +121,7 @@ fn purged_file<'e>(error: &'e DiskError, input: &Path) -> Option<&'e Path> {
 /// Removes the advice to cut the log from a corruption error. The damage may predate the snapshots,
 /// in which case a cut would discard transactions unnecessarily.
 fn without_cut_advice(error: DiskError) -> DiskError {
-    if !matches!(&error, DiskError::Corrupt { path, .. } if !is_purged(path)) {
+    if !matches!(error, DiskError::Corrupt { .. }) || !error.is_damage() {
         return error;
     }
     let remedy = "the output omits the damaged transactions; run zk-agent verify to see whether \
@@ -239,7 +236,7 @@ impl LogPrinter<'_> {
             Ok(ControlFlow::Continue(()))
         })?;
         match first_gap {
-            Some(gap) => Err(without_cut_advice(gap.into())),
+            Some(gap) => Err(gap.into()),
             None => Ok(()),
         }
     }

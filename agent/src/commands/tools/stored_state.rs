@@ -14,12 +14,11 @@ use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::recovery::loader_adapter::LoaderReplayTarget;
 use crate::disk::recovery::{recover, restore, salvage};
+use crate::disk::retries::ReadRetries;
 use crate::service::logging::print_message;
 
 /// The prefix of a backup's directory name.
 pub const BACKUP_PREFIX: &str = "zk-";
-/// How many times to try reading files that a running server may be changing.
-const ATTEMPTS_MAX: u32 = 5;
 
 /// A server state that was loaded from disk.
 pub struct StoredState {
@@ -53,19 +52,20 @@ pub fn load_directories(
 ) -> Result<StoredState> {
     let initial_zxid = completeness::stored_zxid(paths)?;
     let mut end = through;
-    for _ in 1..ATTEMPTS_MAX {
-        if let Ok(stored) = read(paths, end, config) {
-            return Ok(stored);
+    let mut retries = ReadRetries::default();
+    loop {
+        match read(paths, end, config) {
+            // The log of a running server may need a moment to reach `through`.
+            Err(error) if (through.is_some() || retries.is_new(&error)) && retries.wait() => {}
+            result => return result,
         }
         // The tail of a log that is being written can look damaged. If the log has grown, the next
         // attempt stops at the last durable transaction.
-        std::thread::sleep(crate::disk::log::writer::IDLE_MARK_DELAY);
         let stored_zxid = completeness::stored_zxid(paths)?;
         if through.is_none() {
             end = if stored_zxid == initial_zxid { None } else { Some(stored_zxid) };
         }
     }
-    read(paths, end, config)
 }
 
 /// Loads the state like [`load_directories`], but falls back to the last complete state if the

@@ -22,15 +22,12 @@ use crate::disk::directory::provenance;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::is_purged;
 use crate::disk::log::segment_set::{LogItem, SegmentSet};
-use crate::disk::log::writer::IDLE_MARK_DELAY;
 use crate::disk::recovery::{lost_files, recover};
 use crate::disk::replay::ReplayTarget;
+use crate::disk::retries::ReadRetries;
 use crate::disk::snapshots::snapshot::{SnapshotError, SnapshotReader};
 use crate::disk::source::MappedFile;
 use crate::sys::file::is_locked;
-
-/// How many times to try loading the files of a running server, which may purge them at any time.
-const ATTEMPTS_MAX: u32 = 10;
 
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -336,12 +333,11 @@ impl DirectoryVerifier<'_> {
 /// Returns the error that the server would report for these files at startup, if any. If the server
 /// is running, only the durable part of its log is checked.
 fn startup_error(dirs: &DataPaths) -> Result<Option<DiskError>> {
-    let mut attempts = 0;
+    let mut retries = ReadRetries::default();
     loop {
-        attempts += 1;
         let is_running = is_locked(&dirs.data.join(LOCK));
         match load_as_at_startup(dirs, is_running) {
-            Err(_) if is_running && attempts < ATTEMPTS_MAX => std::thread::sleep(IDLE_MARK_DELAY),
+            Err(_) if is_running && retries.wait() => {}
             Err(error @ DiskError::Io { .. }) => return Err(error),
             result => return Ok(result.err()),
         }

@@ -13,6 +13,7 @@ use super::cursor::{LogCursor, ReadStopReason, RecordHead, SegmentFile};
 use super::segment::{HeaderError, RECORDS_START, SegmentHeader, SegmentInfo};
 use crate::disk::directory::layout::list_segments;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
+use crate::disk::files::is_purged;
 
 /// A gap in the log, where transactions are missing or unreadable.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -204,7 +205,7 @@ impl SegmentSet {
         // mistaken for a gap.
         for (serial, path) in files.iter().rev() {
             match ListedSegment::read(path, Some(*serial)) {
-                Err(error) if error.is_missing_file() && !path.is_symlink() => {}
+                Err(error) if error.is_missing_file() && is_purged(path) => {}
                 listed => segments.push(listed?),
             }
         }
