@@ -291,7 +291,16 @@ impl DirectoryVerifier<'_> {
             self.file_done(path);
         }
 
-        match import::import(&dirs.zookeeper_data, &dirs.zookeeper_logs, &mut DiscardingReplay) {
+        let mut retries = ReadRetries::default();
+        let imported = loop {
+            match import::import(&dirs.zookeeper_data, &dirs.zookeeper_logs, &mut DiscardingReplay)
+            {
+                // A running ZooKeeper server may purge a file after it was listed.
+                Err(error) if error.is_missing_file() && retries.wait() => {}
+                result => break result,
+            }
+        };
+        match imported {
             Ok(imported) => {
                 self.report_damaged(false, damaged);
                 let Some(imported) = imported else { return Ok(()) };
