@@ -14,7 +14,7 @@ use zk_core::tree::quota::QuotaValues;
 use zk_wire::Op;
 
 use crate::admin::info::ServerInfo;
-use crate::admin::queries::{QueryError, QueryHandle};
+use crate::admin::queries::{QueryError, QueryHandle, take_batch};
 use crate::admin::view::ServerView;
 use crate::admin::{ensemble, format, health};
 use crate::metrics::readings::{MetricReadings, MetricValue, MetricsBaseline, mean};
@@ -22,7 +22,7 @@ use crate::metrics::table::Metric;
 use crate::net::ClientTable;
 use crate::sys::limits;
 
-/// The number of quotas that one query copies.
+/// The maximum number of quotas that one query copies.
 const QUOTAS_PER_BATCH: usize = 32;
 /// The number of namespaces that one query copies. Each has two histograms of up to 8 KiB.
 const NAMESPACES_PER_BATCH: usize = 8;
@@ -81,7 +81,7 @@ pub fn all(queries: &QueryHandle) -> Result<MetricReadings, QueryError> {
 pub fn from_view(view: &mut ServerView<'_>) -> MetricReadings {
     let mut metrics = scalar_metrics(view);
     metrics.values.extend(all_summaries(view));
-    metrics.values.extend(quota_gauges(&quotas_after(view, "", usize::MAX)));
+    metrics.values.extend(quota_gauges(&Vec::from_iter(quotas_after(view, ""))));
     metrics
 }
 
@@ -422,8 +422,9 @@ pub type QuotaStatus = (String, QuotaValues, QuotaValues);
 /// Fails if the event loop does not respond.
 pub fn quotas(queries: &QueryHandle) -> Result<Vec<QuotaStatus>, QueryError> {
     let next_batch = |after: String, view: &mut ServerView<'_>| {
-        let batch = quotas_after(view, &after, QUOTAS_PER_BATCH);
-        let next = batch.get(QUOTAS_PER_BATCH - 1).map(|last| last.0.clone());
+        let mut remaining = quotas_after(view, &after);
+        let batch = take_batch(remaining.by_ref(), QUOTAS_PER_BATCH, |(path, ..)| path.len());
+        let next = remaining.next().and(batch.last()).map(|(path, ..)| path.clone());
         (batch, next)
     };
     let mut quotas = Vec::new();
@@ -431,9 +432,9 @@ pub fn quotas(queries: &QueryHandle) -> Result<Vec<QuotaStatus>, QueryError> {
     Ok(quotas)
 }
 
-fn quotas_after(view: &ServerView<'_>, after: &str, count: usize) -> Vec<QuotaStatus> {
-    let remaining = view.core.tree().quotas_after(after).take(count);
-    remaining.map(|(path, limits, usage)| (path.to_owned(), limits, usage)).collect()
+fn quotas_after(view: &ServerView<'_>, after: &str) -> impl Iterator<Item = QuotaStatus> {
+    let remaining = view.core.tree().quotas_after(after);
+    remaining.map(|(path, limits, usage)| (path.to_owned(), limits, usage))
 }
 
 /// Sums the quota limits and usage per namespace. A hard limit takes precedence over a soft limit.
