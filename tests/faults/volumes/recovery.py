@@ -12,6 +12,7 @@ from scenario import SUFFICIENT_MIB, Scenario
 REFUSED = 78
 ADVICE = re.compile(r"zk-agent recover --config \S+ --from ([\w/.-]*\w)")
 REMOVAL_ADVICE = re.compile(r"(\S+/(?:identity|epochs|members|provenance)): .*(move it away|remove it|remove the file)")
+LOST_HEADER = re.compile("too few for a header|header checksum|first eight bytes")
 MEMBER_ADVICE = "zkctl cluster recover"
 
 
@@ -83,13 +84,15 @@ def start_damaged(scenario: Scenario, host: Host, intact_zxid: int) -> None:
         os.unlink(removal[1])
         start_damaged(scenario, host, intact_zxid)
         return
+    # No record of a segment can be read without its header, and there may be no snapshot either.
+    is_lost = "no complete state" in refusal or (LOST_HEADER.search(refusal) and not recoverable_zxid(host))
     if len(scenario.hosts) > 1:
         set_aside(scenario, host)
-    elif "no complete state" not in refusal and (advice := ADVICE.search(refusal)):
+    elif not is_lost and (advice := ADVICE.search(refusal)):
         recover(scenario, host, advice[1], intact_zxid)
     else:
         assert not recoverable_zxid(host), "recover finds a complete state, but the refusal does not name the command"
-        scenario.note("the refusal does not name `zk-agent recover`, and that command finds no complete state")
+        scenario.note("`zk-agent recover` finds no complete state")
         accept_loss(scenario, 0, intact_zxid)
         set_aside(scenario, host)
     host.start()

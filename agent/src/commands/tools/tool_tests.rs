@@ -16,7 +16,7 @@ use super::truncate_log::truncate_segment;
 use super::verify::{FileVerdict, verify};
 use crate::commands::args::{AgentCommand, parse};
 use crate::disk::apache::export::ZooKeeperSnapshotWriter;
-use crate::disk::directory::layout::{list_segments, segment_path};
+use crate::disk::directory::layout::{list_segments, segment_path, snapshot_path};
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::log::allocator::LogSpaceAllowance;
 use crate::disk::recover;
@@ -516,4 +516,29 @@ fn verify_and_a_start_agree_on_damaged_directories() {
         refusals += u64::from(!is_good);
     }
     assert!((seeds / 6..seeds * 11 / 12).contains(&refusals), "{refusals}");
+}
+
+#[test]
+fn salvage_keeps_the_records_before_the_end_of_a_truncated_segment() {
+    // The fifth record of the segment is cut in half.
+    let size = crate::disk::log::segment::RECORDS_START + 4 * 80 + 40;
+    for (serial, has_snapshot, last) in [(1, false, 4), (1, true, 30), (2, true, 14), (3, true, 24)]
+    {
+        let test = populated_dir();
+        let paths = DataPaths::new(test.path(), None);
+        if !has_snapshot {
+            fs::remove_file(snapshot_path(&paths.data, Zxid(10))).unwrap();
+        }
+        fs::File::options()
+            .write(true)
+            .open(segment(&test, serial))
+            .unwrap()
+            .set_len(size)
+            .unwrap();
+
+        let mut salvaged = RecordingReplayTarget::default();
+        assert_eq!(salvage(&paths, &mut salvaged).unwrap(), Zxid(last), "segment {serial}");
+        let base = salvaged.snapshot.unwrap_or_default();
+        assert!(salvaged.txns.iter().map(|txn| txn.0.0).eq(base.0 + 1..=last), "segment {serial}");
+    }
 }

@@ -67,9 +67,10 @@ pub enum HeaderError {
     WrongChecksum,
     /// The segment was written by another release. This is not treated as damage.
     UnknownFormat(u32),
+    /// The header is intact, but the file has been truncated or extended.
     WrongSize {
         size: u64,
-        expected: u64,
+        header: SegmentHeader,
     },
     /// The header does not match the file name, for example because the segment was recycled while
     /// it was being copied.
@@ -87,8 +88,8 @@ impl std::fmt::Display for HeaderError {
             Self::UnknownFormat(format) => {
                 write!(f, "format {format} is not supported by this version")
             }
-            Self::WrongSize { size, expected } => {
-                write!(f, "the file has {size} bytes instead of {expected}")
+            Self::WrongSize { size, header } => {
+                write!(f, "the file has {size} bytes instead of {}", header.size)
             }
             Self::WrongSerial => f.write_str(
                 "this segment belongs elsewhere: the serial number in its header does not match \
@@ -141,7 +142,7 @@ impl SegmentHeader {
             ),
         };
         if header.size != size {
-            return Ok(Err(HeaderError::WrongSize { size, expected: header.size }));
+            return Ok(Err(HeaderError::WrongSize { size, header }));
         }
         Ok(Ok(header))
     }

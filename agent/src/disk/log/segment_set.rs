@@ -14,6 +14,7 @@ use super::segment::{HeaderError, RECORDS_START, SegmentHeader, SegmentInfo};
 use crate::disk::directory::layout::list_segments;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::is_purged;
+use crate::disk::source::MappedFile;
 
 /// A gap in the log, where transactions are missing or unreadable.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,8 +118,27 @@ impl ListedSegment {
         let path = &self.path;
         let header =
             self.header.map_err(|error| LogGap::BadHeader { path: path.clone(), error })?;
-        let file = SegmentFile::open(path)?.ok().filter(|file| file.header == header);
-        file.ok_or_else(|| ErrorKind::NotFound.into()).context("open", path)
+        let source = MappedFile::open(path).context("open", path)?;
+        let is_unchanged = match SegmentHeader::read(&source).context("read", path)? {
+            Ok(current) => current == header,
+            Err(error) => error == HeaderError::WrongSize { size: self.size, header },
+        };
+        if !is_unchanged {
+            return Err(ErrorKind::NotFound.into()).context("open", path);
+        }
+        Ok(SegmentFile { source, header })
+    }
+
+    /// Makes the remaining records readable if the file has the wrong size but an intact header.
+    /// The segment must not be written afterward.
+    pub fn ignore_wrong_size(&mut self) -> Result<()> {
+        if let Err(HeaderError::WrongSize { header, .. }) = self.header
+            && header.serial == self.serial
+        {
+            self.header = Ok(header);
+            self.first = self.open()?.view().head_at(RECORDS_START)?;
+        }
+        Ok(())
     }
 
     pub fn info(&self) -> SegmentInfo {

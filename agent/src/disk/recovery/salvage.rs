@@ -21,7 +21,10 @@ use crate::disk::replay::ReplayTarget;
 /// Fails if there is no base state from which to replay the log, or if a file cannot be read.
 pub fn salvage(paths: &DataPaths, replay: &mut dyn ReplayTarget) -> Result<Zxid> {
     let identity = identity(paths).or_else(|error| implied_identity(paths)?.ok_or(error))?;
-    let set = SegmentSet::list(&paths.logs)?;
+    let mut set = SegmentSet::list(&paths.logs)?;
+    for segment in &mut set.segments {
+        segment.ignore_wrong_size()?;
+    }
     set.check_owner(identity.directory_id)?;
     let (_, state) = load_base(paths, &identity, &set, None, None, replay, &mut Vec::new())?;
     let mut last = state.base;
