@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import time
 from collections.abc import Callable, Iterator
@@ -72,7 +73,8 @@ def export(scenario: Scenario, host: Host) -> None:
 def log(scenario: Scenario, host: Host) -> None:
     last_zxid = scenario.model.latest.zxid
     result = beside_writes(scenario, host, "log", "--json")
-    if result.stdout and "the server has purged this file" in result.stderr:
+    if result.stdout and (purged := re.search(r"cannot read (\S+): the server has purged this file", result.stderr)):
+        assert Path(purged[1]).name not in {file.name for file in host.files("log-*")}, describe(result)
         return
     # A member's log has a gap wherever it received a snapshot from the leader.
     assert result.returncode == 0 or host.is_damaged or len(scenario.hosts) > 1, describe(result)
