@@ -31,6 +31,7 @@ mod run;
 pub mod script;
 mod session_moves;
 mod joiners;
+mod stalls;
 pub mod peer_harness;
 mod repairs;
 pub mod scenarios;

@@ -74,6 +74,8 @@ pub struct SimNetwork {
     pub deaf: BTreeSet<SimEndpoint>,
     /// The endpoints with a pending `Drained` notification.
     draining: BTreeSet<SimEndpoint>,
+    /// The time until that notification arrives, which sets the speed of a snapshot transfer.
+    pub drain_delay_ms: i64,
     next_accepted: u64,
     late_one_in: usize,
 }
@@ -94,6 +96,7 @@ impl SimNetwork {
             dialing: BTreeSet::new(),
             deaf: BTreeSet::new(),
             draining: BTreeSet::new(),
+            drain_delay_ms: 1,
             next_accepted: PeerId::ACCEPTED,
             late_one_in,
         }
@@ -151,7 +154,7 @@ impl SimNetwork {
     /// Notifies an endpoint that all of its output has been sent.
     pub fn drained(&mut self, now_ms: i64, to: SimEndpoint) {
         if self.draining.insert(to) {
-            self.schedule(now_ms + 1, to, SimPacket::Drained);
+            self.schedule(now_ms + self.drain_delay_ms, to, SimPacket::Drained);
         }
     }
 

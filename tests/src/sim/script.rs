@@ -170,7 +170,7 @@ impl SimWorld {
     ///
     /// # Panics
     /// Panics if a server has no recent snapshot, so that a DIFF would still be possible.
-    fn purge_other_logs(&mut self, behind: usize, loss: CrashKind) {
+    pub(super) fn purge_other_logs(&mut self, behind: usize, loss: CrashKind) {
         assert!(self.servers[behind].replica.is_none(), "S{} is not down", behind + 1);
         let lacks = self.durable(behind);
         for server in (0..self.servers.len()).filter(|server| *server != behind) {
