@@ -542,3 +542,28 @@ fn salvage_keeps_the_records_before_the_end_of_a_truncated_segment() {
         assert!(salvaged.txns.iter().map(|txn| txn.0.0).eq(base.0 + 1..=last), "segment {serial}");
     }
 }
+
+#[test]
+fn the_tools_read_a_truncated_segment_and_do_not_advise_a_cut() {
+    let test = populated_dir();
+    let paths = DataPaths::new(test.path(), None);
+    let size = crate::disk::log::segment::RECORDS_START + 4 * 80 + 40;
+    fs::File::options().write(true).open(segment(&test, 1)).unwrap().set_len(size).unwrap();
+    fs::remove_file(snapshot_path(&paths.data, Zxid(10))).unwrap();
+
+    let mut out = Vec::new();
+    let dumped = dump(&segment(&test, 1), &DumpOptions::default(), &mut out, &mut |_, _| {});
+    assert_eq!(String::from_utf8(out).unwrap().lines().count(), 4);
+    assert!(!findings(&test).0);
+    for error in [dumped.unwrap_err(), recover_all(test.path()).map(|_| ()).unwrap_err()] {
+        let message = error.to_string();
+        assert!(message.contains("recover --from") && !message.contains("--cut"), "{message}");
+    }
+
+    // An interrupted copy may consist of nothing but this file.
+    for (_, later) in &list_segments(&paths.logs).unwrap()[1..] {
+        fs::remove_file(later).unwrap();
+    }
+    fs::remove_file(paths.identity_path()).unwrap();
+    assert_eq!(salvage(&paths, &mut RecordingReplayTarget::default()).unwrap(), Zxid(4));
+}

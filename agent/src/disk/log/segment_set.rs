@@ -52,6 +52,14 @@ impl From<LogGap> for DiskError {
                 let detail = format!("{error}; start the version that wrote it");
                 DiskError::InvalidMetadata { path, detail }
             }
+            LogGap::BadHeader { path, error: error @ HeaderError::WrongSize { .. } } => {
+                DiskError::Damaged {
+                    detail: format!("{} is damaged: {error}", path.display()),
+                    remedy: "restore the file from a copy, or salvage its intact records with \
+                             `zk-agent recover --from`"
+                        .into(),
+                }
+            }
             LogGap::BadHeader { path, error } => {
                 let detail = error.to_string();
                 DiskError::Corrupt { path, offset: 0, last_good: Zxid::ZERO, detail }
@@ -90,7 +98,9 @@ impl ListedSegment {
     pub fn read(path: &Path, serial: Option<u64>) -> Result<ListedSegment> {
         let size = path.metadata().context("read", path)?.len();
         let (header, first) = match SegmentFile::open(path)? {
-            Ok(file) if serial.is_some_and(|serial| serial != file.header.serial) => {
+            Ok(SegmentFile { header, .. }) | Err(HeaderError::WrongSize { header, .. })
+                if serial.is_some_and(|serial| serial != header.serial) =>
+            {
                 (Err(HeaderError::WrongSerial), None)
             }
             Ok(file) => (Ok(file.header), file.view().head_at(RECORDS_START)?),
@@ -103,6 +113,14 @@ impl ListedSegment {
             header,
             first,
         })
+    }
+
+    /// Returns the header if it is intact, even if the file has the wrong size.
+    pub fn intact_header(&self) -> Option<SegmentHeader> {
+        match self.header {
+            Ok(header) | Err(HeaderError::WrongSize { header, .. }) => Some(header),
+            Err(_) => None,
+        }
     }
 
     /// Returns the zxid that precedes the segment's first transaction.
@@ -132,9 +150,7 @@ impl ListedSegment {
     /// Makes the remaining records readable if the file has the wrong size but an intact header.
     /// The segment must not be written afterward.
     pub fn ignore_wrong_size(&mut self) -> Result<()> {
-        if let Err(HeaderError::WrongSize { header, .. }) = self.header
-            && header.serial == self.serial
-        {
+        if let Err(HeaderError::WrongSize { header, .. }) = self.header {
             self.header = Ok(header);
             self.first = self.open()?.view().head_at(RECORDS_START)?;
         }
@@ -311,6 +327,13 @@ impl SegmentSet {
             let is_new =
                 segment.first.is_none() && segment.open()?.view().head_at(RECORDS_START)?.is_some();
             if is_new || segment.visit(next.and_then(ListedSegment::after), visit)?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        if matches!(segment.header, Err(HeaderError::WrongSize { .. })) {
+            let mut readable = segment.clone();
+            readable.ignore_wrong_size()?;
+            if readable.visit(None, visit)?.is_break() {
                 return Ok(ControlFlow::Break(()));
             }
         }

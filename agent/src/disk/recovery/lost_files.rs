@@ -36,7 +36,8 @@ pub(super) fn implied_identity(paths: &DataPaths) -> Result<Option<DirectoryIden
         Some(SnapshotReader::new(MappedFile::open(path).ok()?).ok()?.directory_id())
     });
     let SegmentSet { segments, .. } = SegmentSet::list(&paths.logs)?;
-    let log_id = segments.iter().rev().find_map(|segment| Some(segment.header.ok()?.directory_id));
+    let log_id =
+        segments.iter().rev().find_map(|segment| Some(segment.intact_header()?.directory_id));
     let created_ms = clock::now().wall_ms;
     Ok(snapshot_id.or(log_id).map(|directory_id| DirectoryIdentity {
         directory_id,
