@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_core::replica::{ServerRole, SessionStatus};
 use zk_core::session::table::ENDING_TIMEOUT_MS;
 use zk_core::txn::{Txn, TxnBody};
-use zk_core::{ConnId, Effect, Replica};
+use zk_core::{ConnId, Effect, PeerPort, Replica};
 use zk_wire::header::xid;
 
 use super::SimWorld;
@@ -125,7 +125,7 @@ impl SimWorld {
         for client in self.clients.iter().filter(|client| client.pending_count() > 0) {
             self.sessions.active_ms.insert(client.session, now_ms);
         }
-        if self.leader_lacks_quorum() {
+        if self.leader_lacks_quorum() || self.quorum_needs_half_open_link() {
             self.sessions.disturbed_ms = now_ms;
         }
         if now_ms < self.sessions.next_check_ms || self.plan.is_witnessed() {
@@ -160,6 +160,21 @@ impl SimWorld {
         let leader = self.newest_leader().and_then(|server| self.servers[server].replica.as_ref());
         let role = leader.map(Replica::role);
         matches!(role, Some(ServerRole::Leading(status)) if status.lacks_quorum)
+    }
+
+    /// Returns whether the leader has a quorum only if it counts a follower that it cannot hear.
+    fn quorum_needs_half_open_link(&self) -> bool {
+        if self.net.deaf.is_empty() {
+            return false;
+        }
+        let Some(leader) = self.newest_leader() else { return false };
+        let mut heard = BTreeSet::from([leader as i64 + 1]);
+        for (end, other) in self.net.links_of(leader, self.servers[leader].boots) {
+            if self.net.ports[&end] == PeerPort::Quorum && !self.net.deaf.contains(&end) {
+                heard.insert(other.server as i64 + 1);
+            }
+        }
+        !self.monitor.newest_members().is_quorum(&heard)
     }
 
     /// Returns whether a current fault could delay requests or session reports.

@@ -194,3 +194,9 @@ fn an_expiring_session_gets_no_watch_event() {
 fn a_late_watch_event_does_not_renew_an_upgraded_session() {
     assert_eq!(trial::run(5_046_394, false).result.err().map(|failure| failure.text), None);
 }
+
+/// The leader extends all sessions while its connection to its only follower is half-open.
+#[test]
+fn a_leader_that_cannot_hear_its_only_follower_has_no_quorum() {
+    assert_eq!(trial::run(7_301_658, false).result.err().map(|failure| failure.text), None);
+}
