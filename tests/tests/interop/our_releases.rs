@@ -35,6 +35,8 @@ fn up_and_down(earlier: ServerKind) -> [usize; 4] {
         (0..3).map(|after| (leader + after) % 3).map(restart).sum()
     });
     drop(crowd);
+    // The test harness shows this only if the caller's assertion fails.
+    println!("{}", ensemble.output());
     compare::assert_equal_trees(&addresses);
     ensemble.assert_no_mismatch();
     closed
