@@ -58,8 +58,8 @@ pub fn skip_unusable<T>(
     }
 }
 
-/// Returns the directory that holds the data, with a warning, if a shared option for `role` hides it
-/// by pointing to `named`.
+/// Returns the directory that holds the data, with a warning, if a shared option for `role` hides
+/// it by pointing to `named`.
 ///
 /// The candidates are the directories that overridden options name, followed by `default`.
 pub fn hidden_directory(
