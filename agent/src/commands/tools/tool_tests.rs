@@ -557,7 +557,7 @@ fn the_tools_read_a_truncated_segment_and_do_not_advise_a_cut() {
     assert!(!findings(&test).0);
     for error in [dumped.unwrap_err(), recover_all(test.path()).map(|_| ()).unwrap_err()] {
         let message = error.to_string();
-        assert!(message.contains("recover --from") && !message.contains("--cut"), "{message}");
+        assert!(message.ends_with("; restore the file from a copy"), "{message}");
     }
 
     // An interrupted copy may consist of nothing but this file.

@@ -52,12 +52,11 @@ impl From<LogGap> for DiskError {
                 let detail = format!("{error}; start the version that wrote it");
                 DiskError::InvalidMetadata { path, detail }
             }
+            // `Corrupt` would advise a cut at offset 0, which discards the intact records.
             LogGap::BadHeader { path, error: error @ HeaderError::WrongSize { .. } } => {
                 DiskError::Damaged {
                     detail: format!("{} is damaged: {error}", path.display()),
-                    remedy: "restore the file from a copy, or salvage its intact records with \
-                             `zk-agent recover --from`"
-                        .into(),
+                    remedy: "restore the file from a copy".into(),
                 }
             }
             LogGap::BadHeader { path, error } => {
