@@ -55,7 +55,10 @@ pub fn default_admin_socket(file: &Path) -> Option<PathBuf> {
     if let Some(unit) = PackagedUnit::of_config(file) {
         return Some(unit.admin_socket);
     }
-    file.file_stem().filter(|_| is_in_config_dir(file)).map(instance_socket)
+    if !is_in_config_dir(file) {
+        return None;
+    }
+    file.file_stem().map(instance_socket)
 }
 
 fn instance_socket(instance: &OsStr) -> PathBuf {
