@@ -87,6 +87,8 @@ pub struct ListedSegment {
     pub serial: u64,
     pub path: PathBuf,
     pub size: u64,
+    /// A wrong file size is an error even if the header is intact, so that the server never appends
+    /// to such a file. A reader can opt in with [`Self::ignore_wrong_size`].
     pub header: std::result::Result<SegmentHeader, HeaderError>,
     /// The first record, or `None` if the segment is unused or that record is damaged.
     pub first: Option<RecordHead>,
