@@ -164,6 +164,20 @@ impl RawSession {
         Reader::new(&body).string("path").expect("cannot decode the path").into_owned()
     }
 
+    /// Sets a quota on a path, and creates any missing parents under `/zookeeper/quota`.
+    pub fn set_quota(&mut self, path: &str, limits: &str) {
+        let mut parent = "/zookeeper/quota".to_owned();
+        for name in path.split('/').skip(1) {
+            parent = format!("{parent}/{name}");
+            let code = self.code(Op::CREATE, &crate::record::create(&parent, b"", 0));
+            assert!(code == Code::OK || code == Code::NODE_EXISTS, "{code:?}");
+        }
+        for (name, data) in [("zookeeper_limits", limits), ("zookeeper_stats", "count=0,bytes=0")] {
+            let path = format!("{parent}/{name}");
+            self.ok(Op::CREATE, &crate::record::create(&path, data.as_bytes(), 0));
+        }
+    }
+
     /// Returns the stat of a znode, which must exist.
     pub fn stat(&mut self, path: &str) -> Stat {
         let body = self.ok(Op::EXISTS, &crate::record::path_watch(path, false));

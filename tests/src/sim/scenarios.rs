@@ -4,6 +4,7 @@
 
 use zk_core::bugs::PlantedBug;
 use zk_core::{Config, PeerPort};
+use zk_wire::request::flags::EPHEMERAL;
 
 use super::disk::CrashKind;
 use super::net::SimPacket;
@@ -39,8 +40,6 @@ pub const SCENARIOS: &[(fn(), PlantedBug, &str)] = &[
     (SimWorld::outvoted_tree_is_kept, PlantedBug::OutvotedFilesRemoved, "the right tree is gone"),
 ];
 
-const EPHEMERAL: i32 = 1;
-
 fn read() -> RecordedRequest {
     RecordedRequest::Exists("/lock".to_owned(), false)
 }
@@ -71,8 +70,7 @@ impl SimWorld {
 
     fn lock_at(&mut self, server: usize) {
         self.attach(0, server);
-        self.create(0, "/lock", EPHEMERAL);
-        assert!(self.await_replies(0));
+        self.acquire_lock(0);
         self.run_for(500);
     }
 

@@ -4,6 +4,7 @@
 //! at the end of a script the ensemble must recover.
 
 use zk_core::{PeerPort, Replica};
+use zk_wire::request::flags::EPHEMERAL;
 use zk_wire::{Op, Zxid};
 
 use super::client::ClientPhase;
@@ -278,6 +279,12 @@ impl SimWorld {
     /// Sends a request without waiting for the reply.
     pub fn send(&mut self, client: usize, request: RecordedRequest) {
         self.send_request(client, request);
+    }
+
+    /// Creates the ephemeral znode `/lock` and waits for the reply.
+    pub(super) fn acquire_lock(&mut self, client: usize) {
+        self.create(client, "/lock", EPHEMERAL);
+        assert!(self.await_replies(client), "no reply to the creation of /lock");
     }
 
     /// Creates a znode without waiting for the reply.

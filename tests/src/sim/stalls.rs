@@ -8,7 +8,6 @@ use super::{SimPlan, SimWorld};
 use crate::drive::model::TreeChange;
 use crate::history::RecordedRequest;
 
-const EPHEMERAL: i32 = 1;
 /// The size of each znode that makes a transfer take several slices.
 const LARGE_ZNODE_BYTES: usize = 60_000;
 
@@ -66,8 +65,7 @@ impl SimWorld {
         world.attach(0, leader);
         let delay_ms = world.rng.below(1_000) as i64;
         world.run_for(delay_ms);
-        world.create(0, "/lock", EPHEMERAL);
-        assert!(world.await_replies(0));
+        world.acquire_lock(0);
 
         world.disconnect(0);
         world.pause(followers[1], 4_400);

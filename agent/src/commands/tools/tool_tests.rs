@@ -67,6 +67,11 @@ fn damage(test: &TempDir, serial: u64, record: u64) -> u64 {
     offset
 }
 
+fn truncate_in_fifth_record(test: &TempDir, serial: u64) {
+    let file = fs::File::options().write(true).open(segment(test, serial)).unwrap();
+    file.set_len(crate::disk::log::segment::RECORDS_START + 4 * 80 + 40).unwrap();
+}
+
 fn findings(test: &TempDir) -> (bool, Vec<String>) {
     let mut lines = Vec::new();
     let mut last = (0, 0);
@@ -520,8 +525,6 @@ fn verify_and_a_start_agree_on_damaged_directories() {
 
 #[test]
 fn salvage_keeps_the_records_before_the_end_of_a_truncated_segment() {
-    // The fifth record of the segment is cut in half.
-    let size = crate::disk::log::segment::RECORDS_START + 4 * 80 + 40;
     for (serial, has_snapshot, last) in [(1, false, 4), (1, true, 30), (2, true, 14), (3, true, 24)]
     {
         let test = populated_dir();
@@ -529,12 +532,7 @@ fn salvage_keeps_the_records_before_the_end_of_a_truncated_segment() {
         if !has_snapshot {
             fs::remove_file(snapshot_path(&paths.data, Zxid(10))).unwrap();
         }
-        fs::File::options()
-            .write(true)
-            .open(segment(&test, serial))
-            .unwrap()
-            .set_len(size)
-            .unwrap();
+        truncate_in_fifth_record(&test, serial);
 
         let mut salvaged = RecordingReplayTarget::default();
         assert_eq!(salvage(&paths, &mut salvaged).unwrap(), Zxid(last), "segment {serial}");
@@ -547,8 +545,7 @@ fn salvage_keeps_the_records_before_the_end_of_a_truncated_segment() {
 fn the_tools_read_a_truncated_segment_and_do_not_advise_a_cut() {
     let test = populated_dir();
     let paths = DataPaths::new(test.path(), None);
-    let size = crate::disk::log::segment::RECORDS_START + 4 * 80 + 40;
-    fs::File::options().write(true).open(segment(&test, 1)).unwrap().set_len(size).unwrap();
+    truncate_in_fifth_record(&test, 1);
     fs::remove_file(snapshot_path(&paths.data, Zxid(10))).unwrap();
 
     let mut out = Vec::new();

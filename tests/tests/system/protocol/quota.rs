@@ -6,20 +6,6 @@ use zk_tests::record::{self, multi};
 use zk_wire::acl::perms;
 use zk_wire::{Acl, Code, Op, Reader};
 
-/// Lays a quota on a path and returns nothing; the parents of the limits are made on the way.
-fn set_quota(conn: &mut RawSession, path: &str, limits: &str) {
-    let mut at = "/zookeeper/quota".to_owned();
-    for name in path.split('/').skip(1) {
-        at = format!("{at}/{name}");
-        let code = conn.code(Op::CREATE, &record::create(&at, b"", 0));
-        assert!(code == Code::OK || code == Code::NODE_EXISTS);
-    }
-    let limits = record::create(&format!("{at}/zookeeper_limits"), limits.as_bytes(), 0);
-    conn.ok(Op::CREATE, &limits);
-    let stats = record::create(&format!("{at}/zookeeper_stats"), b"count=0,bytes=0", 0);
-    conn.ok(Op::CREATE, &stats);
-}
-
 fn usage(conn: &mut RawSession, path: &str) -> String {
     let data = conn.data(&format!("/zookeeper/quota{path}/zookeeper_stats")).0;
     String::from_utf8(data.expect("text")).expect("text")
@@ -33,7 +19,7 @@ fn usage_is_kept_in_silence() {
     let mut conn = RawSession::open(server.address());
     conn.ok(Op::CREATE, &record::create("/a", b"12345", 0));
     conn.ok(Op::CREATE, &record::create("/a/b", b"123", 0));
-    set_quota(&mut conn, "/a", "count=10,bytes=-1");
+    conn.set_quota("/a", "count=10,bytes=-1");
     assert_eq!(usage(&mut conn, "/a"), "count=2,bytes=8");
     let stats = "/zookeeper/quota/a/zookeeper_stats";
     let before = conn.stat(stats);
@@ -57,7 +43,7 @@ fn usage_is_counted_at_the_start() {
     let mut server = fixture::server();
     let mut conn = RawSession::open(server.address());
     conn.ok(Op::CREATE, &record::create("/a", b"12", 0));
-    set_quota(&mut conn, "/a", "count=10,bytes=100");
+    conn.set_quota("/a", "count=10,bytes=100");
     conn.ok(Op::CREATE, &record::create("/a/b", b"345", 0));
     server.restart();
     let mut conn = RawSession::open(server.address());
@@ -72,7 +58,7 @@ fn limits_warn_unless_enforced() {
     let server = fixture::server();
     let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
-    set_quota(&mut conn, "/a", "count=1,bytes=1=;byteHardLimit=1;countHardLimit=1");
+    conn.set_quota("/a", "count=1,bytes=1=;byteHardLimit=1;countHardLimit=1");
     conn.ok(Op::CREATE, &record::create("/a/b", b"12345", 0));
     conn.ok(Op::SET_DATA, &record::set_data("/a", Some(b"12345"), -1));
 }
@@ -85,8 +71,8 @@ fn hard_limits_hold_when_enforced() {
     let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     conn.create("/soft", 0);
-    set_quota(&mut conn, "/a", "count=-1,bytes=-1=;byteHardLimit=10;countHardLimit=3");
-    set_quota(&mut conn, "/soft", "count=1,bytes=1");
+    conn.set_quota("/a", "count=-1,bytes=-1=;byteHardLimit=10;countHardLimit=3");
+    conn.set_quota("/soft", "count=1,bytes=1");
     conn.ok(Op::CREATE, &record::create("/a/b", b"12345", 0));
     let long = record::create("/a/c", b"123456", 0);
     assert_eq!(conn.code(Op::CREATE, &long), Code::QUOTA_EXCEEDED);
@@ -110,8 +96,8 @@ fn the_deepest_quota_counts() {
     let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
     conn.create("/a/b", 0);
-    set_quota(&mut conn, "/a", "count=-1,bytes=-1=;countHardLimit=2");
-    set_quota(&mut conn, "/a/b", "count=-1,bytes=-1=;countHardLimit=9");
+    conn.set_quota("/a", "count=-1,bytes=-1=;countHardLimit=2");
+    conn.set_quota("/a/b", "count=-1,bytes=-1=;countHardLimit=9");
     assert_eq!(conn.code(Op::CREATE, &record::create("/a/x", b"", 0)), Code::QUOTA_EXCEEDED);
     conn.create("/a/b/x", 0);
     assert_eq!(usage(&mut conn, "/a/b"), "count=2,bytes=0");
@@ -142,7 +128,7 @@ fn a_quota_ends_with_its_limits() {
     let server = fixture::server_with(|options| options.line("enforceQuota=true"));
     let mut conn = RawSession::open(server.address());
     conn.create("/a", 0);
-    set_quota(&mut conn, "/a", "count=-1,bytes=-1=;countHardLimit=1");
+    conn.set_quota("/a", "count=-1,bytes=-1=;countHardLimit=1");
     assert_eq!(conn.code(Op::CREATE, &record::create("/a/x", b"", 0)), Code::QUOTA_EXCEEDED);
     for name in ["zookeeper_stats", "zookeeper_limits"] {
         let path = format!("/zookeeper/quota/a/{name}");
