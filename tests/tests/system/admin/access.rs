@@ -187,6 +187,23 @@ fn lists_of_long_paths_are_complete_across_batches() {
     }
 }
 
+/// Goal: no quota is skipped or repeated, whether a batch ends at its byte limit or its count.
+#[test]
+fn the_quota_list_is_complete_across_batches() {
+    let (_server, admin, mut conn) = standalone(&["forceSync=no"]);
+    let names: Vec<String> = (0..50).map(|index| format!("limited{index:02}")).collect();
+    for (index, name) in names.iter().enumerate() {
+        let padding_bytes = if index < 10 { 1_000_000 } else { 0 };
+        let path = format!("/{name}{}", "a".repeat(padding_bytes));
+        conn.create(&path, 0);
+        conn.set_quota(&path, "count=5,bytes=-1");
+    }
+    let text = admin.get("/api/quotas").text();
+    for name in &names {
+        assert_eq!(text.matches(name).count(), 1, "{name}");
+    }
+}
+
 #[test]
 fn a_reload_gives_the_admin_port_the_new_stores() {
     let files = TestCredentials::new();
