@@ -385,6 +385,50 @@ fn shared_java_options_neither_stop_the_server_nor_hide_its_data() {
     assert_eq!(config.data_dir().unwrap().unwrap(), state.path());
 }
 
+/// Goal: an overridden option selects the data directory only if an earlier release applied it.
+///
+/// Method: name three directories in random variables, each directly or in an option file, and put
+/// data into one of them.
+#[test]
+fn an_overridden_directory_is_used_only_if_a_release_used_it() {
+    for seed in 0..300 {
+        let mut rng = zk_core::hash::SeededRng::new(seed);
+        let root = tempfile::tempdir().unwrap();
+        let directories = ["a", "b", "c"].map(|name| root.path().join(name));
+        let mut positions = [(); 3].map(|()| rng.below(5) as usize);
+        positions.sort();
+
+        let mut environment = std::collections::BTreeMap::<&str, String>::new();
+        let mut used_by_2b9fb30 = None;
+        let mut used_by_36ea124 = None;
+        for (directory, position) in directories.iter().zip(positions) {
+            let (variable, is_shared) = zk_config::keys::OPTION_VARIABLES[position];
+            let mut flag = format!(" -Dzookeeper.dataDir={}", directory.display());
+            if rng.below(3) == 0 {
+                let file = directory.with_extension("options");
+                std::fs::write(&file, flag).unwrap();
+                flag = format!(" @{}", file.display());
+            } else {
+                used_by_36ea124 = Some(directory);
+                if !is_shared {
+                    used_by_2b9fb30 = Some(directory);
+                }
+            }
+            environment.entry(variable).or_default().push_str(&flag);
+        }
+        let with_data = &directories[rng.below(3) as usize];
+        std::fs::create_dir_all(with_data.join("zk-agent")).unwrap();
+        std::fs::write(with_data.join("zk-agent/log-1"), "").unwrap();
+
+        let variable = |name: &str| environment.get(name).cloned().unwrap_or_default();
+        let source = SettingsSource::of_java_options(variable);
+        let chosen = zk_config::ServerConfig::read(&source).unwrap().data_dir().unwrap();
+        let was_used = [used_by_2b9fb30, used_by_36ea124].contains(&Some(with_data));
+        let expected = if was_used { with_data } else { &directories[2] };
+        assert_eq!(chosen.as_ref(), Some(expected), "seed {seed}: {environment:?}");
+    }
+}
+
 fn source_with_flags(variable: &str, flags: &str) -> SettingsSource {
     let environment = |name: &str| if name == variable { flags.to_owned() } else { String::new() };
     SettingsSource {

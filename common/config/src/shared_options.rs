@@ -61,7 +61,9 @@ pub fn skip_unusable<T>(
 /// Returns the directory that holds the data, with a warning, if a shared option for `role` hides
 /// it by pointing to `named`.
 ///
-/// The candidates are the directories that overridden options name, followed by `default`.
+/// The candidates are the directories that earlier releases would have used, followed by `default`.
+/// Release 36ea124 applied the last literal option, and 2b9fb30 the last option that is not shared.
+/// Any other overridden option may name the directory of a different server.
 pub fn hidden_directory(
     values: &SettingValues,
     source: &SettingsSource,
@@ -70,18 +72,24 @@ pub fn hidden_directory(
     default: Option<PathBuf>,
 ) -> Option<PathBuf> {
     let key = role.key();
-    let mut options =
-        source.overrides.iter().rev().filter(|(name, _)| keys::key_from_option(name) == key);
-    let applied = options.next()?;
+    let sets_key = |(name, _): &&(String, String)| keys::key_from_option(name) == key;
+    let applied = source.overrides.iter().rfind(sets_key)?;
     if values.origin(key) != SettingOrigin::CommandLine || !source.shared_options.contains(applied)
     {
         return None;
     }
 
-    let overridden = options.filter_map(|(_, path)| std::path::absolute(path).ok());
+    let literal = source.literal_options.iter().rfind(sets_key);
+    let dedicated = source
+        .overrides
+        .iter()
+        .filter(sets_key)
+        .rfind(|option| !source.shared_options.contains(option));
+    let earlier =
+        literal.into_iter().chain(dedicated).filter_map(|(_, path)| std::path::absolute(path).ok());
     let mut hidden = None;
     let mut best_format = StoredDataFormat::of(role, named);
-    for candidate in overridden.chain(default) {
+    for candidate in earlier.chain(default) {
         let format = StoredDataFormat::of(role, &candidate);
         if format > best_format {
             (hidden, best_format) = (Some(candidate), format);

@@ -16,6 +16,8 @@ pub struct SettingsSource {
     pub overrides: Vec<(String, String)>,
     /// The `overrides` that may be meant for other programs, as in `JAVA_TOOL_OPTIONS`.
     pub shared_options: Vec<(String, String)>,
+    /// The options that appear in an environment variable as unquoted words.
+    pub literal_options: Vec<(String, String)>,
     /// The Java options in the environment that could not be added to `overrides`.
     pub ignored_options: Vec<IgnoredJavaOption>,
     /// The data directory to use if there is neither a configuration file nor a `dataDir` option.
@@ -37,6 +39,7 @@ impl SettingsSource {
         SettingsSource {
             overrides: options.properties,
             shared_options: options.shared,
+            literal_options: options.literal,
             ignored_options: options.ignored,
             ..SettingsSource::default()
         }

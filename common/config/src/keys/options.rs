@@ -55,6 +55,8 @@ pub struct JavaOptions {
     /// The `properties` that may be meant for other programs: a client's connection string, and the
     /// options that appear only in shared variables or option files.
     pub shared: Vec<(String, String)>,
+    /// The options that appear in a variable as unquoted words.
+    pub literal: Vec<(String, String)>,
     pub ignored: Vec<IgnoredJavaOption>,
     /// The `properties` that appear directly in a variable that is not shared.
     dedicated: Vec<(String, String)>,
@@ -95,6 +97,7 @@ impl JavaOptions {
         };
         let arguments =
             if is_shared { split_shared_flags(flags) } else { split_script_flags(flags) };
+        self.literal.extend(flags.split_whitespace().filter_map(property));
         if !is_shared {
             self.dedicated.extend(arguments.iter().map(String::as_str).filter_map(property));
         }
