@@ -160,7 +160,8 @@ impl IgnoredJavaOption {
 /// Splits a variable as Java does, unless quotes would merge a setting with another option.
 ///
 /// Release 36ea124 applied the settings between such quotes, which Docker's environment files and
-/// Compose's lists pass on literally.
+/// Compose's lists pass on literally. However, text in the quoted value of another option may be
+/// meant for another program, so it never grants access.
 fn split_shared_flags(flags: &str) -> Vec<String> {
     let is_setting =
         |word: &str| defined_property(word).is_some_and(|(name, _)| has_server_prefix(name));
@@ -170,7 +171,28 @@ fn split_shared_flags(flags: &str) -> Vec<String> {
         argument.split_whitespace().any(is_setting)
             && argument.split_whitespace().skip(1).any(is_option)
     });
-    if merges_options { split_script_flags(flags) } else { arguments }
+    if !merges_options {
+        return arguments;
+    }
+
+    // An argument is not a substring of the variable if a quote was removed from its middle.
+    let nested_grants: Vec<&str> = arguments
+        .iter()
+        .filter(|argument| !flags.contains(argument.as_str()))
+        .flat_map(|argument| argument.split_whitespace().skip(1))
+        .filter(|word| is_permissive(word))
+        .collect();
+    let mut words = split_script_flags(flags);
+    words.retain(|word| {
+        arguments.contains(word) || !nested_grants.contains(&word.trim_end_matches(QUOTES))
+    });
+    words
+}
+
+/// Returns whether an option sets an access control key that is safe to ignore.
+fn is_permissive(option: &str) -> bool {
+    let key = defined_property(option).and_then(|(name, _)| super::find(key_from_option(name)));
+    key.is_some_and(|key| key.is_permissive)
 }
 
 fn has_server_prefix(name: &str) -> bool {
@@ -229,10 +251,30 @@ mod tests {
             ("'-Xms1g -Dzookeeper.dataDir=/a -Xmx1g'", vec!["/a"]),
             ("'-Dzookeeper.sslQuorum=false -Xmx1g'", vec![]),
             ("-XX:OnError='report -Dx=1' -Dzookeeper.superUser='a - b'", vec!["a - b"]),
+            ("-Dzookeeper.superUser=a -Dchild='-Xmx1g -Dzookeeper.superUser=b'", vec!["a"]),
+            ("-Dzookeeper.superUser=a -Dchild='-Xmx1g -Dzookeeper.superUser=a'", vec!["a"]),
         ] {
             let all = JavaOptions::of_variable("JAVA_TOOL_OPTIONS", flags).properties;
             let values: Vec<_> = all.iter().map(|(_, value)| value.as_str()).collect();
             assert_eq!(values, expected, "{flags}");
+        }
+    }
+
+    #[test]
+    fn the_value_of_another_option_grants_no_access_and_loses_no_protection() {
+        let keys =
+            crate::keys::all().filter(|key| key.decides.is_some() && !key.name.contains('*'));
+        for key in keys {
+            for quote in QUOTES {
+                let inner = format!("{quote}-Xms1g -Dzookeeper.{}=1 -Xmx1g{quote}", key.name);
+                let enclosed = JavaOptions::of_variable("JAVA_TOOL_OPTIONS", &inner);
+                assert_eq!(enclosed.properties.len(), 1, "{inner}");
+
+                let flags = format!("-Dchild.options={inner}");
+                let nested = JavaOptions::of_variable("JAVA_TOOL_OPTIONS", &flags);
+                assert_eq!(nested.properties.is_empty(), key.is_permissive, "{flags}");
+                assert_eq!(nested.ignored.len(), usize::from(key.is_permissive), "{flags}");
+            }
         }
     }
 
