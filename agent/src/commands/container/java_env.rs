@@ -43,6 +43,7 @@ pub fn check(
     let mut visited = BTreeSet::new();
     let mut all_commands = Vec::new();
     let mut protections = Vec::new();
+    let mut has_unknown_script = false;
     while let Some((script, usage)) = pending.pop_front() {
         if !visited.insert((script.clone(), usage)) {
             continue;
@@ -76,7 +77,9 @@ pub fn check(
                 matching_files(&directory.join(if is_known { path.as_str() } else { file_name }));
             if !is_known {
                 let problem = format!("{name}: cannot determine the location of an included file");
-                if usage == FileUse::ServerFlags && !files.iter().any(|file| file.is_file()) {
+                let is_missing = !files.iter().any(|file| file.is_file());
+                has_unknown_script |= is_missing && usage == FileUse::Script;
+                if is_missing && usage == FileUse::ServerFlags {
                     return Err(format!(
                         "{problem}; use its absolute path, or remove the line and {REMEDY}"
                     ));
@@ -118,9 +121,8 @@ pub fn check(
 
     // This comes last, because any of the scripts could assign a variable that a value refers to.
     for (name, key, value) in &protections {
-        if environment_value(value, &all_commands, environment)
-            .is_none_or(|known| applied.lacks(key, known))
-        {
+        let resolved = environment_value(value, &all_commands, environment);
+        if has_unknown_script || resolved.is_none_or(|known| applied.lacks(key, known)) {
             return Err(format!(
                 "{name} sets {key}, but the container does not apply this file; {REMEDY}"
             ));
@@ -278,6 +280,36 @@ mod tests {
         for value in ["${REQUIRED:-true}", "$REQUIRED", "$(cat $OTHER/required)"] {
             check_with("JVMFLAGS=OPTION", "", &format!("{LOGIN}={value}")).unwrap_err();
         }
+    }
+
+    #[test]
+    fn a_file_is_examined_if_a_filter_or_a_redirection_reads_it() {
+        for reader in [
+            "grep -v '^#' FILE | xargs",
+            "sed -e '/^$/d' -e 's/#.*//' $ZOOCFGDIR/jvm.options",
+            "awk '{print $1}' FILE 2>/dev/null",
+            "xargs < FILE",
+            "while read line; do echo $line; done <FILE",
+        ] {
+            let script = format!("JVMFLAGS=$({reader})");
+            check_with(&script, "", &format!("{LOGIN}=true")).expect_err(reader);
+            assert_eq!(check_with(&script, "", "-Xmx1g").expect(reader).len(), 1, "{reader}");
+
+            let script = format!("export $({reader}); JVMFLAGS={LOGIN}=${{REQUIRED:-false}}");
+            check_with(&script, "", "REQUIRED=true").expect_err(reader);
+            check_with(&script, "", "OTHER=true").expect(reader);
+        }
+    }
+
+    #[test]
+    fn a_script_that_cannot_be_located_may_assign_any_variable() {
+        let option = format!("{LOGIN}=${{REQUIRED:-false}}");
+        let script = ". $UNKNOWN/site.env; JVMFLAGS=OPTION";
+        check_with(script, "", &option).unwrap_err();
+        check_with(script, &format!("{LOGIN}=false"), &option).unwrap();
+        check_with(script, "", &format!("{LOGIN}=false")).unwrap();
+        check_with(". $ZOOCFGDIR/missing.env; JVMFLAGS=OPTION", "", &option).unwrap();
+        check_with(". $UNKNOWN/jvm.options; JVMFLAGS=OPTION", "", &option).unwrap();
     }
 
     #[test]

@@ -1,10 +1,15 @@
 //! Finds the files that a shell script sources or reads, without running it.
 
+use std::path::Path;
+
 use super::EnvVariables;
 use super::shell_syntax::{ShellCommand, assignment};
 
 /// The words that can precede a command or an assignment.
 const KEYWORDS: [&str; 9] = ["if", "then", "elif", "else", "do", "{", "!", "export", "readonly"];
+
+/// The commands with which scripts select lines from a file.
+const TEXT_FILTERS: [&str; 8] = ["awk", "cut", "egrep", "grep", "head", "paste", "sed", "tail"];
 
 /// The kernel's files from which scripts calculate a heap size. They cannot contain Java options.
 const MEMORY_FILES: [&str; 4] = ["memory.max", "memory.high", "memory.limit_in_bytes", "meminfo"];
@@ -39,6 +44,8 @@ pub fn find(script: &[ShellCommand], variables: &mut EnvVariables) -> Vec<(Strin
                 continue;
             }
             _ => {
+                let inputs = input_files(&words, variables);
+                files.extend(inputs.into_iter().map(|path| (path, FileUse::OtherData)));
                 for (name, value) in words.iter().copied().map_while(assignment) {
                     variables.insert(name.to_owned(), expand(value, variables));
                 }
@@ -58,6 +65,18 @@ pub fn find(script: &[ShellCommand], variables: &mut EnvVariables) -> Vec<(Strin
         }
     }
     files
+}
+
+/// Returns the files that a text filter or an input redirection reads. Only the absolute paths of
+/// existing files are returned, because an operand may also be a pattern.
+fn input_files(words: &[&str], variables: &EnvVariables) -> Vec<String> {
+    let is_filter = words.first().is_some_and(|program| TEXT_FILTERS.contains(program));
+    words
+        .windows(2)
+        .filter(|pair| pair[0] == "<" || (is_filter && !pair[0].ends_with('>')))
+        .map(|pair| expand(pair[1], variables))
+        .filter(|path| path.starts_with('/') && Path::new(path).is_file())
+        .collect()
 }
 
 /// Returns whether a variable holds the server's options, or is a whole word among them.
