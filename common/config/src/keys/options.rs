@@ -161,11 +161,10 @@ impl IgnoredJavaOption {
 ///
 /// Release 36ea124 applied the settings between such quotes, which Docker's environment files and
 /// Compose's lists pass on literally. However, text in the quoted value of another option may be
-/// meant for another program, so it never grants access.
+/// meant for another program, so it is dropped if it may relax access control.
 fn split_shared_flags(flags: &str) -> Vec<String> {
     let is_setting =
         |word: &str| defined_property(word).is_some_and(|(name, _)| has_server_prefix(name));
-    let is_option = |word: &str| word.starts_with("-D") || word.starts_with("-X");
     let arguments = split_jvm_options(flags);
     let merges_options = arguments.iter().any(|argument| {
         argument.split_whitespace().any(is_setting)
@@ -175,12 +174,11 @@ fn split_shared_flags(flags: &str) -> Vec<String> {
         return arguments;
     }
 
-    // An argument is not a substring of the variable if a quote was removed from its middle.
     let nested_grants: Vec<&str> = arguments
         .iter()
-        .filter(|argument| !flags.contains(argument.as_str()))
+        .filter(|argument| !is_quoted_list(argument, flags))
         .flat_map(|argument| argument.split_whitespace().skip(1))
-        .filter(|word| is_permissive(word))
+        .filter(|word| may_relax_access(word))
         .collect();
     let mut words = split_script_flags(flags);
     words.retain(|word| {
@@ -189,10 +187,28 @@ fn split_shared_flags(flags: &str) -> Vec<String> {
     words
 }
 
-/// Returns whether an option sets an access control key that is safe to ignore.
-fn is_permissive(option: &str) -> bool {
-    let key = defined_property(option).and_then(|(name, _)| super::find(key_from_option(name)));
-    key.is_some_and(|key| key.is_permissive)
+/// Returns whether an argument of `flags` looks like several options in one pair of quotes, rather
+/// than a single option whose value contains other options.
+fn is_quoted_list(argument: &str, flags: &str) -> bool {
+    let first = argument.split(char::is_whitespace).next().unwrap_or_default();
+    let follows_quote = QUOTES.iter().any(|quote| flags.contains(&format!("{quote}{first}")));
+    let has_option_value = defined_property(first).is_some_and(|(_, value)| is_option(value));
+    follows_quote && !has_option_value
+}
+
+/// Returns whether an option grants access, resets a protection or names an option file.
+fn may_relax_access(option: &str) -> bool {
+    let Some((name, value)) = defined_property(option) else {
+        return option_file(option).is_some();
+    };
+    super::find(key_from_option(name)).is_some_and(|key| {
+        key.is_permissive
+            || (key.decides == Some(SettingRiskArea::Access) && key.defaults_to(value))
+    })
+}
+
+fn is_option(word: &str) -> bool {
+    word.starts_with("-D") || word.starts_with("-X")
 }
 
 fn has_server_prefix(name: &str) -> bool {
@@ -253,6 +269,9 @@ mod tests {
             ("-XX:OnError='report -Dx=1' -Dzookeeper.superUser='a - b'", vec!["a - b"]),
             ("-Dzookeeper.superUser=a -Dchild='-Xmx1g -Dzookeeper.superUser=b'", vec!["a"]),
             ("-Dzookeeper.superUser=a -Dchild='-Xmx1g -Dzookeeper.superUser=a'", vec!["a"]),
+            ("'-Dchild=-Xms1g -Dzookeeper.skipACL=yes -Xmx1g'", vec![]),
+            ("'-Xms1g -Dname='a' -Dzookeeper.skipACL=yes -Xmx1g'", vec!["yes"]),
+            ("-Dchild='-Xms1g -Dzookeeper.sessionRequireClientSASLAuth=false -Xmx1g'", vec![]),
         ] {
             let all = JavaOptions::of_variable("JAVA_TOOL_OPTIONS", flags).properties;
             let values: Vec<_> = all.iter().map(|(_, value)| value.as_str()).collect();
@@ -276,6 +295,12 @@ mod tests {
                 assert_eq!(nested.ignored.len(), usize::from(key.is_permissive), "{flags}");
             }
         }
+    }
+
+    #[test]
+    fn an_option_file_in_the_value_of_another_option_is_not_read() {
+        let words = split_shared_flags("@own -Dchild='-Xms1g -Djute.a=1 @nested'");
+        assert_eq!(words, ["@own", "-Dchild='-Xms1g", "-Djute.a=1"]);
     }
 
     #[test]
