@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use zk_config::names;
 
 use super::applied_settings::ConfigWithJavaOptions;
-use super::script_includes::{self, FileUse};
+use super::script_includes::{self, FileUse, is_resolved};
 use super::shell_syntax::{self, ShellCommand};
 use super::{EnvVariables, mounted_file};
 use crate::settings::keys::{self, key_from_option};
@@ -20,6 +20,9 @@ const SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 const REMEDY: &str = "copy its -D options to the environment variable SERVER_JVMFLAGS";
 const JAAS_REMEDY: &str =
     "add java.security.auth.login.config=/path to $ZOO_CFG_EXTRA, or to zoo.cfg if it is mounted";
+
+/// A larger file that a script only reads as data, such as a log, is skipped with a warning.
+const DATA_FILE_BYTES_MAX: u64 = 256 << 10;
 
 /// The keys that the server can refuse because it has no JAAS file.
 const KEYS_NEEDING_JAAS: [&str; 3] = [names::REQUIRE_SASL, "enforce.auth.schemes", BETWEEN_SERVERS];
@@ -48,12 +51,17 @@ pub fn check(
         if !visited.insert((script.clone(), usage)) {
             continue;
         }
+        let name = script.display();
+        let is_large = script.metadata().is_ok_and(|file| file.len() > DATA_FILE_BYTES_MAX);
+        if is_large && usage == FileUse::OtherData {
+            warnings.push(format!("{name} is too large to be checked for Java options"));
+            continue;
+        }
         let text = match mounted_file::read(&script) {
             Ok(Some(text)) => text,
             Err(error) if usage != FileUse::OtherData => return Err(error),
             Ok(None) | Err(_) => continue,
         };
-        let name = script.display();
         let commands = shell_syntax::commands(&text);
         let mut words = server_words(&commands);
         let mut includes = if usage == FileUse::Script {
@@ -123,16 +131,26 @@ pub fn check(
     for (name, key, value) in &protections {
         let resolved = environment_value(value, &all_commands, environment);
         if has_unknown_script || resolved.is_none_or(|known| applied.lacks(key, known)) {
-            return Err(format!(
-                "{name} sets {key}, but the container does not apply this file; {REMEDY}"
-            ));
+            return Err(describe_missing_protection(name, key, value));
         }
     }
     Ok(warnings)
 }
 
+fn describe_missing_protection(file: &str, key: &str, value: &str) -> String {
+    let refusal =
+        format!("{file} sets {key}, but the container does not apply this file; {REMEDY}");
+    if !value.contains('$') {
+        return refusal;
+    }
+    format!(
+        "{refusal} (the value depends on the environment or on other files, so give the intended \
+         value explicitly, even if it is false)"
+    )
+}
+
 /// Resolves `$NAME`, `${NAME}` or `${NAME:-default}`, given without the closing brace. Returns
-/// `None` for any other value, and for a variable that `scripts` might assign.
+/// `None` for any other value, and for a variable that `scripts` might change.
 fn environment_value<'a>(
     value: &'a str,
     scripts: &[ShellCommand],
@@ -140,9 +158,9 @@ fn environment_value<'a>(
 ) -> Option<&'a str> {
     let reference = value.strip_prefix('$')?.trim_start_matches('{');
     let (name, default) = reference.split_once(":-").unwrap_or((reference, ""));
-    let may_change = scripts.iter().any(|command| command.may_assign(name));
     let given = environment.get(name).filter(|given| !given.is_empty());
     let resolved = given.map_or(default, String::as_str);
+    let may_change = scripts.iter().any(|command| command.may_change(name, resolved));
     (!resolved.is_empty() && !may_change).then_some(resolved)
 }
 
@@ -158,11 +176,6 @@ pub fn describe_refusal(refusal: &SettingError, text: &str) -> String {
         );
     }
     refusal.to_string()
-}
-
-/// Returns whether a path is absolute and contains no unknown variable.
-fn is_resolved(path: &str) -> bool {
-    path.starts_with('/') && !path.contains('$')
 }
 
 /// Expands the wildcards `*` and `?` in a path.
@@ -288,6 +301,8 @@ mod tests {
             "grep -v '^#' FILE | xargs",
             "sed -e '/^$/d' -e 's/#.*//' $ZOOCFGDIR/jvm.options",
             "awk '{print $1}' FILE 2>/dev/null",
+            "LC_ALL=C /bin/grep -hv '^#' $ZOOCFGDIR/*.options",
+            "for file in /missing $ZOOCFGDIR/*.options; do /bin/cat $file; done",
             "xargs < FILE",
             "while read line; do echo $line; done <FILE",
         ] {
@@ -297,15 +312,28 @@ mod tests {
 
             let script = format!("export $({reader}); JVMFLAGS={LOGIN}=${{REQUIRED:-false}}");
             check_with(&script, "", "REQUIRED=true").expect_err(reader);
-            check_with(&script, "", "OTHER=true").expect(reader);
+            check_with(&script, "", "REQUIRED=false\nOTHER=true").expect(reader);
+
+            let script = format!("CLIENT_JVMFLAGS=$({reader})");
+            check_with(&script, "", &format!("{LOGIN}=true")).expect(reader);
         }
+    }
+
+    #[test]
+    fn a_large_file_is_skipped_unless_it_supplies_the_flags() {
+        let text = format!("{LOGIN}=true {}", "x".repeat(DATA_FILE_BYTES_MAX as usize));
+        for script in ["tail FILE", "cat FILE"] {
+            let warnings = check_with(script, "", &text).unwrap();
+            assert!(warnings.iter().any(|warning| warning.contains("too large")), "{warnings:?}");
+        }
+        check_with("JVMFLAGS=$(cat FILE)", "", &text).unwrap_err();
     }
 
     #[test]
     fn a_script_that_cannot_be_located_may_assign_any_variable() {
         let option = format!("{LOGIN}=${{REQUIRED:-false}}");
         let script = ". $UNKNOWN/site.env; JVMFLAGS=OPTION";
-        check_with(script, "", &option).unwrap_err();
+        assert!(check_with(script, "", &option).unwrap_err().contains("even if it is false"));
         check_with(script, &format!("{LOGIN}=false"), &option).unwrap();
         check_with(script, "", &format!("{LOGIN}=false")).unwrap();
         check_with(". $ZOOCFGDIR/missing.env; JVMFLAGS=OPTION", "", &option).unwrap();

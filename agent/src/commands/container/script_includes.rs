@@ -1,15 +1,14 @@
 //! Finds the files that a shell script sources or reads, without running it.
 
-use std::path::Path;
-
 use super::EnvVariables;
 use super::shell_syntax::{ShellCommand, assignment};
 
 /// The words that can precede a command or an assignment.
 const KEYWORDS: [&str; 9] = ["if", "then", "elif", "else", "do", "{", "!", "export", "readonly"];
 
-/// The commands with which scripts select lines from a file.
-const TEXT_FILTERS: [&str; 8] = ["awk", "cut", "egrep", "grep", "head", "paste", "sed", "tail"];
+/// The commands with which scripts read all or part of a file.
+const TEXT_FILTERS: [&str; 9] =
+    ["awk", "cat", "cut", "egrep", "grep", "head", "paste", "sed", "tail"];
 
 /// The kernel's files from which scripts calculate a heap size. They cannot contain Java options.
 const MEMORY_FILES: [&str; 4] = ["memory.max", "memory.high", "memory.limit_in_bytes", "meminfo"];
@@ -26,7 +25,11 @@ pub enum FileUse {
 /// `variables`.
 pub fn find(script: &[ShellCommand], variables: &mut EnvVariables) -> Vec<(String, FileUse)> {
     let mut files = Vec::new();
+    let uses_client_flags = feeds_server("CLIENT_JVMFLAGS", script);
     for command in script {
+        if command.target == "CLIENT_JVMFLAGS" && !uses_client_flags {
+            continue;
+        }
         let words: Vec<_> = command
             .words
             .iter()
@@ -67,16 +70,26 @@ pub fn find(script: &[ShellCommand], variables: &mut EnvVariables) -> Vec<(Strin
     files
 }
 
-/// Returns the files that a text filter or an input redirection reads. Only the absolute paths of
-/// existing files are returned, because an operand may also be a pattern.
+/// Returns the paths that a text filter or an input redirection may read. An operand can also be a
+/// regular expression, so only resolved paths are returned.
 fn input_files(words: &[&str], variables: &EnvVariables) -> Vec<String> {
-    let is_filter = words.first().is_some_and(|program| TEXT_FILTERS.contains(program));
-    words
-        .windows(2)
-        .filter(|pair| pair[0] == "<" || (is_filter && !pair[0].ends_with('>')))
-        .map(|pair| expand(pair[1], variables))
-        .filter(|path| path.starts_with('/') && Path::new(path).is_file())
-        .collect()
+    let program = words.iter().find(|word| assignment(word).is_none());
+    let program_name = program.and_then(|path| path.rsplit('/').next());
+    let is_filter = program_name.is_some_and(|name| TEXT_FILTERS.contains(&name));
+    let mut paths = Vec::new();
+    for (previous, word) in words.iter().zip(words.iter().skip(1)) {
+        let is_operand = is_filter && Some(word) != program && !previous.ends_with('>');
+        if is_operand || *previous == "<" {
+            paths.extend(expand(word, variables).split_whitespace().map(str::to_owned));
+        }
+    }
+    paths.retain(|path| is_resolved(path));
+    paths
+}
+
+/// Returns whether a path is absolute and contains no unknown variable.
+pub fn is_resolved(path: &str) -> bool {
+    path.starts_with('/') && !path.contains('$')
 }
 
 /// Returns whether a variable holds the server's options, or is a whole word among them.

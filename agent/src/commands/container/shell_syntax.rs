@@ -28,9 +28,11 @@ impl ShellCommand {
         assigned
     }
 
-    /// Returns whether the command mentions the variable `name` other than to expand it.
-    pub fn may_assign(&self, name: &str) -> bool {
-        self.words.iter().any(|word| {
+    /// Returns whether the command mentions the variable `name` other than to expand it or to
+    /// assign `value` to it.
+    pub fn may_change(&self, name: &str, value: &str) -> bool {
+        let unchanged = format!("{name}={value}");
+        self.words.iter().filter(|word| **word != unchanged).any(|word| {
             word.match_indices(name).any(|(start, _)| {
                 let before = &word[..start];
                 let after = &word[start + name.len()..];
