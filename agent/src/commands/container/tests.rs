@@ -25,7 +25,11 @@ impl TestVolume {
         }
         let host =
             ContainerHost { name: host.to_owned(), addresses: vec!["10.0.0.7".parse().unwrap()] };
-        prepare(&variables, &host)
+        let prepared = prepare(&variables, &host)?;
+        if let Some(created) = &prepared.runtime_directory {
+            assert!(created.starts_with(&self.0), "{created:?} is outside the test's directory");
+        }
+        Ok(prepared)
     }
 
     /// Prepares a server from variables in the form `NAME=value|NAME=value`.
@@ -206,7 +210,8 @@ fn clients_authenticate_by_users_of_variables() {
 fn a_file_goes_before_variables() {
     let volume = TestVolume::new();
     fs::create_dir_all(volume.0.path().join("c")).unwrap();
-    fs::write(volume.0.path().join("c/zoo.cfg"), "dataDir=/data\n").unwrap();
+    let config = format!("dataDir={}\n", volume.0.path().join("mounted").display());
+    fs::write(volume.0.path().join("c/zoo.cfg"), config).unwrap();
     let prepared = volume.prepare(&[("ZOO_TICK_TIME", "nonsense")], "box").unwrap();
     assert_eq!(prepared.config, volume.0.path().join("c/zoo.cfg"));
     assert!(!volume.0.path().join("d").exists());
