@@ -12,6 +12,7 @@ pub const SERVER_STOPPING: &str = "server: stopping";
 pub const SETTINGS_RELOADED: &str = "settings: reloaded";
 pub const NEEDS_RESTART: &str = "settings: needs_restart";
 pub const RELOAD_REFUSED: &str = "settings: reload_refused";
+pub const LONG_LIST: &str = "server: long_list";
 pub const SERVER_STALLED: &str = "server: stalled";
 pub const SNAPSHOT_FAILED: &str = "server: snapshot_failed";
 pub const SLOW_SYNC: &str = "disk: slow_sync";

@@ -12,6 +12,7 @@ use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::{Op, Reader, path};
 
 use super::traffic::read_request_path;
+use crate::log_events::LONG_LIST;
 
 /// The warning threshold, which is three quarters of the default `jute.maxbuffer`. Clients keep
 /// that default even if the server's limit is raised.
@@ -69,7 +70,7 @@ impl LongChildListMonitor {
         if bytes >= WARNING_BYTES && self.should_warn(number, now_ms) {
             self.warnings += 1;
             log::warn!(
-                "server: long_list path={:?} children={children} bytes={bytes} (most clients \
+                "{LONG_LIST} path={:?} children={children} bytes={bytes} (most clients \
                  cannot list more than 1 MB; delete children, or raise jute.maxbuffer on the \
                  clients)",
                 truncate_path(path)

@@ -16,6 +16,7 @@ pub const EVENTS: &[(u128, &str)] = &[
     (0x14202f89_77ea5544_b9e9efcb_f982d1bb, log_events::NEEDS_RESTART),
     (0x6425120b_43c65e08_a98d2398_1f0fd9cd, log_events::RELOAD_REFUSED),
     (0xb964b50f_77ae56cd_96bfbbd3_7182ac17, log_events::SERVER_STALLED),
+    (0xe8155b48_5b3a4d65_b398d58a_159cbce5, log_events::LONG_LIST),
     (0x9b0e7c8d_8dd8594c_882a80ee_f7b47ec6, log_events::SNAPSHOT_FAILED),
     (0x41e75321_15c45567_9caaf7f3_b7ba1e7d, log_events::SNAPSHOT_TAKEN),
     (0xa98a1611_75295444_a61413c9_07199775, log_events::SLOW_SYNC),
