@@ -8,6 +8,7 @@ use zk_config::password::{PasswordFile, PasswordFilePart};
 
 use crate::base::duration;
 use crate::base::failure::{CommandFailure, EXIT_CODES, Result};
+use crate::cli::notes;
 use crate::commands::{
     acl, backup, bench, cluster, config, context, create, debug, demo, diff, digest, du, edit,
     elect, ephemerals, export, find, get, health, history, import, lock, log_level, ls, migrate,
@@ -195,7 +196,7 @@ pub enum CliCommand {
     /// Find znodes by name, data, kind or size
     Find(find::FindArgs),
     /// Print the data of a znode
-    #[command(alias = "cat")]
+    #[command(alias = "cat", after_help = notes::GET)]
     Get(get::GetArgs),
     /// Set the data of a znode
     #[command(alias = "put")]
@@ -204,9 +205,10 @@ pub enum CliCommand {
     #[command(aliases = ["mkdir", "touch"])]
     Create(create::CreateArgs),
     /// Edit the data of a znode in $VISUAL or $EDITOR
+    #[command(after_help = notes::EDIT)]
     Edit(edit::EditArgs),
     /// Delete znodes, or entire subtrees with -R
-    #[command(alias = "del")]
+    #[command(alias = "del", after_help = notes::RM)]
     Rm(rm::RmArgs),
     /// Print the metadata (stat) of a znode
     #[command(alias = "exists")]
@@ -218,28 +220,34 @@ pub enum CliCommand {
     #[command(subcommand)]
     Quota(quota::QuotaCommand),
     /// Print changes to a znode and its descendants as they happen
+    #[command(after_help = notes::WATCH)]
     Watch(watch::WatchArgs),
     /// Wait for a znode to exist, be deleted or contain given data, or wait for a quorum
     Wait(wait::WaitArgs),
     /// Run the operations in a file as one transaction
     Multi(multi::MultiArgs),
     /// Export a subtree as JSON lines
+    #[command(after_help = notes::EXPORT)]
     Export(export::ExportArgs),
     /// Create znodes from an export file
+    #[command(after_help = notes::IMPORT)]
     Import(import::ImportArgs),
     /// Show who changed a znode, or print its earlier contents
     History(history::HistoryArgs),
     /// Restore deleted znodes
     Undelete(undelete::UndeleteArgs),
     /// Copy a subtree within an ensemble or to another ensemble
+    #[command(after_help = notes::COPY)]
     Cp(copy::CopyArgs),
     /// Move a subtree within an ensemble or to another ensemble
+    #[command(after_help = notes::COPY)]
     Mv(copy::CopyArgs),
     /// Compare two subtrees, which may be in different ensembles
     Diff(diff::DiffArgs),
     /// Show the znode count and data size of each subtree
     Du(du::DuArgs),
     /// List the connected sessions, or end a session
+    #[command(after_help = notes::SESSIONS)]
     Sessions(sessions::SessionsArgs),
     /// List ephemeral znodes and the sessions that own them
     Ephemerals(ephemerals::EphemeralsArgs),
@@ -248,18 +256,19 @@ pub enum CliCommand {
     /// Join a leader election, and run a command once elected
     Elect(elect::ElectArgs),
     /// Check the health of each server
-    #[command(aliases = ["ping", "status"])]
+    #[command(aliases = ["ping", "status"], after_help = notes::HEALTH)]
     Health(health::HealthArgs),
     /// Check whether a server can be stopped without losing the quorum
+    #[command(after_help = notes::SAFE_TO_STOP)]
     SafeToStop(safe_to_stop::SafeToStopArgs),
     /// Set up, change and recover an ensemble
-    #[command(subcommand)]
+    #[command(subcommand, after_help = notes::CLUSTER)]
     Cluster(cluster::ClusterCommand),
     /// Run a demo ensemble on this host
     #[command(subcommand)]
     Demo(demo::DemoCommand),
     /// Migrate this host's server from ZooKeeper, or roll the migration back
-    #[command(subcommand)]
+    #[command(subcommand, after_help = notes::MIGRATE)]
     Migrate(migrate::MigrateCommand),
     /// Create and check TLS certificates, and enable TLS
     #[command(subcommand)]
@@ -276,8 +285,10 @@ pub enum CliCommand {
     /// Print the ensemble's dynamic configuration
     Config(config::ConfigArgs),
     /// Show server load, slow requests, or the busiest paths, subtrees, clients or hosts
+    #[command(after_help = notes::TOP)]
     Top(top::TopArgs),
     /// Browse znodes, sessions and servers in a full-screen terminal interface
+    #[command(after_help = notes::UI)]
     Ui(ui::UiArgs),
     /// Show or change the log level of running servers
     LogLevel(log_level::LogLevelArgs),
@@ -285,10 +296,13 @@ pub enum CliCommand {
     #[command(subcommand)]
     Debug(debug::DebugCommand),
     /// Back up a running server or ensemble to a file
+    #[command(after_help = notes::BACKUP)]
     Backup(backup::BackupArgs),
     /// Replace all data on a standalone server with a backup
+    #[command(after_help = notes::RESTORE)]
     Restore(restore::RestoreArgs),
     /// Measure throughput and latency
+    #[command(after_help = notes::BENCH)]
     Bench(bench::BenchArgs),
     /// Send a four-letter word, such as mntr, to the servers
     Word(word::FourLetterArgs),

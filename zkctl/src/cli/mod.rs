@@ -3,6 +3,7 @@
 
 pub mod args;
 pub mod help;
+mod notes;
 pub mod parse;
 pub mod manual;
 pub mod dispatch;
