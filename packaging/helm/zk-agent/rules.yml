@@ -1,4 +1,5 @@
-# Recording and alert rules for zk-agent. docs/MONITORING.md explains each alert.
+# Recording and alert rules for zk-agent. An alert's description has two paragraphs: what it means, and what to do.
+# docs/reference/alerts.md is generated from the annotations.
 #
 # Targets belong to the same ensemble if their namespace, job and ensemble labels match. Each label is optional, so one
 # job per ensemble is enough. Metrics with ZooKeeper's names are joined with zk_agent_build_info, so that other
@@ -41,7 +42,12 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has no leader, or no server is responding"
           description: >-
-            Clients cannot write. Request /health/ready?verbose on a running server to see which voters are missing.
+            The ensemble has had no leader for 30 seconds, or none of its servers has responded in that time. Clients
+            cannot write.
+
+            Request `/health/ready?verbose` on a running server to see which voters it cannot reach. Start those servers
+            or fix the network. Do not delete any data.
+          manual: docs/guides/troubleshoot-the-quorum.md
 
       - alert: ZkAgentSeveralLeaders
         expr: |
@@ -52,8 +58,10 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} leaders"
           description: >-
-            Compare the output of zkctl members on each server. If these are separate ensembles, give each a different
-            value for the ensemble label.
+            More than one server has been acting as leader for 2 minutes.
+
+            Check whether two ensembles have the same Prometheus labels, which is the usual cause. If so, give them
+            different labels. If not, run `zkctl members` on each server to find out where the memberships differ.
 
       # Ensembles with one or two voters are excluded, because they can never tolerate a failure.
       - alert: ZkAgentNoFaultTolerance
@@ -62,7 +70,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} will lose its quorum if one more voter fails"
-          description: Do not restart any running server. Run zkctl cluster status and bring the missing members back.
+          description: >-
+            For 5 minutes, the ensemble has been one voter failure away from losing its quorum. The rule assumes a
+            simple majority quorum, without groups or weights, and ignores ensembles with fewer than three voters.
+
+            Pause any rolling restart, and bring the missing members back.
 
       - alert: ZkAgentServerDown
         expr: zk_agent:up == 0
@@ -70,7 +82,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}"
-          description: Run systemctl status zk-agent on the host. If the server is running, check /health/ready?verbose.
+          description: >-
+            Scrapes have been failing for 1 minute. The server is down, unreachable, stalled or still loading its data.
+
+            Run `systemctl status zk-agent` on its host. If the server is running, check `/health/ready?verbose` and
+            then the firewall.
+          manual: docs/guides/troubleshoot-startup.md
 
       - alert: ZkAgentMemberMissing
         expr: max by (namespace, job, ensemble, sid) (zk_agent_member_up) == 0
@@ -78,7 +95,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Server {{ $labels.sid }} of {{ $labels.job }} is not in sync with the leader"
-          description: Start the server if it is stopped. Otherwise, check its log for connection errors.
+          description: >-
+            A member has been out of sync with the leader for 1 minute.
+
+            Start the member if it is stopped. If it is running, it may still be catching up. If the alert persists,
+            look for `peers: not_reached` or `peers: refused` in the logs of the member and the leader.
+          manual: docs/guides/troubleshoot-the-quorum.md
 
       - alert: ZkAgentNotReady
         expr: zk_agent_ready == 0
@@ -86,7 +108,10 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is running but not ready"
-          description: Request /health/ready?verbose to see which check fails and why.
+          description: >-
+            A server has been failing a readiness check for 5 minutes.
+
+            Request `/health/ready?verbose` to see which check fails and why.
 
       - alert: ZkAgentMemberLags
         expr: max by (namespace, job, ensemble, sid) (zk_agent_member_lag_seconds) > 1
@@ -95,15 +120,20 @@ groups:
         annotations:
           summary: "Server {{ $labels.sid }} of {{ $labels.job }} is {{ $value | humanizeDuration }} behind the leader"
           description: >-
-            Clients of this server may read stale data. Check its disk, its CPU usage and its network connection to the
-            leader.
+            For 2 minutes, a follower has been taking more than 1 second to acknowledge writes.
+
+            Check the follower's disk, its CPU usage and its network connection to the leader.
 
       - alert: ZkAgentFrequentElections
         expr: zk_agent:epoch - min_over_time(zk_agent:epoch[15m]) > 3
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has had {{ $value }} elections in 15 minutes"
-          description: Each election pauses all clients. Check the previous leader's log for the reason.
+          description: >-
+            There have been more than 3 elections in 15 minutes. Each election pauses all clients.
+
+            Find the reason in the `looking for a leader` log entries. Check for stalls, slow disk syncs and packet
+            loss.
 
       - alert: ZkAgentSlowSync
         expr: zk_agent:log_sync_seconds:p99_5m > 0.1
@@ -111,7 +141,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} takes {{ $value | humanizeDuration }} to sync its transaction log (p99)"
-          description: Find out what else is using the disk, or move dataLogDir to a dedicated disk.
+          description: >-
+            The 99th percentile latency of transaction log syncs has been above 100 ms for 10 minutes.
+
+            Find out what else is using the disk, or move `dataLogDir` to a dedicated disk.
+          manual: docs/guides/move-a-directory.md
 
       - alert: ZkAgentSlowCommit
         expr: zk_agent:commit_seconds:p99_5m{stage="total"} > 0.5
@@ -119,14 +153,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} takes {{ $value | humanizeDuration }} to commit a write (p99)"
-          description: Run zkctl top slow to see which stage is delaying writes.
+          description: >-
+            The 99th percentile commit latency has been above 500 ms for 10 minutes.
+
+            Run `zkctl top slow` to see which stage is slow.
+          manual: docs/guides/troubleshoot-latency-and-overload.md#find-slow-requests
 
       - alert: ZkAgentStalls
         expr: increase(zk_agent_loop_stall_seconds_total[10m]) > 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} stalled for {{ $value | humanizeDuration }} in the last 10 minutes"
-          description: Check for CPU throttling, swapping or a paused virtual machine.
+          description: >-
+            The server stalled for a total of more than 2 seconds in 10 minutes. Only pauses of at least 500 ms are
+            counted.
+
+            Find the `server: stalled` log entries. Check for CPU throttling, swapping or a paused virtual machine.
 
       - alert: ZkAgentDiskFull
         expr: zk_agent_check_ok{check="disk"} == 0
@@ -134,7 +176,12 @@ groups:
         annotations:
           summary: "The transaction log disk of {{ $labels.instance }} is full"
           description: >-
-            Free up space, but do not delete the server's files manually. The server recovers without a restart.
+            The disk that holds the transaction log is full, and the server is refusing writes.
+
+            Free up space or enlarge the disk, but do not delete the server's files manually. The server recovers
+            without a restart. If the disk is not full, look for `disk: files_removed` in the log, because a removed
+            data directory also triggers this alert.
+          manual: docs/guides/troubleshoot-disks-and-memory.md#the-disk-is-full
 
       - alert: ZkAgentDiskFilling
         expr: |
@@ -148,7 +195,11 @@ groups:
         annotations:
           summary: "The {{ $labels.dir }} disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free"
           description: >-
-            The disk is nearly full, or is predicted to fill up within six hours. Find out which files are growing.
+            Free disk space is below 10%, or it is below 40% and predicted to run out within 6 hours. The alert fires
+            when this condition has lasted for 15 minutes.
+
+            Find out which files are growing. Note that with `autopurge.purgeInterval=0`, the server never deletes old
+            snapshots and logs.
 
       - alert: ZkAgentMemoryNearLimit
         expr: process_resident_memory_bytes / zk_agent_memory_limit_bytes > 0.9
@@ -157,8 +208,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
           description: >-
-            Raise the limit on all members, or store less data. See zk_agent_memory_bytes for a breakdown of memory
-            usage.
+            The server has been using more than 90% of its cgroup memory limit for 5 minutes.
+
+            Raise the limit on all members, because they all hold the same data. Use `zkctl du /` to find large
+            subtrees.
+          manual: docs/reference/memory.md
 
       - alert: ZkAgentFileDescriptors
         expr: |
@@ -168,7 +222,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
-          description: Use the console or zkctl sessions to find clients that leak connections, or raise LimitNOFILE.
+          description: >-
+            The server has been using more than 80% of its file descriptor limit for 5 minutes.
+
+            Use `zkctl sessions` to find clients that leak connections. Limit the connections per host with
+            `maxClientCnxns`, or raise `LimitNOFILE=` in the systemd unit.
 
       - alert: ZkAgentLongList
         expr: increase(zk_agent_long_lists_total[1h]) > 0
@@ -176,15 +234,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a znode whose child list is approaching 1 MB"
           description: >-
-            Find the path in the long_list log entry. Delete some children before the list becomes too large for clients
-            to read.
+            In the last hour, a client used a znode whose child list is approaching 1 MB, the maximum that most clients
+            can read.
+
+            Find the path in the `long_list` log entry, and delete children that you no longer need. To find similar
+            znodes, run `zkctl find / --children 5000`.
 
       - alert: ZkAgentSnapshotFailed
         expr: increase(zk_agent_snapshot_failures_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} could not write a snapshot"
-          description: Find the reason in the snapshot_failed log entry.
+          description: >-
+            A snapshot failed in the last hour. No data was lost, but the transaction log keeps growing.
+
+            Find the reason in the `snapshot_failed` log entry. Check the free space and permissions of `dataDir`.
 
       # A server forgets the time when it restarts, and the host that took the backups may be gone.
       - alert: ZkAgentBackupOld
@@ -194,7 +258,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The latest backup of {{ $labels.job }} is more than two days old"
-          description: Check the log of the backup job, and that the job is still enabled on one of the members.
+          description: >-
+            The latest backup of any member is more than two days old. The alert does not fire if Prometheus has no
+            sample of the backup metric from the last 14 days.
+
+            Check `journalctl -u zk-agent-backup` or the log of your backup job.
+          manual: docs/guides/back-up-your-data.md#monitor-backups
 
       # A repair at startup can finish before the first scrape, so increase() would miss it.
       - alert: ZkAgentRepaired
@@ -202,7 +271,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has repaired damaged data"
-          description: Check the host's disk and memory. The log shows the cause and where the old files were saved.
+          description: >-
+            In the last day, a server automatically repaired damaged files or an inconsistent tree
+            (`zk_agent_repairs_total`).
+
+            Check the host's disk and memory. In the log, `repair: begun` gives the cause, and `repair: done` shows
+            where the old files were saved.
 
       # The names that end in _total are used with metricsProvider.naming=3.10.
       - alert: ZkAgentDigestMismatch
@@ -212,7 +286,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The data on {{ $labels.instance }} differs from the leader's"
-          description: Copy the data directories of all members before you restart any of them.
+          description: >-
+            At some point since the server started, its data tree differed from the leader's. Either copy could be the
+            incorrect one.
+
+            Before you restart anything, copy the data directory of every member, and run `zkctl debug bundle`.
+          manual: docs/guides/troubleshoot-disks-and-memory.md#resolve-a-digest-mismatch
 
       - alert: ZkAgentSessionsExpiring
         expr: |
@@ -224,7 +303,9 @@ groups:
         annotations:
           summary: "{{ $value | printf \"%.0f\" }} sessions of {{ $labels.job }} have expired in 10 minutes"
           description: >-
-            The affected clients have lost their ephemeral znodes and locks. Look for clients that crash or pause.
+            More than 10 sessions expired in 10 minutes. Their clients have lost their ephemeral znodes and locks.
+
+            Look for network problems, and for clients that crash, pause, or exit without closing their sessions.
 
       - alert: ZkAgentCertificateExpiresSoon
         expr: zk_agent_tls_certificate_expiry_seconds - time() < 21 * 86400
@@ -232,7 +313,12 @@ groups:
         annotations:
           summary: >-
             A certificate on {{ $labels.instance }} ({{ $labels.use }}, {{ $labels.role }}) expires within 21 days
-          description: Replace the certificate file. The server loads it without a restart.
+          description: >-
+            A certificate expires in less than 21 days.
+
+            Renew the certificate. If the alert has the label `role="trust"`, the expiring certificate is a CA in the
+            trust store. Replace that CA, or remove it if you no longer use it.
+          manual: docs/guides/renew-certificates.md
 
       # An unused CA can expire in the trust store without harm, so it only triggers the warning above.
       - alert: ZkAgentCertificateExpires
@@ -241,7 +327,13 @@ groups:
         annotations:
           summary: >-
             A certificate on {{ $labels.instance }} ({{ $labels.use }}, {{ $labels.role }}) expires within 3 days
-          description: Replace the certificate file now. New connections will fail once the certificate expires.
+          description: >-
+            The server's certificate, or one of its issuers, expires in less than 3 days. After the expiration date, new
+            TLS connections will fail.
+
+            Renew the certificate. If you created the certificate with `zkctl`, use `zkctl tls renew`. The server loads
+            the new file within 10 seconds.
+          manual: docs/guides/renew-certificates.md
 
       - alert: ZkAgentCertificateRefused
         expr: zk_agent_tls_last_reload_success == 0
@@ -250,4 +342,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot load its new certificate files ({{ $labels.use }})"
           description: >-
-            The server can keep using the old certificates only until it restarts. Check the log for the reason.
+            The certificate files on disk have been unusable for 5 minutes. The server is still using the certificates
+            that it loaded earlier, but will lose them when it restarts.
+
+            Find the reason in the `certificates: refused` log entry, and correct the files.

@@ -15,6 +15,5 @@ promtool check rules "$rules"
 promtool test rules "$here/rules-test.yml"
 for alert in $(sed -n 's/^ *- alert: //p' "$rules"); do
     grep -q "alertname=\"$alert\"" "$here/rules-test.yml" || fail "$alert never fires in rules-test.yml"
-    grep -q "\`$alert\`" "$here/../../../docs/MONITORING.md" || fail "$alert is missing in docs/MONITORING.md"
 done
 exec python3 "$here/live.py"
