@@ -111,5 +111,5 @@ pub use zk_wire::{Acl, Code, DecodeError, Id, Op, Stat, Zxid, perms};
 /// Compiles the programs in the README and in the manual.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
-#[doc = include_str!("../../docs/LIBRARIES.md")]
+#[doc = include_str!("../../docs/reference/client-libraries.md")]
 struct Manual;

@@ -4,6 +4,7 @@
 
 use zk_agent::commands::args::help;
 use zk_agent::metrics::table::{MetricFamily, NATIVE_METRICS};
+use zk_agent::service::journal::events::EVENTS;
 use zk_agent::settings::keys::{
     self, DefaultValue, SECTIONS, ServerComponent, SettingKey, SupportLevel, ValueType,
 };
@@ -102,9 +103,45 @@ fn metrics() -> String {
     format!("| Metric | Description |\n|---|---|\n{}", rows.collect::<String>())
 }
 
+fn one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// Lists the alerts of one severity with their annotations from the rules file.
+fn alerts(severity: &str) -> String {
+    let rules = include_str!("../../../packaging/monitoring/rules.yml").split("- alert: ").skip(1);
+    let mut table = "| Alert | Meaning | What to do |\n|---|---|---|\n".to_owned();
+    for rule in rules.filter(|rule| rule.contains(&format!("severity: {severity}"))) {
+        let name = rule.lines().next().unwrap();
+        let (_, description) = rule.split_once("description: >-").expect(name);
+        let mut paragraphs = description.split("\n\n").map(one_line);
+        let meaning = paragraphs.next().expect(name);
+        let mut remedy = paragraphs.next().filter(|text| !text.is_empty()).expect(name);
+        if let Some((text, page)) = remedy.split_once(" manual: docs/") {
+            remedy = format!("{text} See the [instructions](../{page}).");
+        }
+        table += &format!("| `{name}` | {meaning} | {remedy} |\n");
+    }
+    table
+}
+
+/// Lists each log event with its explanation from the journal catalog.
+fn log_events() -> String {
+    let catalog = include_str!("../../../systemd/zk-agent.catalog");
+    let mut rows = Vec::new();
+    for (id, prefix) in EVENTS {
+        let id = format!("{id:032x}");
+        let entry = catalog.split("\n-- ").find(|entry| entry.starts_with(&id)).expect(prefix);
+        let (_, body) = entry.split_once("\n\n").expect("a blank line after the header");
+        rows.push(format!("| `{prefix}` | {} |\n", one_line(body).replace('"', "`")));
+    }
+    rows.sort();
+    format!("| Message | Explanation |\n|---|---|\n{}", rows.concat())
+}
+
 /// Compares the part of a page after `<!-- generated: NAME -->` with a text, or writes it.
 fn generate(page: &str, name: &str, text: &str) {
-    let path = format!("{}/../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/../docs/reference/{page}.md", env!("CARGO_MANIFEST_DIR"));
     let old = std::fs::read_to_string(&path).unwrap();
     let marker = format!("<!-- generated: {name} -->\n");
     let (before, rest) = old.split_once(&marker).expect("the marker");
@@ -120,9 +157,17 @@ fn generate(page: &str, name: &str, text: &str) {
 fn the_manual_follows_the_tables() {
     let usual = USUAL.split(' ').map(|name| keys::find(name).expect("a known key"));
     let usual: String = usual.map(|key| row(&key, key.name, key.description)).collect();
-    generate("SETTINGS", "usual keys", &format!("{HEAD}{usual}"));
-    generate("SETTINGS", "other keys", &other_keys());
+    generate("settings", "usual keys", &format!("{HEAD}{usual}"));
+    generate("settings", "other keys", &other_keys());
     let help = help();
-    generate("SETTINGS", "help", &format!("```text\n{}```", &help[help.find("usage:").unwrap()..]));
-    generate("MONITORING", "metrics", &metrics());
+    generate(
+        "server-command-line",
+        "help",
+        &format!("```text\n{}```", &help[help.find("usage:").unwrap()..]),
+    );
+    generate("metrics", "metrics", &metrics());
+    generate("log-events", "events", &log_events());
+    for severity in ["critical", "warning"] {
+        generate("alerts", severity, &alerts(severity));
+    }
 }

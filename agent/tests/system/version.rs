@@ -7,14 +7,17 @@ use std::path::{Path, PathBuf};
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Each file, with the texts that precede the version in it.
-const MENTIONS: [(&str, &[&str]); 9] = [
+const MENTIONS: [(&str, &[&str]); 12] = [
     ("README.md", &["**Version "]),
-    ("docs/DEPLOY.md", &["zk-agent:"]),
-    ("docs/VERSIONS.md", &["currently "]),
+    ("docs/guides/run-as-a-portable-service.md", &["zk-agent_"]),
+    ("docs/guides/run-in-a-container.md", &["zk-agent:"]),
+    ("docs/guides/run-with-podman.md", &["zk-agent:"]),
+    ("docs/guides/switch-from-another-image.md", &["zk-agent:"]),
+    ("docs/reference/container-image.md", &["| `"]),
+    ("docs/reference/versions-and-platforms.md", &["currently "]),
     ("packaging/ansible/inventory.example.yml", &["zk-agent_", "zkctl_"]),
     ("packaging/helm/zk-agent/Chart.yaml", &["\nversion: ", "appVersion: \""]),
     ("packaging/kubernetes/zk-agent.yaml", &["/version: ", "zk-agent:"]),
-    ("packaging/oci/README.md", &["zk-agent:", "zk-agent_"]),
     ("packaging/oci/compose.yaml", &["zk-agent:"]),
     ("packaging/oci/zk-agent.container", &["zk-agent:"]),
 ];
@@ -60,7 +63,7 @@ fn the_changelog_has_an_entry_for_this_version() {
 
 #[test]
 fn the_upgrade_guide_gives_the_path_of_the_wire_crate() {
-    let guide = fs::read_to_string(in_repository("docs/VERSIONS.md")).unwrap();
+    let guide = fs::read_to_string(in_repository("docs/guides/upgrade-notes.md")).unwrap();
     let (_, rest) = guide.split_once("zk-wire = { path = \"CHECKOUT/").unwrap();
     let manifest = in_repository(rest.split('"').next().unwrap()).join("Cargo.toml");
     assert!(fs::read_to_string(manifest).unwrap().contains("name = \"zk-wire\""));

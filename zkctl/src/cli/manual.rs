@@ -128,7 +128,7 @@ fn section(out: &mut Vec<u8>, command: &clap::Command, prefix: &str) {
     out.extend_from_slice(text.as_bytes());
 }
 
-/// Checks the reference in `docs/ZKCTL.md`. Run `ZK_WRITE_MANUAL=1 cargo test manual` to update it.
+/// Checks `docs/reference/zkctl.md`. Run `ZK_WRITE_MANUAL=1 cargo test manual` to update it.
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -147,7 +147,7 @@ mod tests {
     /// Checks that the section after `<!-- generated: NAME -->` equals `text`, or rewrites the
     /// section if `ZK_WRITE_MANUAL` is set.
     fn generate(page: &str, name: &str, text: &str) {
-        let path = format!("{}/../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/../docs/reference/{page}.md", env!("CARGO_MANIFEST_DIR"));
         let old = std::fs::read_to_string(&path).unwrap();
         let marker = format!("<!-- generated: {name} -->\n");
         let (before, rest) = old.split_once(&marker).expect("the marker");
@@ -168,10 +168,10 @@ mod tests {
             text += &format!("\n| {heading} | Description |\n|---|---|\n");
             text.extend(names.split(' ').map(|name| rows(root.find_subcommand(name).unwrap(), "")));
         }
-        generate("ZKCTL", "commands", &text);
+        generate("zkctl", "commands", &text);
         let codes = EXIT_CODES.lines().filter_map(|line| line.strip_prefix("  ")?.split_once(' '));
         let codes: String =
             codes.map(|(code, text)| format!("| {code} | {} |\n", text.trim())).collect();
-        generate("ZKCTL", "exit codes", &format!("| Exit code | Meaning |\n|---|---|\n{codes}"));
+        generate("zkctl", "exit codes", &format!("| Exit code | Meaning |\n|---|---|\n{codes}"));
     }
 }

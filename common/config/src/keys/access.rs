@@ -27,7 +27,7 @@ pub const ACCESS: &[SettingKey] = &[
          that scheme with an `authProvider.*` setting"),
     switch("audit.enable").always_printed().decides(Access)
         .binds_connections(false).help(
-        "Writes an [audit log](SYSTEMD.md#audit-log) entry for each change"),
+        "Writes an [audit log](audit-log.md) entry for each change"),
     text("4lw.commands.whitelist").default("srvr").reloads().decides(Access)
         .binds_connections(false).permissive().help(
         "A comma-separated list of the allowed four-letter words (diagnostic commands such as \
@@ -42,7 +42,7 @@ pub const ACCESS: &[SettingKey] = &[
 pub const LOGINS: &[SettingKey] = &[
     text("java.security.auth.login.config").reloads().decides(Access)
         .permissive().option_only().help(
-        "The JAAS file that defines the [SASL users](SECURITY.md#users) or names the Kerberos \
+        "The JAAS file that defines the [SASL users](../guides/manage-users-and-acls.md#add-a-user) or names the Kerberos \
          keytab"),
     switch("fips-mode").decides(Access).help(
         "If this is `true`, the server refuses to start when SASL password authentication \
@@ -83,7 +83,7 @@ pub const SASL: &[SettingKey] = &[
         "Removes the realm from a client's principal, so that `bob@REALM` becomes `bob`"),
     text("security.auth_to_local").default("DEFAULT").reloads().decides(Access).help(
         "The rules that map Kerberos principals to user names. They use [Java regular \
-         expressions](AUTHENTICATION.md#patterns)"),
+         expressions](tls-and-authentication.md#patterns)"),
     text("superUser.*").decides(Access).permissive().help(
         "The names of additional SASL users who bypass all ACLs"),
 ];
@@ -91,7 +91,7 @@ pub const SASL: &[SettingKey] = &[
 #[rustfmt::skip]
 pub const PEER_SASL: &[SettingKey] = &[
     flag("quorum.auth.enableSasl").always_printed().decides(Access).file_only().help(
-        "Accepts [SASL authentication from other servers](SECURITY.md#between-servers). The JAAS \
+        "Accepts [SASL authentication from other servers](../guides/secure-traffic-between-servers.md). The JAAS \
          file must contain the sections for server-to-server authentication"),
     flag("quorum.auth.learnerRequireSasl").always_printed().decides(Access).file_only().help(
         "Makes this server authenticate when it connects to other servers. Requires \
@@ -119,7 +119,7 @@ pub const CLIENT_TLS: &[SettingKey] = &[
         "The authentication scheme for client certificates. Only `x509` is accepted"),
     text("ssl.x509.clientCertIdType").default("subject").decides(Access).help(
         "The part of a client certificate that becomes the [client's \
-         identity](AUTHENTICATION.md#certificate-identities). Set it to `SAN` to use a subject \
+         identity](tls-and-authentication.md#certificate-identities). Set it to `SAN` to use a subject \
          alternative name, as some ZooKeeper forks do"),
     int("ssl.x509.clientCertIdSanMatchType", 0..=8).derived("required with `SAN`").decides(Access)
         .help(

@@ -6,7 +6,7 @@ use super::key::{INTS, LONGS, PORTS, SettingKey, flag, guard, int, switch, text}
 #[rustfmt::skip]
 pub const ADMIN: &[SettingKey] = &[
     switch("admin.enableServer").derived("true if any other `admin.*` setting is present").help(
-        "Enables the [admin port](ADMIN.md). ZooKeeper 3.9 enables it by default"),
+        "Enables the [admin port](admin-port.md). ZooKeeper 3.9 enables it by default"),
     text("admin.serverAddress").default("127.0.0.1").always_printed().decides(Access).permissive().help(
         "The address on which the admin port listens. ZooKeeper listens on all addresses by \
          default"),
@@ -33,7 +33,7 @@ pub const ADMIN: &[SettingKey] = &[
         "The minimum interval between two `restore` commands, in milliseconds. As in ZooKeeper, \
          the minimum interval between `snapshot` commands is this value divided by 1000"),
     text("admin.openRootAcl").default("local").always_printed().decides(Access).extension().permissive().help(
-        "Controls who may perform [administrative operations](ADMIN.md#access-control) while the \
+        "Controls who may perform [administrative operations](admin-port.md#access-control) while the \
          ACL of `/` is open to everyone. With `local`, only the superuser and trusted local users \
          may perform them. With `allow`, any caller may perform them, as in ZooKeeper"),
     flag("admin.authRequired").always_printed().decides(Access).extension().help(
@@ -45,7 +45,7 @@ pub const ADMIN: &[SettingKey] = &[
          trusted"),
     text("admin.trustedUsers").always_printed().decides(Access).extension().permissive().help(
         "A comma-separated list of local user names or UIDs. Like root, these users are [trusted \
-         callers](ADMIN.md#trusted-callers) when they connect over loopback"),
+         callers](admin-port.md#trusted-callers) when they connect over loopback"),
     text("admin.console.enabled").default("local").always_printed().decides(Access).extension().help(
         "Controls who may use the console and read the data tree over HTTP: trusted callers on \
          this host (`local`), everyone (`true`) or nobody (`false`)"),

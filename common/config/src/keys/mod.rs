@@ -2,7 +2,7 @@
 //!
 //! Each setting is declared once, with its type, range, default and reload behavior. The table
 //! drives validation, the output of `check-config`, reloads, the container's environment variables,
-//! migrations and the reference in `docs/SETTINGS.md`.
+//! migrations and the reference in `docs/reference/settings.md`.
 
 mod key;
 mod unused;

@@ -40,7 +40,7 @@ pub const DATA: &[SettingKey] = &[
          server deletes old files as soon as it no longer needs them. A value of 0 or less keeps \
          all files, which eventually fills the disk. ZooKeeper's default is 0"),
     int("agent.historyHours", 0..=87_600).default("24").always_printed().reloads().extension().help(
-        "How many hours of [history](HISTORY.md) to keep, including deleted data. If this is 0, \
+        "How many hours of [history](../guides/history-and-undelete.md) to keep, including deleted data. If this is 0, \
          the server keeps only the files needed for recovery, and does not record who made each \
          change"),
     int("agent.historyMaxMb", 0..=i32::MAX as i64).default("1024").always_printed().reloads().extension().help(
@@ -73,7 +73,7 @@ pub const DATA: &[SettingKey] = &[
     switch("enforceQuota").always_printed().help(
         "Rejects writes that would exceed a hard quota"),
     int("agent.treeMemoryPercent", 0..=100).default("75").always_printed().reloads().extension().help(
-        "The percentage of [available memory](SYSTEMD.md#memory) that the data tree may use. \
+        "The percentage of [available memory](memory.md) that the data tree may use. \
          Available memory is the cgroup's memory limit minus 32 MiB. Writes that would grow the \
          tree beyond the configured percentage are rejected. A value of 0 removes the limit"),
 ];
@@ -94,7 +94,7 @@ pub const CLIENTS: &[SettingKey] = &[
         "The local IP address or host name on which the client port listens"),
     int("secureClientPort", PORTS).derived("none").decides(Access)
         .binds_connections(false).file_only().help(
-        "The port for client connections over [TLS](SECURITY.md#tls)"),
+        "The port for client connections over [TLS](../guides/enable-tls.md)"),
     text("secureClientPortAddress").derived("all addresses").decides(Access)
         .binds_connections(false).file_only().help(
         "The local IP address or host name on which `secureClientPort` listens"),
@@ -131,7 +131,7 @@ pub const CLIENTS: &[SettingKey] = &[
          slow`. The server also logs up to one slow request per second. A value of 0 turns this \
          tracking off"),
     int("agent.holdMs", 0..=60_000).default("3000").always_printed().reloads().extension().help(
-        "How long the server [keeps clients connected](ENSEMBLE.md#clients-stay-connected) during \
+        "How long the server [keeps clients connected](../concepts/held-connections.md) during \
          an election or a restart, in milliseconds. If the wait reaches a third of a client's \
          session timeout, the server disconnects that client. If the session timeout is very \
          short, the server disconnects the client sooner, leaving it 1.2 seconds to reconnect. A \
@@ -217,7 +217,7 @@ pub const ENSEMBLE: &[SettingKey] = &[
     int("syncLimit", INTS).at_least(0).derived("required in an ensemble").file_only().help(
         "How long a member may be unresponsive before it is considered down, in ticks. This \
          setting also limits how long the ensemble tolerates a [stalled \
-         disk](#timeouts-between-members)"),
+         disk](../concepts/guarantees.md#slow-disks)"),
     text("dynamicConfigFile").decides(Members).strict().file_only().help(
         "A separate file that contains the membership. The hexadecimal suffix of the file name is \
          the membership version"),
@@ -225,7 +225,7 @@ pub const ENSEMBLE: &[SettingKey] = &[
         "Runs the server in standalone mode if the configuration lists only one server. If this \
          is `false`, the server forms a one-member ensemble instead"),
     flag("reconfigEnabled").always_printed().decides(Members).file_only().help(
-        "Allows clients to [change the membership](ENSEMBLE.md#reconfiguration-by-clients) with \
+        "Allows clients to [change the membership](membership-rules.md#reconfiguration-by-clients) with \
          `reconfig` while the ensemble is running. After each change, the server rewrites its own \
          configuration file. On a standalone server, `reconfig` fails with `UNIMPLEMENTED`"),
     text("peerType").default("participant").decides(Members).file_only().help(
@@ -275,7 +275,7 @@ pub const ENSEMBLE: &[SettingKey] = &[
          at most this fraction of the database size. A value of 0 removes the size limit. A \
          negative value disables catching up from the log. Values above 1 are treated as 0.33"),
     flag("agent.repair").default("true").always_printed().extension().help(
-        "Lets a member [repair itself](STORAGE.md#repair) if its files are damaged or its data \
+        "Lets a member [repair itself](../concepts/automatic-repair.md) if its files are damaged or its data \
          differs from the leader's. The member keeps its old files and fetches a new copy of the \
          data from the leader. A repair also starts if `dataLogDir` is empty, as it is \
          after you replace its disk. A member repairs itself at most once in 24 \
