@@ -2,7 +2,7 @@ import js from "@eslint/js";
 import html from "eslint-plugin-html";
 import globals from "globals";
 
-const pages = ["agent/src/admin/console/**/*.js", "**/*.html"];
+const pages = ["agent/src/admin/console/**/*.js", "packaging/site/theme/*.js", "**/*.html"];
 
 export default [
   js.configs.recommended,

@@ -2,6 +2,8 @@
 
 The site has all of docs/, the README, and everything that these link to. A linked source file or folder becomes a page
 of its own. A link to something that does not exist is left alone, and MkDocs reports it.
+
+The navigation follows the index, docs/README.md. The former addresses in redirects.txt lead to the current ones.
 """
 import posixpath
 import re
@@ -13,6 +15,7 @@ TOP = Path(__file__).resolve().parents[2]
 # The target of a link within the repository, without its anchor.
 LINK = re.compile(r"(?<=\]\()(?![a-z]+:|/)[^)#\s]+")
 AS_THEY_ARE = (".md", ".png", ".svg", ".css")
+INDEX = "docs/README.md"
 
 
 def linked(page, link):
@@ -40,11 +43,41 @@ def is_source(entry):
     return not entry.name.startswith(".") and entry.name not in ("target", "node_modules", "__pycache__")
 
 
+def on_config(config):
+    """Builds the navigation from the headings and lists of the index."""
+    config.nav = [{"Overview": "README.md"}, {"Documentation index": INDEX}]
+    open_sections = [config.nav]
+    for line in (TOP / INDEX).read_text().splitlines():
+        if heading := re.fullmatch(r"#(#+) (.*)", line):
+            open_sections[len(heading[1]) :] = [[]]
+            open_sections[-2].append({heading[2]: open_sections[-1]})
+        elif entry := re.fullmatch(r"- \[(.*)\]\((.*)\)", line):
+            open_sections[-1].append({entry[1]: posixpath.normpath(f"docs/{entry[2]}")})
+
+
+def redirect_links() -> dict[str, str]:
+    """Returns the Markdown links that redirect.js follows, by page. MkDocs checks them like any other link."""
+    pages: dict[str, str] = {}
+    for line in Path(__file__).with_name("redirects.txt").read_text().splitlines():
+        if line.startswith("#"):
+            continue
+        old, new = line.split()
+        page, _, anchor = old.partition("#")
+        attributes = f'id="{anchor}" hidden' if anchor else 'id="moved-page"'
+        link = f"[This page has moved.]({posixpath.relpath(new, posixpath.dirname(page))})"
+        pages[page] = pages.get(page, "") + f'\n<span class="moved" {attributes}>{link}</span>'
+    return pages
+
+
 def on_files(files, config):
     manual = [file for file in files if file.src_dir == config.docs_dir]
     for file in manual:
         files.remove(file)
-    waiting = ["README.md", *config.extra_css, *(f"docs/{file.src_uri}" for file in manual)]
+    redirects = redirect_links()
+    for path in redirects:
+        if not (TOP / path).exists():
+            files.append(File.generated(config, path, content="# Moved\n", inclusion=InclusionLevel.NOT_IN_NAV))
+    waiting = ["README.md", *config.extra_css, *redirects, *(f"docs/{file.src_uri}" for file in manual)]
     while waiting:
         path = waiting.pop()
         if files.get_file_from_path(page_of(path)):
@@ -58,6 +91,8 @@ def on_files(files, config):
         files.append(file)
         if path.endswith(".md") or (TOP / path).is_dir():
             waiting += filter(None, (linked(path, link) for link in LINK.findall(file.content_string)))
+    for path, links in redirects.items():
+        files.get_file_from_path(path).content_string += links
     return files
 
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # site.sh - the site of the manual.
 #
-# Goal: no page has a dead link or anchor, each page of docs/ is in the navigation and the index, the search knows the
-# pages, procedures are rendered, the links in releases still resolve, and a reader's browser loads nothing from
+# Goal: no page has a dead link or anchor, each page of docs/ is in the navigation and the index, the search finds
+# answers, procedures are rendered, the links in releases still resolve, and a reader's browser loads nothing from
 # another host.
 # Method: the site is built; then a copy with one fault of each kind must fail, and name them all.
 set -euo pipefail
@@ -12,13 +12,6 @@ cd "$packages_top"
 export CARGO_TARGET_DIR=$ZKPEER
 cmp -s packaging/site/requirements.txt "$ZKPEER/site-venv/requirements.txt" ||
     fail "MkDocs is missing or stale; run tests/setup.sh"
-
-finds() { # finds WORD PAGE
-    python3 -c 'import json, sys
-index, word, page = sys.argv[1:]
-sys.exit(not any(word in part["text"] and part["location"].startswith(page) for part in json.load(open(index))["docs"]))
-' "$work/site/search/search_index.json" "$@"
-}
 
 html_of() { echo "$work/site/$1" | sed 's/README\.md$/index.md/; s/\.md$/.html/'; } # html_of PAGE
 
@@ -37,13 +30,13 @@ renders() { # renders PAGE
 }
 
 check "the site is built without a dead link or anchor" packaging/site/build.sh --site-dir "$work/site"
-check "the search finds a setting" finds maxClientCnxns docs/SETTINGS.html
+check "the search answers typical questions" node tests/docs/search.mjs "$work/site"
+refuses "the search omits design notes and test inventories" \
+    grep -qE '"location": "(agent|common|tests|docs/contributing)/' "$work/site/search/search_index.json"
 check "a linked source file is a page" grep -q KazooClient "$work/site/docs/examples/python/session.py.html"
 refuses "nothing is loaded from another host" \
     grep -rE --include='*.html' '<(script|link|img)[^>]*(src|href)="(https?:)?//' "$work/site"
-unlisted=$(cd docs && for page in *.md; do [ "$page" = README.md ] || grep -qF "]($page)" README.md || echo "$page"; done)
-check "the index lists each page${unlisted:+, but not $unlisted}" test -z "$unlisted"
-misrendered=$(for page in README.md docs/*.md packaging/{oci,ansible,helm/zk-agent}/README.md; do renders "$page" || echo "$page"; done)
+misrendered=$(for page in README.md docs/*/*.md; do renders "$page" || echo "$page"; done)
 check "code blocks and numbered steps are rendered${misrendered:+, but not in $misrendered}" test -z "$misrendered"
 broken=$(grep -v '^#' tests/docs/released-links.txt | while read -r link; do resolves "$link" || echo "$link"; done)
 check "the links in releases resolve${broken:+, but not $broken}" test -z "$broken"
@@ -52,13 +45,13 @@ refuses "... and a link to a missing section does not" resolves docs/OPERATING.m
 # A small manual is enough for the faults.
 mkdir -p "$work"/faulty/{docs,packaging}
 cp -r packaging/site "$work/faulty/packaging"
-sed '/^nav:/,$d' packaging/site/mkdocs.yml > "$work/faulty/packaging/site/mkdocs.yml"
-echo 'nav: [README.md]' >> "$work/faulty/packaging/site/mkdocs.yml"
+echo 'docs/OLD.md docs/NEW.md#stale' > "$work/faulty/packaging/site/redirects.txt"
+echo '# Index' > "$work/faulty/docs/README.md"
 echo '[a](docs/GONE.md) [b](docs/NEW.md#nowhere) [c](gone/folder) [d](gone.rs) [e](#lost)' > "$work/faulty/README.md"
 echo '# New' > "$work/faulty/docs/NEW.md"
 refuses "a manual with faults fails" "$work/faulty/packaging/site/build.sh"
 cp "$packages_said" "$work/faults"
-for fault in docs/GONE.md '#nowhere' gone/folder gone.rs '#lost'; do
+for fault in docs/GONE.md '#nowhere' gone/folder gone.rs '#lost' '#stale'; do
     check "... and warns of $fault" grep -q "^WARNING.*$fault" "$work/faults"
 done
 check "... and of a page outside the navigation" grep -q '^WARNING.*not included in the "nav"' "$work/faults"

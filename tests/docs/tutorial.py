@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""tutorial.py [PAGE..] - runs the commands of the README and of docs/TUTORIAL.md.
+"""tutorial.py [PAGE..] - runs the commands of the README and of docs/getting-started/tutorial.md.
 
 Goal: a reader who types the commands sees what the page shows.
 Method: each line that begins with "$ " in a block marked `console` goes to one bash per page. It must exit with 0,
@@ -84,7 +84,8 @@ def main():
     for tool, package in ("unshare", "util-linux"), ("ip", "iproute2"):
         if not shutil.which(tool, path="/usr/bin:/bin:/usr/sbin:/sbin"):
             sys.exit(f"tutorial: {tool} is not installed; run tests/setup.sh, or apt install {package}")
-    for page in [Path(name) for name in sys.argv[1:]] or [TOP / "README.md", TOP / "docs/TUTORIAL.md"]:
+    default_pages = [TOP / "README.md", TOP / "docs/getting-started/tutorial.md"]
+    for page in [Path(name) for name in sys.argv[1:]] or default_pages:
         with tempfile.TemporaryDirectory() as home:
             fault = run(page, programs, Path(home))
         if fault:
