@@ -4,15 +4,16 @@
 //! own pages. Links are rewritten to match the installed layout. Source code is not installed, and
 //! a link to it becomes plain text.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The pages of `zk-agent`: the manual's index and the description of the file formats.
 pub const SERVER: &[&str] = &["docs/README.md", DISK_PAGE];
 /// The pages of `zkctl`.
-pub const COMMAND_LINE: &[&str] = &["docs/ZKCTL.md"];
+pub const COMMAND_LINE: &[&str] = &["docs/reference/zkctl.md"];
 /// The pages of the library's development package.
-pub const DEVELOPMENT: &[&str] = &["docs/LIBRARIES.md", "docs/examples/README.md", C_API_PAGE];
+pub const DEVELOPMENT: &[&str] =
+    &["docs/reference/client-libraries.md", "docs/examples/README.md", C_API_PAGE];
 /// The pages of `libzkclient-compat`.
 pub const DROP_IN: &[&str] = &[DROP_IN_PAGE];
 
@@ -44,7 +45,28 @@ pub fn collect(root: &Path, pages: &[&str]) -> Result<InstalledFiles, String> {
         };
         files.insert(path, contents);
     }
+    add_moved_pages(root, &mut files)?;
     Ok(files)
+}
+
+/// Keeps the page names of earlier releases, as lists of the installed pages that replace them.
+fn add_moved_pages(root: &Path, files: &mut InstalledFiles) -> Result<(), String> {
+    let redirects = crate::host::read(&root.join("packaging/site/redirects.txt"))?;
+    let page_of = |address: &str| installed_path(address.split('#').next().unwrap_or(address));
+    let mut successors: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for line in redirects.lines().filter(|line| !line.starts_with('#')) {
+        let (old, new) = line.split_once(' ').ok_or_else(|| format!("invalid redirect: {line}"))?;
+        let (old, new) = (page_of(old), page_of(new));
+        if !files.contains_key(&old) && files.contains_key(&new) {
+            let link = relative_path(&old, &new);
+            successors.entry(old).or_default().insert(format!("- [{new}]({link})\n"));
+        }
+    }
+    for (old, links) in successors {
+        let text = format!("This page has moved to:\n\n{}", String::from_iter(links));
+        files.insert(old, text.into_bytes());
+    }
+    Ok(())
 }
 
 /// Returns the text of `page` as it is installed, and adds the files that it needs to `linked`.
