@@ -1,4 +1,4 @@
-"""The justified differences from earlier releases. docs/VERSIONS.md describes them for operators."""
+"""The justified differences from earlier releases. docs/guides/upgrade-notes.md describes them."""
 
 import re
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""run.py [ClickHouse|Solr|HBase|Kafka ..] - the applications of docs/APPLICATIONS.md, set up as that page says.
+"""run.py [ClickHouse|Solr|HBase|Kafka|secured ..] - the applications of docs/guides/connect-*.md, set up as shown.
 
 Goal: each does its main job on our ensemble, also while the leader is killed, and loses neither data nor its session.
-Its connections to the other servers stay open.
+Its connections to the other servers stay open. "secured" runs the Java client and ClickHouse with TLS and logins.
 Method: the page's blocks are the settings of the three servers and of the application, with zk1:2181 and the others
 replaced by ports on loopback. The application works in rounds; each creates something, writes to it and reads it.
   ZK_AGENT_BIN, ZKCTL_BIN  our programs          ZKPEER  the folder that tests/setup.sh fills
@@ -25,7 +25,8 @@ sys.path.insert(0, str(HERE.parents[1] / "lib"))
 import jvm  # noqa: E402
 import zk  # noqa: E402
 
-PAGE = HERE.parents[2] / "docs/APPLICATIONS.md"
+PAGES = "\n".join(page.read_text() for page in HERE.parents[2].glob("docs/guides/connect-*.md"))
+ZKPEER = os.environ.get("ZKPEER", "/opt/zkpeer")
 # A JVM's start on a busy machine.
 PATIENCE_S = 240
 # The packages that bin/hbase opens on Java 17.
@@ -44,8 +45,8 @@ class Trial:
 
     def section(self) -> str:
         """The application's section of the page, with the addresses of this ensemble."""
-        text = PAGE.read_text().split(f"\n## {self.name}\n")[1].split("\n## ")[0]
-        address = r"zk([123])(:|</host><port>)2181"
+        [text] = re.findall(rf"^#+ (?:Connect )?{self.name}\n(.*?)^#", PAGES, re.M | re.S)
+        address = r"zk([123])(:|</host><port>)2[12]81"
         return re.sub(address, lambda found: f"127.0.0.1{found[2]}{self.ports[int(found[1]) - 1]}", text)
 
     def blocks(self, *languages: str) -> str:
@@ -59,13 +60,19 @@ class Trial:
         self.stack.callback(process.kill)
         return process
 
-    def start_server(self, at: int) -> None:
+    def members(self) -> list[str]:
         ports = self.ports
-        members = [f"server.{n + 1}=127.0.0.1:{ports[3 + n]}:{ports[6 + n]};127.0.0.1:{ports[n]}" for n in range(3)]
+        return [f"server.{n + 1}=127.0.0.1:{ports[3 + n]}:{ports[6 + n]};127.0.0.1:{ports[n]}" for n in range(3)]
+
+    def port_settings(self, at: int) -> list[str]:
+        return self.members()
+
+    def start_server(self, at: int) -> None:
         data, settings = self.home / f"zk{at}", self.home / f"zk{at}.cfg"
         data.mkdir(exist_ok=True)
         (data / "myid").write_text(str(at + 1))
-        lines = [f"dataDir={data}", "tickTime=2000", "initLimit=10", "syncLimit=5", *members, self.blocks("ini")]
+        lines = [f"dataDir={data}", "tickTime=2000", "initLimit=10", "syncLimit=5", self.blocks("ini")]
+        lines += self.port_settings(at)
         lines.append(f"agent.adminSocket={self.home}/zk{at}.sock")
         words = [*re.findall("whitelist=(.*)", self.blocks("ini")), "cons"]
         lines.append(f"4lw.commands.whitelist={','.join(words)}")
@@ -78,7 +85,8 @@ class Trial:
 
     def shell(self, script: str) -> str:
         path = f"{Path(os.environ['ZKCTL_BIN']).parent}:{os.environ['PATH']}"
-        return subprocess.check_output(["bash", "-ec", script], env={"PATH": path}, text=True)
+        environment = {"PATH": path, "HOME": str(self.home)}
+        return subprocess.check_output(["bash", "-ec", script], cwd=self.home, env=environment, text=True)
 
     def owners(self) -> set[str]:
         """The sessions that own ephemerals, by which the application's servers are registered."""
@@ -89,11 +97,14 @@ class Trial:
         listed = "".join(zk.ask(self.ports[at], "cons") for at in servers)
         return {address for address, session in re.findall(r"/(\S+?)\[.*sid=(\w+)", listed) if session in sessions}
 
-    def start_application(self) -> subprocess.Popen[bytes]:
+    def run_commands(self) -> None:
         for command, output in re.findall(r"\$ (.*)\n([^$]*)", self.blocks("console")):
             assert self.shell(command) == output, f"{command} does not print {output}"
-        if self.name == "ClickHouse":
-            python = f"{os.environ.get('ZKPEER', '/opt/zkpeer')}/clickhouse-venv/bin/python"
+
+    def start_application(self) -> subprocess.Popen[bytes]:
+        self.run_commands()
+        if self.name.startswith("ClickHouse"):
+            python = f"{ZKPEER}/clickhouse-venv/bin/python"
             return self.spawn("job", python, str(HERE / "clickhouse.py"), self.blocks("xml"))
         java = jvm.compiled([HERE / "Job.java", HERE / f"{self.name}Job.java"], self.name.lower(), self.home)
         return self.spawn("job", *java, *OPENS, f"{self.name}Job", self.blocks("properties", "xml"), str(self.ports[9]))
@@ -133,9 +144,66 @@ class Trial:
         self.start_server(leader)
         self.leader()
         assert self.owners() == owners, "a session has ended"
+        self.finish(job)
+
+    def finish(self, job: subprocess.Popen[bytes]) -> None:
         job.communicate(b"end\n", timeout=PATIENCE_S)
         assert job.returncode == 0, f"{self.name} has lost something"
         print(f"applications: ok: {self.name}:", *self.said(r"all \d+ rounds are there"))
+
+
+class SecuredTrial(Trial):
+    """An ensemble that accepts only TLS and has a protected root, with the Java client and ClickHouse on it."""
+
+    def section(self) -> str:
+        return super().section().replace("/etc/clickhouse-server", str(self.home))
+
+    def port_settings(self, at: int) -> list[str]:
+        return [
+            *(member.split(";")[0] for member in self.members()),
+            f"secureClientPort={self.ports[at]}",
+            f"ssl.keyStore.location={self.home}/zk-tls/127.0.0.1.pem",
+            f"ssl.trustStore.location={self.home}/zk-tls/ca.pem",
+            f"sasl.users={self.home}/users",
+            "superUser=admin",
+        ]
+
+    def run(self) -> None:
+        self.name = "Java client"
+        self.shell(f"""
+            umask 077
+            echo PASSWORD > password
+            printf '%s:PASSWORD\\n' admin alice > users
+            zkctl tls init 127.0.0.1
+            zkctl context set local --servers 127.0.0.1:{self.ports[0]} --ca zk-tls/ca.pem --cert zk-tls/client.pem \
+                --user admin --password-file password
+            zkctl context use local""")
+        for at in range(3):
+            self.start_server(at)
+        protect_root = "zkctl acl set / world:anyone:r,sasl:admin:cdrwa"
+        zk.wait("a quorum", lambda: self.shell(protect_root) == "", ignore=(subprocess.CalledProcessError,))
+        self.check_java_client()
+        self.name = "ClickHouse with TLS and authentication"
+        self.check_clickhouse()
+
+    def check_java_client(self) -> None:
+        self.run_commands()
+        for name, language in ("jaas.conf", "text"), ("zk.options", "properties"), ("WhoAmI.java", "java"):
+            (self.home / name).write_text(self.blocks(language))
+        [verification] = re.findall(r"To verify,.*`(java .*?)`", self.section())
+        identities = self.shell(f"CLASSPATH='{ZKPEER}/zk39/*' {verification}").splitlines()
+        assert {"x509 CN=alice", "sasl alice"} <= set(identities), identities
+        print(f"applications: ok: {self.name} with TLS and a login")
+
+    def check_clickhouse(self) -> None:
+        job = self.start_application()
+        self.work(job, 2)
+        [verification] = re.findall(r"To verify,.*`(zkctl .*?)`", self.section())
+        acl = self.shell(verification)
+        assert "CN=clickhouse" in acl and "world" not in acl, acl
+        exit_code = self.shell("zkctl --user alice --password-file password set /clickhouse/tables/0 x || echo $?")
+        assert exit_code.strip() == "6", "another user must be denied access to a table"
+        self.finish(job)
 
 
 def isolate_network() -> None:
@@ -147,10 +215,11 @@ def isolate_network() -> None:
 
 def main() -> None:
     isolate_network()
-    for name in sys.argv[1:] or ["ClickHouse", "Solr", "HBase", "Kafka"]:
+    for name in sys.argv[1:] or ["ClickHouse", "Solr", "HBase", "Kafka", "secured"]:
         with tempfile.TemporaryDirectory() as home, ExitStack() as stack:
             try:
-                Trial(name, Path(home), stack).run()
+                trial = SecuredTrial if name == "secured" else Trial
+                trial(name, Path(home), stack).run()
             except Exception:
                 for log in sorted(Path(home).glob("*.log"), reverse=True):
                     print(f"---- {log.name}", *log.read_text(errors="replace").splitlines()[-60:], sep="\n")

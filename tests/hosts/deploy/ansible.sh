@@ -27,7 +27,7 @@ hosts_three "zk_agent_debs: ['{{ inventory_dir }}/debs/$agent', '{{ inventory_di
 
 began=$SECONDS
 ln -s "$top/packaging" "$work/packaging"
-(cd "$work" && timeout 900 sh -c "$(shown docs/DEPLOY.md ANSIBLE_CONFIG=)") > "$work/make.log" 2>&1 ||
+(cd "$work" && timeout 900 sh -c "$(shown docs/guides/deploy-with-ansible.md ANSIBLE_CONFIG=)") > "$work/make.log" 2>&1 ||
     fail "it was not made: $(tail -n 40 "$work/make.log")"
 "$zkctl" -s "$servers" --timeout "$DEADLINE_S" health > "$work/health" || fail "$(cat "$work/health")"
 same_settings

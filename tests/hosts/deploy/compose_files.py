@@ -154,7 +154,8 @@ class ComposeTests(unittest.TestCase):
 
     def test_confluent_cub(self) -> None:
         self.use("confluent-cub", MINIMAL)
-        [replacement] = re.findall(r"`cub`.*`(test: .*)`", (TOP / "packaging/oci/README.md").read_text())
+        guide = (TOP / "docs/guides/switch-from-another-image.md").read_text()
+        [replacement] = re.findall(r"`cub`.*`(test: .*)`", guide)
         self.edit("test: .*", replacement)
         self.assert_keeps_data("-s", "localhost:22181")
 

@@ -71,9 +71,9 @@ say "mistakes name their variable"
 # --- three of them, by the commands of the manual
 export ZK1_PORT=0 ZK2_PORT=0 ZK3_PORT=0 COMPOSE_PROJECT_NAME=zk
 docker rmi "$image" > /dev/null
-FROM=$top as_written docs/DEPLOY.md 'cargo xtask oci' 2
+FROM=$top as_written docs/guides/run-in-a-container.md 'cargo xtask oci' 2
 began=$(date +%s%N)
-FROM=$top as_written docs/DEPLOY.md 'docker compose'
+FROM=$top as_written docs/guides/run-in-a-container.md 'docker compose'
 on() { docker exec "zk$1" zkctl "${@:2}"; }
 mode() { on "$1" srvr 2> /dev/null | sed -n 's/^Mode: //p'; }
 leader() {
@@ -96,7 +96,7 @@ on 1 create /count 0 > /dev/null
 on 1 rm /count
 on 2 undelete --yes /count
 [ "$(on 2 get /count)" = 0 ] || fail "undelete has not brought /count back"
-as_written packaging/oci/README.md 'docker exec zk1 zkctl top' 2
+as_written docs/reference/container-image.md 'docker exec zk1 zkctl top' 2
 tar -tzf "$work/zk1.tar.gz" > /dev/null
 
 # --- the leader dies
@@ -155,7 +155,7 @@ compose down -t 60 > /dev/null 2>&1
 mkdir -p "$work/packaging/oci"
 cp "$top"/packaging/oci/compose*.yaml "$work/packaging/oci"
 ZK_TLS=$work/packaging/oci/zk-tls
-as_written packaging/oci/README.md 'zkctl tls init' 3
+as_written docs/guides/run-in-a-container.md 'zkctl tls init' 3
 wait_for on 2 health || fail "nothing comes up with TLS"
 docker run --rm --user 0 --network zk_default -v "$ZK_TLS:/tls:ro" --entrypoint /usr/bin/zkctl "$image" \
     -s zk1:2281,zk2:2281,zk3:2281 --ca /tls/ca.pem --cert /tls/client.pem --timeout 60 get /count > "$work/told" 2>&1 ||

@@ -242,7 +242,7 @@ if mode == "--write":
         file.write("# Three servers as a StatefulSet: kubectl apply -f zk-agent.yaml\n"
                    "# Rendered from packaging/helm/zk-agent, where the reasons stand, by\n"
                    "# tests/hosts/deploy/kubernetes.sh --write. In another namespace than default change the ConfigMap.\n"
-                   "# The chart's README describes how to change the number of servers.\n")
+                   "# docs/guides/run-on-kubernetes.md describes how to change the number of servers.\n")
         yaml.safe_dump_all(rendered.values(), file, sort_keys=False, width=1000)
 if load(plain) != rendered:
     sys.exit("kubernetes: FAILED: packaging/kubernetes/zk-agent.yaml is stale; "

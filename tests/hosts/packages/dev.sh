@@ -76,9 +76,9 @@ is_installed_from_a_clone() {
             mount -t overlay -o lowerdir=\$folder,upperdir=$work/clone/upper\$folder,workdir=$work/clone/work\$folder none \$folder
         done
         cd '$packages_top'
-        $(shown docs/LIBRARIES.md 'cargo xtask capi')
+        $(shown docs/reference/client-libraries.md 'cargo xtask capi')
         cd '$work/clone'
-        $(shown docs/LIBRARIES.md cc)
+        $(shown docs/reference/client-libraries.md cc)
         ./a.out $address"
 }
 

@@ -2,8 +2,9 @@
 # jobs.sh [defaults|secured] - runs the procedures of the manual's how-to pages as they are written.
 #
 # Goal: each procedure works with the packaged configuration and units, and leaves the data that its page promises.
-# Method: five hosts run systemd as PID 1. In a `console` block, a prompt such as "zk1# " names the host of a command.
-# The test fails if a section has such a block and is not run here. Commands run on a terminal, so this script's output
+# Method: five hosts run systemd as PID 1. In a `console` block, a prompt such as "zk1# " names the host of a command,
+# and "all# " stands for zk1, zk2 and zk3.
+# The secured run fails if a section has such a block and is not run here. Commands run on a terminal, so this script's output
 # is the source of the sample output on the pages. The samples are not compared, because IDs, times and roles vary.
 # Without an argument, the procedures run twice:
 #   defaults  with the packaged configuration
@@ -55,15 +56,16 @@ mkdir "$work"/{commands,checks,run}
 awk -v work="$work" '
     { sub(/^ +/, "") }
     /^```/ { fenced = !fenced }
-    fenced && /^```(console|sh)?$/ { printf "" > (work "/commands/" heading) }
-    fenced && /^```(console|sh)?$/ && (FILENAME ~ /SECURITY/ || heading ~ /with TLS/) { print heading > (work "/secured") }
+    fenced && sub(/^all# /, "") { $0 = "zk1# " $0 "\nzk2# " $0 "\nzk3# " $0 }
     fenced && /^zk[0-9]# / { print > (work "/commands/" heading) }
     !fenced && sub(/^#+ /, "") { heading = $0 }
     /^\*\*To verify/, /^$/ {
         for (rest = $0; match(rest, /`zkctl [^`]*`/); rest = substr(rest, RSTART + RLENGTH))
             print substr(rest, RSTART + 1, RLENGTH - 2) > (work "/checks/" heading)
     }
-' "$top"/docs/{OPERATING,HISTORY,FAILURES,RECOVERY,SECURITY,MONITORING}.md
+' "$top"/docs/{getting-started,guides}/*.md
+# tests/hosts/deploy/migrate.sh runs this section.
+rm "$work/commands/Migrate the servers"
 
 # On a dumb terminal, `zkctl top` prints one table and exits. The timeout ends a command that waits for input.
 on_terminal() { # on_terminal HOST LINE
@@ -125,12 +127,30 @@ log_in() { # log_in HOSTS: gives the test's own commands the administrator's cre
     done
 }
 
+prepare() { # prepare HOSTS [EDIT]: only a secured ensemble has files to copy to new hosts
+    local host
+    is_secured || return 0
+    for host in $1; do
+        steps 'Copy certificates and users' "s/zk4/$host/g; ${2:-}"
+        on "$host" 'zk-agent check-config /etc/zk-agent/zoo.cfg && echo a > alice.pw'
+    done
+    verify 'Copy certificates and users'
+    log_in "$1"
+}
+
+joining_job() { # joining_job HEADING [EDIT]: follows the section's instructions for this kind of ensemble
+    local variant='/cluster admit/d'
+    if is_secured; then variant='s/-s zk1/& --user alice --password-file alice.pw/'; fi
+    steps "$1" "$variant; ${2:-}"
+    verify "$1"
+}
+
 hold_lock() { # hold_lock HOST: and put the holder's session into the block that frees the lock
     # shellcheck disable=SC2016 # The host's shell expands the variable.
     on "$1" 'systemd-run --setenv HOME=/root ${ZKCTL_CONFIG:+--setenv ZKCTL_CONFIG} zkctl lock /jobs/nightly -- sleep 600'
     on zk1 'zkctl --timeout 60 wait /jobs/nightly --children 1'
     holder=$(try zk1 'zkctl lock /jobs/nightly --who' | cut -f 2)
-    sed -i "s/0x[0-9a-f]*/$holder/" "$work/commands/Free a lock"
+    sed -i "s/0x[0-9a-f]*/$holder/" "$work/commands/Free a stuck lock"
 }
 
 install_hosts() {
@@ -147,12 +167,12 @@ install_hosts() {
     on zk1 "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan -T $DEADLINE_S zk2 zk3 zk4 zk5 > ~/.ssh/known_hosts"
     on 'zk2 zk3 zk4 zk5' "mkdir -p ~/.ssh && echo '$(try zk1 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
 
-    job Install
+    job 'Build from source and install the packages'
     on 'zk4 zk5' 'apt install ./*.deb > /dev/null 2>&1'
 }
 
 secure_the_ensemble() {
-    steps 'From one server to three'
+    steps 'Create an ensemble'
     job 'Enable TLS'
     job 'Renew certificates'
     own=$(try zk1 'sed -n s/^ssl.keyStore.location=//p /etc/zk-agent/zoo.cfg')
@@ -162,21 +182,33 @@ secure_the_ensemble() {
     on zk1 'runuser -u zk-agent -- zk-agent check-config /etc/zk-agent/closed.cfg 2>&1 | grep "chgrp zk-agent"'
     on zk1 'rm /etc/zk-agent/closed.*'
     on "$three" 'echo a > alice.pw && echo b > bob.pw && echo c > admin.pw'
-    job Users
-    job ACLs "$ACCESS_DENIED"
-    job 'The administrator'
-    on zk1 '! zkctl --auth digest:bob:b get /private'
-    job 'Require a login' "$ACCESS_DENIED"
-    job 'Close the plaintext port'
+    steps 'Require authentication'
+    steps 'Rolling restart'
+    verify 'Require authentication' "$ACCESS_DENIED"
     prints zk1 'ss -Hltn sport = 2181' ''
     on zk1 'zkctl health 2>&1 | grep "accepts only TLS"'
-    prints zk1 'zkctl -s zk3:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem --user alice --password-file alice.pw get /private' secret
-    host_copy "$ZKPEER"/kazoo-venv/lib/python3*/site-packages/{kazoo,puresasl} zk1:/srv
-    code_blocks docs/SECURITY.md python | host_exec zk1 tee /srv/example.py > /dev/null
-    prints zk1 'python3 example.py' secret
 
     # The package's own check before a restart needs neither a login nor the plain port.
     on zk1 'apt install --reinstall ./*.deb && test ! -e /run/zk-agent-restart-required'
+}
+
+access_procedures() {
+    job 'Protect the root znode' "$ACCESS_DENIED"
+    job 'Add a user'
+    job 'Restrict access to a znode with an ACL' "$ACCESS_DENIED"
+    prints zk1 'zkctl --user bob --password-file bob.pw get /private' secret
+    on zk1 'zkctl create /private/lock --acl sasl:alice:cdrwa'
+    on zk1 'zkctl --user alice --password-file alice.pw lock /private/lock -- true'
+    host_copy "$ZKPEER"/kazoo-venv/lib/python3*/site-packages/{kazoo,puresasl} zk1:/srv
+    code_blocks docs/guides/connect-with-tls-and-a-login.md python | host_exec zk1 tee /srv/example.py > /dev/null
+    prints zk1 'python3 example.py' secret
+}
+
+diagnostic_procedures() {
+    job 'Find slow requests'
+    job 'Find the client that causes high load'
+    job 'View the logs and change the log level'
+    job 'Collect diagnostics for a bug report'
 }
 
 set_up_contexts() {
@@ -185,11 +217,11 @@ set_up_contexts() {
     on zk1 'zkctl set -p /app/config old && zkctl rm -R /app'
     steps 'Who changed a znode'
     steps 'First steps'
-    steps 'Respond to an alert'
-    steps 'Finding causes'
+    diagnostic_procedures
     on zk1 '! zkctl debug bundle 2>&1 | grep "not reached"'
 
     job 'Use zkctl on a secured ensemble'
+    access_procedures
     # A context of several servers names no socket.
     on zk1 'zkctl context set all --servers zk2:2281,zk1:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem'
     hold_lock zk1
@@ -197,7 +229,7 @@ set_up_contexts() {
     on zk1 'zkctl --context all top hosts 2>&1 | grep -e "use --admin /run/zk-agent/admin.sock"'
 
     # The remaining procedures begin with empty standalone servers.
-    steps 'Start over' '/cluster init/d'
+    steps 'Reset an ensemble' '/cluster init/d'
     # A reset restricts the TLS port to loopback, where the reader's context cannot reach it.
     on zk1 'sed -i /^secureClientPortAddress/d /etc/zk-agent/zoo.cfg && systemctl restart zk-agent'
     stays_secured zk1
@@ -208,7 +240,7 @@ standalone_procedures() {
     on zk1 'zkctl set -p /app/config old && zkctl rm -R /app'
     job 'Who changed a znode'
     prints zk1 'runuser -u nobody -- env -u ZKCTL_CONFIG zkctl history /app 2>&1 | grep -c sudo' 1
-    job Undelete
+    job 'Undelete znodes that were deleted by mistake'
     prints zk1 'zkctl get /app/config' old
     sleep 4
     job 'Read a past state'
@@ -216,7 +248,7 @@ standalone_procedures() {
     on zk1 'zkctl rm -R /app'
 
     on zk1 'zkctl create /a'
-    job 'Back up'
+    job 'Schedule daily backups'
     on zk1 'zkctl create /later'
     job 'Restore a standalone server'
     prints zk1 'zkctl ls /' 'a zookeeper'
@@ -226,53 +258,60 @@ standalone_procedures() {
 
 membership_procedures() {
     on 'zk2 zk3 zk4' 'zkctl ls /'
-    job 'From one server to three'
+    job 'Create an ensemble'
     holds "$three" '1 2 3' a
-    if is_secured; then
-        job 'Add a member with TLS and users'
-        # Without TLS options, zkctl takes the port and the certificates from zoo.cfg.
-        steps 'Add a member with TLS and users' 's/zk4/zk5/g; s/:2281 .* --user/ --user/'
-        on_terminal zk4 'zkctl cluster save-list'
-        log_in 'zk4 zk5'
-    else
-        on zk4 'zkctl -s zk1 cluster join --host zk5 2>&1 | grep "not an address of this host"'
-        steps 'Add members'
-    fi
-    verify 'Add members'
+    is_secured || on zk4 'zkctl -s zk1 cluster join --host zk5 2>&1 | grep "not an address of this host"'
+    prepare 'zk4 zk5'
+    joining_job 'Add an observer'
+    on zk4 'zkctl srvr | grep "Mode: observer"'
+    holds "$three zk4" '1 2 3 4' a
+    # This promotes zk4, and adds zk5 as a new host.
+    joining_job 'Add a server'
     prints zk4 'zkctl members | grep -c participant' 5
     holds "$three zk4 zk5" '1 2 3 4 5' a
-    job 'Remove members'
+    job 'Remove a server'
     holds "$three" '1 2 3' a
 }
 
 routine_procedures() {
     job 'Move the leader'
     on zk2 'zkctl srvr | grep "Mode: leader"'
+    on zk1 'zkctl set -p /app/config x'
+    job 'Set a quota'
     job 'Rolling restart'
+    on zk1 'zkctl quota set /app --hard-count 2 && zkctl create /app/third 2>&1 | grep "hard quota is exceeded"'
+    if is_secured; then
+        on zk1 'zkctl acl set -R /zookeeper/quota world:anyone:r'
+        prints zk1 'zkctl --user alice --password-file alice.pw quota del /app; echo $?' "$ACCESS_DENIED"
+    fi
+    on zk1 'zkctl quota del /app && zkctl create /app/third && zkctl rm -R /app'
     job 'Rolling upgrade'
     job 'Move the transaction log'
-    job 'Move the data directory'
+    # The page describes moving the data directory as a variation of these steps.
+    steps 'Move the transaction log' 's/^zk3/zk2/; s/zk-log/zk-data/g; s/log.conf/data.conf/
+        s|echo dataLogDir.* >>|sed -i /^dataDir=/cdataDir=/srv/zk-data|; s|move-data|& --from /var/lib/zk-agent|'
     holds "$three" '1 2 3' a
     job 'First steps'
-    job 'Respond to an alert'
+    job 'Create, read and list znodes'
+    job 'Delete a znode recursively'
     on zk1 'zkctl set -p /app/config new && zkctl get /app/config > /dev/null && zkctl rm -R /app'
-    job 'Finding causes'
+    diagnostic_procedures
 
     hold_lock zk2
     on zk2 'zkctl sessions --all | grep ^0x'
-    job 'Free a lock'
+    job 'Free a stuck lock'
     on zk1 'zkctl lock --try-once /jobs/nightly -- true && zkctl rm -R /jobs'
 }
 
 restore_procedures() {
     on zk1 'zkctl set -p /app/key value'
-    job 'Back up'
+    job 'Schedule daily backups'
     on zk1 'zkctl rm -R /app'
     job 'Get a subtree from a backup'
     prints zk2 'zkctl sync / && zkctl get /app/key && zkctl rm -R /app' value
 
     on zk1 'zkctl create /b'
-    job 'Back up'
+    job 'Schedule daily backups'
     on zk1 'zkctl create /later'
     job 'Restore an ensemble'
     holds "$three" '1 2 3' 'a b'
@@ -281,13 +320,8 @@ restore_procedures() {
     holds "$three" '1 2 3' 'a b'
     on zk3 'systemctl stop zk-agent'
     reinstall 'zk4 zk5'
-    if is_secured; then
-        steps 'Add a member with TLS and users' 's/tls host/& --replace/; s/cluster join/cluster replace 3/; /^zk3#/d'
-        log_in zk4
-    else
-        steps 'Replace a member'
-    fi
-    verify 'Replace a member'
+    prepare zk4 's/tls host/& --replace/'
+    joining_job 'Replace a failed server'
     holds 'zk1 zk2 zk4' '1 2 4' 'a b'
 }
 
@@ -299,30 +333,18 @@ lost_quorum_procedures() {
     on zk1 'systemctl start zk-agent'
     on zk1 '! zkctl cluster status > said 2>&1 && grep "1 of 3 members are running, and 2 voters are needed$" said'
     reinstall zk4
-    if is_secured; then
-        steps 'Recover with TLS and authentication' 's/tls host/& --replace/'
-        verify 'Recover with TLS and authentication'
-        log_in 'zk4 zk5'
-    else
-        steps 'Recover from a lost quorum'
-    fi
-    verify 'Recover from a lost quorum'
+    prepare 'zk4 zk5' 's/tls host/& --replace/'
+    job 'Recover from a lost quorum'
     on 'zk2 zk3' 'systemctl start zk-agent'
     on zk1 'zkctl create /c'
     holds 'zk1 zk4 zk5' '1 2 3' 'a b c'
-    if is_secured; then
-        steps 'Bring back former members' '/systemctl stop/!d'
-        job 'Bring back a member with TLS and users'
-        steps 'Bring back a member with TLS and users' s/zk2/zk3/g
-        steps 'Bring back former members' '/save-list/!d'
-    else
-        steps 'Bring back former members'
-    fi
+    steps 'Bring back former members'
+    joining_job 'Add a server' 'y/2345/4523/; s/cluster join/& --set-aside/'
     verify 'Bring back former members'
     holds "$three zk4 zk5" '1 2 3 4 5' 'a b c'
 
     on 'zk4 zk5' 'systemctl stop zk-agent'
-    job 'Start over'
+    job 'Reset an ensemble'
     holds "$three" '1 2 3' ''
 }
 
@@ -342,7 +364,7 @@ relocation_procedures() {
     on zk1 'zkctl cluster move-leader 3'
     holds "$three" '1 2 3' app
     on 'zk1 zk2' "ss -Htn dst $net.23:2888 | grep ESTAB"
-    job 'Start over'
+    job 'Reset an ensemble'
     holds "$three" '1 2 3' ''
 }
 
@@ -374,7 +396,7 @@ drop_in_examples() {
             mkdir -p "$(dirname "$drop_in")"
         fi
         echo "$line" >> "$drop_in"
-    done < <(code_blocks docs/SYSTEMD.md ini)
+    done < <(code_blocks docs/guides/customize-the-systemd-service.md ini)
     # systemd needs a shared mount to pass credentials, and Docker's mounts are private.
     on zk2 'mount --make-shared /run'
     host_copy "$work/system" zk2:/etc/systemd
@@ -410,9 +432,6 @@ relocation_procedures
 if is_secured; then
     certificate_procedures
     drop_in_examples
-else
-    while read -r heading; do rm -f "$work/commands/$heading"; done < "$work/secured"
+    diff <(ls "$work/commands") <(ls "$work/run") || fail "the pages have sections that were not run"
 fi
-
-diff <(ls "$work/commands") <(ls "$work/run") || fail "the pages have sections that were not run"
 say "all jobs of the $run run are done after $SECONDS s"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # publish.sh - the folder of `cargo xtask publish`.
 #
-# Goal: the commands of packaging/README.md install, upgrade and downgrade from both repositories, apt and dnf refuse
+# Goal: the commands of the manual install, upgrade and downgrade from both repositories, apt and dnf refuse
 # what was changed after signing, the downloads are whole and work, and mistakes are refused before any build.
 # Method: two versions are published with a key made here, from the binaries and packages that deb.sh and rpm.sh have
 # built; missing ones are built. apt and dnf each get a clean root and a network namespace with a web server on

@@ -1,4 +1,4 @@
-"""Takes, verifies and restores backups as docs/OPERATING.md and docs/RECOVERY.md describe."""
+"""Takes, verifies and restores backups as the manual describes."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Installs, secures and upgrades the ensemble as docs/OPERATING.md and docs/SECURITY.md describe."""
+"""Installs, secures and upgrades the ensemble as the manual describes."""
 
 from pathlib import Path
 

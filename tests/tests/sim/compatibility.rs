@@ -1,5 +1,5 @@
-//! Every row of `tests/COMPATIBILITY.md` names tests that exist, and `docs/COMPATIBILITY.md` has the
-//! differences that are tested.
+//! Every row of `tests/COMPATIBILITY.md` names tests that exist, and
+//! `docs/reference/differences-from-zookeeper.md` has the differences that are tested.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -67,10 +67,15 @@ fn every_row_is_shown_or_comes_later() {
 
 #[test]
 fn the_differences_are_those_that_are_tested() {
-    let page = std::fs::read_to_string(root().join("docs/COMPATIBILITY.md")).expect("the page");
+    let page = std::fs::read_to_string(root().join("docs/reference/differences-from-zookeeper.md"))
+        .expect("the page");
     for known in known::TABLE {
         let row = format!("| {} | ", known.name);
-        assert!(page.contains(&row), "{} is not in docs/COMPATIBILITY.md", known.name);
+        assert!(
+            page.contains(&row),
+            "{} is not in docs/reference/differences-from-zookeeper.md",
+            known.name
+        );
     }
 }
 

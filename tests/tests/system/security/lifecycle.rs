@@ -1,4 +1,4 @@
-//! Revoking certificates, reissuing them and rotating the CA, as described in docs/SECURITY.md.
+//! Revoking certificates, reissuing them and rotating the CA, as described in the manual.
 
 use std::fs;
 use std::net::SocketAddr;
