@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # migrate.sh to-zk-agent|to-apache CONFIG - calls `zkctl migrate in-place`, with its options taken from
-# variables. See docs/MIGRATION.md.
+# variables. See docs/guides/migrate-in-place.md.
 #
 #   STOP, START       --stop, --start
 #   MEMBERS           --members, separated by spaces, this member first

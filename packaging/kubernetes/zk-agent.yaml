@@ -1,7 +1,7 @@
 # Three servers as a StatefulSet: kubectl apply -f zk-agent.yaml
 # Rendered from packaging/helm/zk-agent, where the reasons stand, by
 # tests/hosts/deploy/kubernetes.sh --write. In another namespace than default change the ConfigMap.
-# The chart's README describes how to change the number of servers.
+# docs/guides/run-on-kubernetes.md describes how to change the number of servers.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,8 +1,9 @@
-# TLS for the three servers of compose.yaml, between them and on port 2281 for clients. README.md has the commands.
+# TLS for the three servers of compose.yaml, between them and on port 2281 for clients.
+# docs/guides/run-in-a-container.md has the commands.
 #
 # A server sees new files when its container is restarted. Clients in containers of the same network connect to
 # zk1:2281,zk2:2281,zk3:2281 with ca.pem and client.pem of the folder. Running servers get TLS without downtime by the
-# steps of docs/SECURITY.md.
+# steps of docs/guides/secure-traffic-between-servers.md.
 x-tls: &tls
   ZOO_TLS_CLIENT_ENABLE: "yes"
   ZOO_TLS_PORT_NUMBER: "2281"

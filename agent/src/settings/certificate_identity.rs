@@ -51,7 +51,8 @@ pub fn read(values: &SettingValues) -> Result<ClientIdSource, SettingError> {
     };
     let pattern = |key| {
         JavaRegex::parse(values.text_or_default(key)).map_err(|reason| {
-            let remedy = "see Patterns in docs/AUTHENTICATION.md for the syntax".to_owned();
+            let remedy = "see Patterns in docs/reference/tls-and-authentication.md for the syntax"
+                .to_owned();
             values.refuse(key, &reason, remedy)
         })
     };

@@ -3,8 +3,8 @@
 //!
 //! Matching time is bounded by the pattern size times the text length. Syntax that regex-lite lacks
 //! or interprets differently is rejected, so a pattern always gives the same result as in Java.
-//! `docs/AUTHENTICATION.md` describes the supported syntax, and `tests/tests/interop/rules`
-//! compares the two implementations.
+//! `docs/reference/tls-and-authentication.md` describes the supported syntax, and
+//! `tests/tests/interop/rules` compares the two implementations.
 
 use std::fmt;
 

@@ -7,7 +7,7 @@
 {{- range $other, $metadata := $ensembles -}}
 {{- $isKept := eq (dig "annotations" "helm.sh/resource-policy" "" $metadata) "keep" -}}
 {{- if not (or (hasKey $ensembles $name) (hasKey $.Release (print "zk-agent/" $other)) $isKept) -}}
-{{- fail (printf "the running ensemble %s would be deleted, and %s would start empty; set ensembleName=%s for the dependency that keeps its data, or see \"As a dependency\" in the chart's README" $other $name $other) -}}
+{{- fail (printf "the running ensemble %s would be deleted, and %s would start empty; set ensembleName=%s for the dependency that keeps its data, or see \"As a dependency\" in docs/guides/use-the-helm-chart-from-other-tools.md" $other $name $other) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -41,7 +41,7 @@
 {{- range $volume, $claim := pick $claims "data" "log" -}}
 {{- $wanted := get $.Values $volume -}}
 {{- if ne (include "zk-agent.quantity" $wanted.size) (include "zk-agent.quantity" $claim.resources.requests.storage) -}}
-{{- fail (printf "%s %s.size=%v" $remedy $volume $claim.resources.requests.storage) -}}
+{{- fail (printf "%s %s.size=%v (to expand the volumes, see docs/guides/grow-a-kubernetes-volume.md)" $remedy $volume $claim.resources.requests.storage) -}}
 {{- end -}}
 {{- /* An admission webhook may fill in a missing class, so that is refused only if the membership would change. */ -}}
 {{- $class := $claim.storageClassName | default "" -}}

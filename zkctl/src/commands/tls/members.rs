@@ -86,8 +86,8 @@ fn check_is_zk_agent(ctx: &CommandContext<'_>, address: &str) -> Result<()> {
     let message = match ask(address, "srvr", request_timeout(ctx)) {
         FourLetterResponse::Text(text) => match ServerStatus::parse(&text) {
             status if status.version.is_some() && !status.is_zk_agent() => {
-                "this server is not zk-agent; enable TLS manually (see docs/SECURITY.md, Between \
-                 servers)"
+                "this server is not zk-agent; enable TLS manually (see \
+                 docs/guides/secure-traffic-between-servers.md)"
                     .to_owned()
             }
             _ => return Ok(()),
@@ -171,7 +171,7 @@ pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<Rol
         let message = format!(
             "tls enable: the ensemble has {voters} voters, so restarting one would break the \
              quorum; add a voter with zkctl cluster join, or enable TLS manually (see \
-             docs/SECURITY.md, Between servers)"
+             docs/guides/secure-traffic-between-servers.md)"
         );
         return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }

@@ -1,8 +1,9 @@
 //! Computes the `zoo.cfg` edits that move a server from plaintext to TLS. Performs no I/O.
 //!
-//! Quorum TLS passes through the four states described in `docs/SECURITY.md`, under "Between
-//! servers". The first edit also adds the TLS client port. A marker comment identifies a file that
-//! has not yet taken effect, so no other state is needed. Unrelated lines are left unchanged.
+//! Quorum TLS passes through the four states described in
+//! `docs/guides/secure-traffic-between-servers.md`. The first edit also adds the TLS client port. A
+//! marker comment identifies a file that has not yet taken effect, so no other state is needed.
+//! Unrelated lines are left unchanged.
 
 use zk_wire::properties::PropertiesDocument;
 
