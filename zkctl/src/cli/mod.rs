@@ -1,9 +1,9 @@
 //! The command-line front end, including argument parsing, help, dispatch and the interactive
 //! shell.
 
+mod notes;
 pub mod args;
 pub mod help;
-mod notes;
 pub mod parse;
 pub mod manual;
 pub mod dispatch;
