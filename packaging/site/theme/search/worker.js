@@ -16,11 +16,11 @@ const EXACT_ROW_WEIGHT = 2;
 
 const STOP_WORDS = new Set(
   `a about an and are as at be by can do does for from get happen happens has have how i if in into is it its me my of on
-  or our s should t that the there this to use using we what when where which who why will with you your`.split(/\s+/),
+  or our s should t that the there this to use using we what when where which why will with you your`.split(/\s+/),
 );
 
 // These count as one word, however they are written.
-const COMPOUNDS = /\b(back up|clean up|set up|data centers?|roll back|key stores?|trust stores?|ZooKeeper|ClickHouse)\b/gi;
+const COMPOUNDS = /\b(back up|clean up|set up|data centers?|(?:roll|go) back|key stores?|trust stores?|ZooKeeper|ClickHouse)\b/gi;
 
 // Words that readers use interchangeably.
 const SYNONYMS = [
@@ -28,7 +28,7 @@ const SYNONYMS = [
   "login authentication auth", "administrator admin superuser", "acl permission authorization", "kubernetes k8s helm",
   "container docker", "volume pvc", "grow expand resize enlarge increase raise", "remove decommission delete",
   "failed dead broken crashed", "renew rotate", "settings configuration config", "memory ram heap oom", "slow latency",
-  "maximum max limit", "restore recover", "migrate switch", "downgrade rollback revert", "upgrade update",
+  "maximum max limit", "restore recover", "migrate switch", "downgrade rollback goback revert", "upgrade update",
   "console ui gui", "overload flood noisy misbehaving", "performance benchmark throughput", "create setup bootstrap",
   "differences compatibility", "alternatives vs versus compare comparison", "tutorial quickstart", "reset wipe",
   "mistake accidentally", "lost lose loss forgot", "quorum majority", "directory dir folder", "go golang", "zkctl cli",
