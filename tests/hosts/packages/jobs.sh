@@ -262,7 +262,8 @@ membership_procedures() {
     holds "$three" '1 2 3' a
     is_secured || on zk4 'zkctl -s zk1 cluster join --host zk5 2>&1 | grep "not an address of this host"'
     prepare 'zk4 zk5'
-    joining_job 'Add an observer'
+    # The manual describes adding an observer as a variation of these steps.
+    joining_job 'Add a server' '/zk5/d; /^zk4.*save-list/d; s/cluster join/& --observer/'
     on zk4 'zkctl srvr | grep "Mode: observer"'
     holds "$three zk4" '1 2 3 4' a
     # This promotes zk4, and adds zk5 as a new host.
@@ -400,7 +401,8 @@ drop_in_examples() {
     # systemd needs a shared mount to pass credentials, and Docker's mounts are private.
     on zk2 'mount --make-shared /run'
     host_copy "$work/system" zk2:/etc/systemd
-    on zk2 'install -d -o zk-agent /srv/zk-log /srv/zk-backup && install -d -m 700 /etc/credstore'
+    steps 'Move the transaction log' 's/^zk3/zk2/; /log.conf/q'
+    on zk2 'install -d -o zk-agent /srv/zk-backup && install -d -m 700 /etc/credstore'
     on zk1 'scp -r zk-tls zk2:/srv'
     on zk2 'cp zk-tls/zk2.pem /etc/credstore/zk1.pem && cp zk-tls/ca.pem /etc/credstore'
     on zk2 'zkctl digest super --password-file admin.pw > /etc/credstore/superdigest'

@@ -2,8 +2,8 @@
 //!
 //! The random sequence excludes these requests, because the servers would diverge after them. Each
 //! one is tested separately on new sessions instead. Both servers are checked against the table,
-//! which keeps it accurate. `docs/reference/differences-from-zookeeper.md` lists the same
-//! differences.
+//! which keeps it accurate. `docs/reference/differences-from-zookeeper.md` lists the common
+//! differences, and `tests/COMPATIBILITY.md` the rare ones.
 
 use zk_wire::connect::ConnectRequest;
 use zk_wire::{Op, Writer};

@@ -1,4 +1,4 @@
-//! Every row of `tests/COMPATIBILITY.md` names tests that exist, and
+//! Every row of `tests/COMPATIBILITY.md` names tests that exist. Either that page or
 //! `docs/reference/differences-from-zookeeper.md` has the differences that are tested.
 
 use std::collections::BTreeSet;
@@ -67,15 +67,11 @@ fn every_row_is_shown_or_comes_later() {
 
 #[test]
 fn the_differences_are_those_that_are_tested() {
-    let page = std::fs::read_to_string(root().join("docs/reference/differences-from-zookeeper.md"))
-        .expect("the page");
+    let manual = root().join("docs/reference/differences-from-zookeeper.md");
+    let pages = [std::fs::read_to_string(manual).expect("the page"), page()].concat();
     for known in known::TABLE {
         let row = format!("| {} | ", known.name);
-        assert!(
-            page.contains(&row),
-            "{} is not in docs/reference/differences-from-zookeeper.md",
-            known.name
-        );
+        assert!(pages.contains(&row), "the difference {:?} is not documented", known.name);
     }
 }
 

@@ -81,6 +81,7 @@ spec:
             - {name: metrics, containerPort: {{ .Values.metrics.port }}}
             {{- end }}
           # Loading the data and waiting for a quorum may take long, and are no reason to kill the pod.
+          {{- /* An httpGet probe would need the admin port on the pod IP, which exposes paths and settings. */}}
           startupProbe:
             exec: {command: [zkctl, health, --admin, {{ $run }}/admin.sock, --alive, --timeout, "4"]}
             periodSeconds: 2
