@@ -96,9 +96,13 @@ impl TestLog {
     }
 
     pub fn start_at(position: RecoveredLogState) -> TestLog {
+        TestLog::start_with_sync(position, true)
+    }
+
+    pub fn start_with_sync(position: RecoveredLogState, force_sync: bool) -> TestLog {
         let (sender, wakes) = channel();
         let wake = std::sync::Arc::new(move || sender.send(()).unwrap_or(()));
-        TestLog { writer: LogWriter::start(position, true, wake).unwrap(), wakes }
+        TestLog { writer: LogWriter::start(position, force_sync, wake).unwrap(), wakes }
     }
 
     /// Waits for a report that matches `predicate`.

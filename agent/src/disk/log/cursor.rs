@@ -117,17 +117,19 @@ pub struct LogCursor {
     pub offset: u64,
     /// The transaction that the next record must follow. `None` accepts any record.
     pub last: Option<Zxid>,
+    /// The watermark of the preceding record in this run and segment.
+    watermark: Option<Zxid>,
 }
 
 impl LogCursor {
     /// Returns a cursor at the start of a segment whose first record must follow `last`.
     pub fn after(last: Option<Zxid>) -> LogCursor {
-        LogCursor { offset: RECORDS_START, last }
+        LogCursor { offset: RECORDS_START, last, watermark: None }
     }
 
     /// Begins a new run at the first record after a gap.
     pub fn at(record: &RecordHead) -> LogCursor {
-        LogCursor { offset: record.offset, last: None }
+        LogCursor { offset: record.offset, last: None, watermark: None }
     }
 
     /// Visits consecutive transactions and advances past them. Errors from `visit` are passed on.
@@ -139,6 +141,10 @@ impl LogCursor {
         let mut window = ReadWindow::new(segment.source).context("read", segment.path)?;
         while let Some(record) = record_at(&mut window, segment, self.offset)? {
             let head = RecordHead::of(&record, self.offset);
+            if self.is_stale_mark(&head) {
+                self.offset = head.end;
+                continue;
+            }
             if self.last.is_some_and(|last| !head.follows(last)) {
                 return Ok(ReadStopReason::Discontinuity(head));
             }
@@ -146,9 +152,20 @@ impl LogCursor {
                 return Ok(ReadStopReason::Declined);
             }
             self.last = Some(head.zxid);
+            self.watermark = Some(head.watermark);
             self.offset = head.end;
         }
         Ok(ReadStopReason::NoRecord)
+    }
+
+    /// Returns whether `head` is a mark that only repeats the preceding record's watermark.
+    ///
+    /// Release 0.1.1 wrote such marks with `forceSync=no`. Skipping one hides no damage, because
+    /// the next record must still follow the last transaction.
+    fn is_stale_mark(&self, head: &RecordHead) -> bool {
+        head.kind == RecordKind::Mark
+            && head.zxid == head.watermark
+            && Some(head.watermark) == self.watermark
     }
 }
 
@@ -157,6 +174,7 @@ impl LogCursor {
 pub struct TrailingRecords {
     /// Whether a record, possibly incomplete, starts where the run ends.
     pub is_torn: bool,
+    /// The first record at which a new run can begin.
     pub first: Option<RecordHead>,
     pub count: u64,
     pub watermark_max: Zxid,
@@ -192,7 +210,15 @@ impl SegmentView<'_> {
         while offset + (HEAD_BYTES as u64) <= window.size() {
             if let Some(record) = record_at(&mut window, self, offset)? {
                 let head = RecordHead::of(&record, offset);
-                later.first.get_or_insert(head);
+                // After a gap, only the next record reveals that a mark is stale.
+                let is_stale_mark = |first: RecordHead| {
+                    first.kind == RecordKind::Mark
+                        && first.end == offset
+                        && !head.follows(first.zxid)
+                };
+                if later.first.is_none_or(is_stale_mark) {
+                    later.first = Some(head);
+                }
                 later.count += 1;
                 later.watermark_max = later.watermark_max.max(head.watermark);
                 later.zxid_max = later.zxid_max.max(head.zxid);

@@ -251,7 +251,8 @@ mod tests {
 
     const SIZE: u64 = 16 << 10;
 
-    /// Builds an in-memory segment with one record for each `(zxid, watermark)` pair.
+    /// Builds an in-memory segment with one record for each `(zxid, watermark)` pair. A pair of
+    /// equal values becomes a mark.
     fn image(serial: u64, records: &[(i64, i64)]) -> (SegmentHeader, Vec<u8>) {
         let header =
             SegmentHeader { serial, salt: 0xabcd_0000 + serial, size: SIZE, directory_id: 1 };
@@ -260,7 +261,11 @@ mod tests {
         let mut offset = RECORDS_START as usize;
         for (zxid, watermark) in records {
             let mut record = Vec::new();
-            draft(&mut record, RecordKind::Txn, Zxid(*zxid), format!("txn {zxid}").as_bytes());
+            if zxid == watermark {
+                draft(&mut record, RecordKind::Mark, Zxid(*zxid), &[]);
+            } else {
+                draft(&mut record, RecordKind::Txn, Zxid(*zxid), format!("txn {zxid}").as_bytes());
+            }
             seal(&mut record, header.salt, offset as u64, Zxid(*watermark));
             bytes[offset..offset + record.len()].copy_from_slice(&record);
             offset += record.len();
@@ -366,6 +371,40 @@ mod tests {
             bytes[..HEADER_BYTES].copy_from_slice(&header.encode());
             let (outcome, seen) = scan(&[(header, bytes)], 0).unwrap();
             assert_eq!((outcome.end.map(|end| end.dirty), seen.len()), (dirty, 0));
+        }
+    }
+
+    /// Builds a log whose second segment has transactions 3 and 4, a stale mark, and then `rest`.
+    fn log_with_stale_mark(rest: &[(i64, i64)]) -> [(SegmentHeader, Vec<u8>); 2] {
+        [image(1, &[(1, 0), (2, 0)]), image(2, &[&[(3, 2), (4, 2), (2, 2)], rest].concat())]
+    }
+
+    #[test]
+    fn a_stale_mark_is_skipped() {
+        for (rest, last) in [(&[][..], 4), (&[(4, 4)], 4), (&[(5, 2), (6, 2), (6, 6)], 6)] {
+            for base in 0..=last {
+                let (outcome, seen) = scan(&log_with_stale_mark(rest), base).unwrap();
+                assert_eq!(seen, Vec::from_iter(base + 1..=last));
+                assert_eq!(outcome.last, Some(Zxid(last)));
+                assert_eq!((outcome.skipped, outcome.is_broken), (None, false));
+            }
+        }
+    }
+
+    #[test]
+    fn a_stale_mark_hides_no_damage() {
+        for next in [(6, 2), (3, 2), (1, 1), (3, 3), (5, 5)] {
+            let result = scan(&log_with_stale_mark(&[next]), 0);
+            assert!(matches!(result, Err(DiskError::Corrupt { .. })), "{next:?}");
+        }
+        for (record, damaged) in [(0, 3), (1, 4)] {
+            let mut log = log_with_stale_mark(&[(5, 2), (6, 2), (6, 6)]);
+            corrupt_record(&mut log[1], record);
+            for base in 0..=6 {
+                let seen = scan(&log, base).ok().map(|(_, seen)| seen);
+                let expected = (damaged <= base).then(|| Vec::from_iter(base + 1..=6));
+                assert_eq!(seen, expected, "{damaged} is damaged, the snapshot is at {base}");
+            }
         }
     }
 }

@@ -341,3 +341,50 @@ impl Drop for LogWriter {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use super::*;
+    use crate::disk::log::segment::RECORDS_START;
+    use crate::disk::log::segment_set::SegmentSet;
+    use crate::disk::testing::{TestLog, recover_all};
+    use crate::testing::TEST_TIMEOUT;
+
+    /// Goal: every record follows its predecessor, even if a file check wakes the idle thread.
+    ///
+    /// Method: inspect the records directly, because a cursor tolerates stale marks.
+    #[test]
+    fn marks_are_in_sequence_with_and_without_syncs() {
+        for force_sync in [true, false] {
+            let temp = tempfile::tempdir().unwrap();
+            let (dir, recovery, _) = recover_all(temp.path()).unwrap();
+            let mut log = TestLog::start_with_sync(recovery.log, force_sync);
+            let deadline = Instant::now() + TEST_TIMEOUT;
+            for zxid in 1..=12 {
+                log.write(zxid..=zxid, 200_000);
+                for _ in 0..2 {
+                    log.writer.check_files();
+                    while log.writer.shared.should_check_files.load(Ordering::Acquire) {
+                        assert!(Instant::now() < deadline, "the files were not checked");
+                        std::thread::yield_now();
+                    }
+                }
+            }
+            log.writer.close().unwrap();
+
+            let mut last = Zxid::ZERO;
+            for segment in SegmentSet::list(dir.logs()).unwrap().segments {
+                let file = segment.open().unwrap();
+                let mut offset = RECORDS_START;
+                while let Some(head) = file.view().head_at(offset).unwrap() {
+                    assert!(head.follows(last), "{head:?} after {last}");
+                    last = head.zxid;
+                    offset = head.end;
+                }
+            }
+            assert_eq!(last, Zxid(12));
+        }
+    }
+}

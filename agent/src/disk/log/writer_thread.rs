@@ -391,8 +391,11 @@ impl LogThread {
     }
 
     /// Appends a mark record to the synced log, which proves to recovery that the last batch was
-    /// durable.
+    /// durable. Does nothing while the log ends with unsynced transactions.
     fn write_mark(&mut self) -> Result<(), LogThreadExit> {
+        if self.synced != self.copied {
+            return Ok(());
+        }
         let mut mark = Vec::new();
         record::draft(&mut mark, RecordKind::Mark, self.synced, &[]);
         let fits = mark.len() as u64 <= self.segment.free_bytes();
