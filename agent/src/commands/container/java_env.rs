@@ -97,33 +97,10 @@ pub fn check(
             pending.extend(files.into_iter().map(|file| (file, usage)));
         }
 
-        let mut ignored = Vec::new();
-        for (option, value) in words.iter().map(String::as_str).filter_map(keys::defined_property) {
-            let key = key_from_option(option);
-            // The option may be the last word of a parameter expansion.
-            let value = value.trim_end_matches('}');
-            if applied.lacks(key, value) {
-                protections.push((name.to_string(), key.to_owned(), value.to_owned()));
-            }
-            if keys::find(key).is_some()
-                && applied.value(key) != Some(value)
-                && !ignored.contains(&key)
-            {
-                ignored.push(key);
-            }
+        for (key, value) in properties(&words).filter(|(key, value)| applied.lacks(key, value)) {
+            protections.push((name.to_string(), key.to_owned(), value.to_owned()));
         }
-        if ignored.contains(&names::JAAS_FILE) && applied.value(names::JAAS_FILE).is_none() {
-            ignored.retain(|key| *key != names::JAAS_FILE);
-            warnings.push(format!(
-                "{name} names a JAAS file that the server does not load, so the logins defined \
-                 there will not work; {JAAS_REMEDY}"
-            ));
-        } else if ignored.is_empty() && usage == FileUse::Script {
-            warnings.push(format!("{name} has no effect: the container does not apply this file"));
-        }
-        if !ignored.is_empty() {
-            warnings.push(format!("{name} has no effect; to set {}, {REMEDY}", ignored.join(", ")));
-        }
+        warnings.extend(describe_ignored_options(&script, usage, &words, applied));
         all_commands.extend(commands);
     }
 
@@ -135,6 +112,45 @@ pub fn check(
         }
     }
     Ok(warnings)
+}
+
+/// Returns the key and value of each `-D` option among `words`.
+fn properties(words: &[String]) -> impl Iterator<Item = (&str, &str)> {
+    let options = words.iter().map(String::as_str).filter_map(keys::defined_property);
+    // The option may be the last word of a parameter expansion.
+    options.map(|(option, value)| (key_from_option(option), value.trim_end_matches('}')))
+}
+
+/// Returns the warnings about a file whose options the server does not apply.
+fn describe_ignored_options(
+    file: &Path,
+    usage: FileUse,
+    words: &[String],
+    applied: &ConfigWithJavaOptions,
+) -> Vec<String> {
+    let mut ignored = Vec::new();
+    for (key, value) in properties(words) {
+        if keys::find(key).is_some() && applied.value(key) != Some(value) && !ignored.contains(&key)
+        {
+            ignored.push(key);
+        }
+    }
+
+    let name = file.display();
+    let mut warnings = Vec::new();
+    if ignored.contains(&names::JAAS_FILE) && applied.value(names::JAAS_FILE).is_none() {
+        ignored.retain(|key| *key != names::JAAS_FILE);
+        warnings.push(format!(
+            "{name} names a JAAS file that the server does not load, so the logins defined \
+             there will not work; {JAAS_REMEDY}"
+        ));
+    } else if ignored.is_empty() && usage == FileUse::Script {
+        warnings.push(format!("{name} has no effect: the container does not apply this file"));
+    }
+    if !ignored.is_empty() {
+        warnings.push(format!("{name} has no effect; to set {}, {REMEDY}", ignored.join(", ")));
+    }
+    warnings
 }
 
 fn describe_missing_protection(file: &str, key: &str, value: &str) -> String {
@@ -212,13 +228,13 @@ fn matches_glob(pattern: &[u8], name: &[u8]) -> bool {
 
 /// Returns the words of a script that could become arguments of the server's JVM.
 fn server_words(script: &[ShellCommand]) -> Vec<String> {
-    let uses_client_flags = script_includes::feeds_server("CLIENT_JVMFLAGS", script);
+    let client_only = script_includes::client_only_variable(script);
     // Elsewhere in a word, `@` usually belongs to a name such as `$HOST@REALM`.
     let is_option =
         |suffix: &&str| ["-D", "-XX:", "@/", "@$"].iter().any(|start| suffix.starts_with(start));
     let mut words = Vec::new();
     for (variable, value) in script.iter().flat_map(ShellCommand::assigned_words) {
-        if variable == "CLIENT_JVMFLAGS" && !uses_client_flags {
+        if client_only == Some(variable) {
             continue;
         }
         // Any remaining quotes are meant for Java or `eval`.
@@ -366,5 +382,15 @@ mod tests {
         check_with("CLIENT_JVMFLAGS=\"${CLIENT_JVMFLAGS:-OPTION}\"", "", &option).unwrap();
         check_with("JVMFLAGS=OPTION", "@FILE", &option).unwrap();
         assert!(check_with("", "@FILE", &option).unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_filter_that_reads_from_an_unknown_directory_is_checked_or_reported() {
+        for reader in ["/bin/cat", "grep -v '^#'", "xargs <"] {
+            let script = format!("JVMFLAGS=$({reader} $UNKNOWN/jvm.options)");
+            check_with(&script, "", &format!("{LOGIN}=true")).expect_err(reader);
+            let warnings = check_with(&script.replace("jvm", "other"), "", "").expect(reader);
+            assert!(warnings[0].contains("cannot determine the location"), "{warnings:?}");
+        }
     }
 }

@@ -25,9 +25,9 @@ pub enum FileUse {
 /// `variables`.
 pub fn find(script: &[ShellCommand], variables: &mut EnvVariables) -> Vec<(String, FileUse)> {
     let mut files = Vec::new();
-    let uses_client_flags = feeds_server("CLIENT_JVMFLAGS", script);
+    let client_only = client_only_variable(script);
     for command in script {
-        if command.target == "CLIENT_JVMFLAGS" && !uses_client_flags {
+        if client_only == Some(command.target.as_str()) {
             continue;
         }
         let words: Vec<_> = command
@@ -71,7 +71,7 @@ pub fn find(script: &[ShellCommand], variables: &mut EnvVariables) -> Vec<(Strin
 }
 
 /// Returns the paths that a text filter or an input redirection may read. An operand can also be a
-/// regular expression, so only resolved paths are returned.
+/// regular expression, so a path must be absolute or start with an unknown directory.
 fn input_files(words: &[&str], variables: &EnvVariables) -> Vec<String> {
     let program = words.iter().find(|word| assignment(word).is_none());
     let program_name = program.and_then(|path| path.rsplit('/').next());
@@ -83,7 +83,7 @@ fn input_files(words: &[&str], variables: &EnvVariables) -> Vec<String> {
             paths.extend(expand(word, variables).split_whitespace().map(str::to_owned));
         }
     }
-    paths.retain(|path| is_resolved(path));
+    paths.retain(|path| is_resolved(path) || path.starts_with("$?/"));
     paths
 }
 
@@ -92,8 +92,13 @@ pub fn is_resolved(path: &str) -> bool {
     path.starts_with('/') && !path.contains('$')
 }
 
+/// Returns the variable that holds only the client's options, unless the server gets them too.
+pub fn client_only_variable(script: &[ShellCommand]) -> Option<&'static str> {
+    Some("CLIENT_JVMFLAGS").filter(|variable| !feeds_server(variable, script))
+}
+
 /// Returns whether a variable holds the server's options, or is a whole word among them.
-pub fn feeds_server(variable: &str, script: &[ShellCommand]) -> bool {
+fn feeds_server(variable: &str, script: &[ShellCommand]) -> bool {
     let is_flags = |name: &str| name.ends_with("JVMFLAGS") && name != "CLIENT_JVMFLAGS";
     let reference = format!("${variable}");
     is_flags(variable)
