@@ -7,7 +7,7 @@
 //!
 //! - [`clients::conn::OUTPUT_SOFT_BYTES`] (1 MiB): a client with more queued output is paused.
 //! - [`clients::conn::OUTPUT_HARD_BYTES`] (16 MiB): a client with more queued output is
-//!   disconnected, but its session survives.
+//!   disconnected if it reads nothing for 5 s, but its session survives.
 //! - [`clients::OUTPUT_TOTAL_BYTES`] (1 GiB): if the total output is larger, clients above the soft
 //!   limit are disconnected.
 //! - A quarter of the memory limit: if unread replies and their socket buffers need more, requests

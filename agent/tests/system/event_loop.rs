@@ -267,27 +267,34 @@ fn a_slow_reader_is_not_read_until_it_reads() {
     }
 }
 
-/// Goal: a client that does not read its watch events is closed at a bound, and no other client.
-/// Method: it has a persistent watch on a path of 500 kB, which another client writes to.
+/// Goal: a burst of watch events beyond the hard limit closes only a client that stops reading.
+/// Method: two clients have a persistent watch on a path of 500 kB, which a third one writes to.
+/// One of them falls 30 MB behind and then catches up.
 #[test]
-fn a_flood_of_events_closes_the_client_that_does_not_read() {
+fn a_flood_of_events_closes_only_the_client_that_does_not_read() {
     for running in both(&[]) {
         let mut victim = running.client();
-        let mut other = running.client();
+        let mut reader = running.client();
+        let mut writer = running.client();
         let path = format!("/{}", "a".repeat(500_000));
-        assert_eq!(call(&mut other, &create(&path, b"")), 0);
+        assert_eq!(call(&mut writer, &create(&path, b"")), 0);
         let watch = request(1, Op::ADD_WATCH, |out| encode_path_int(out, &path, 0));
         assert_eq!(call(&mut victim, &watch), 0);
+        assert_eq!(call(&mut reader, &watch), 0);
+
         let set = request(2, Op::SET_DATA, |out| encode_set_data(out, &path, None, -1));
-        for sent in 0.. {
-            assert!(sent < 80, "40 MB were queued or sent");
-            assert_eq!(call(&mut other, &set), 0);
-            if running.visit(|server| server.view().clients.counters.output_overflows == 1) {
-                break;
+        for written in 0..70 {
+            assert_eq!(call(&mut writer, &set), 0);
+            if written >= 50 && written % 2 == 0 {
+                assert!(receive(&mut reader).ends_with(path.as_bytes()));
             }
         }
-        running.wait_until("the end", |server| server.view().core.status().connections == 1);
-        assert!(is_served(&mut other));
+        for _ in 10..70 {
+            assert!(receive(&mut reader).ends_with(path.as_bytes()));
+        }
+        running.wait_until("the end", |server| server.view().core.status().connections == 2);
+        assert_eq!(running.visit(|server| server.view().clients.counters.output_overflows), 1);
+        assert!(is_served(&mut reader) && is_served(&mut writer));
     }
 }
 

@@ -252,9 +252,11 @@ impl ClientTable {
     fn measure_usage(&mut self, bounds: SocketMemoryLimits) -> MemoryUsage {
         let (_, queued_bytes) = self.buffered_bytes();
         let budget = &mut self.budget;
+        let mut longest_queue = 0;
         budget.tracked.retain_mut(|client| {
             let Some(conn) = find_connection(&mut self.slots, client.id) else { return false };
             client.queued_bytes = conn.unsent();
+            longest_queue = longest_queue.max(conn.unsent().min(conn.output_allowance_bytes()));
             client.kernel_bytes = socket_memory::send_queue_bytes(conn.raw_socket).unwrap_or(0);
             if !conn.has_unsent() {
                 conn.unread_estimate_bytes = client.kernel_bytes.try_into().unwrap_or(u16::MAX);
@@ -263,8 +265,7 @@ impl ClientTable {
         });
         let kernel_bytes: usize = budget.tracked.iter().map(|client| client.kernel_bytes).sum();
         // A single reply, such as a huge child list, must be deliverable whatever its size.
-        let longest_queue = budget.tracked.iter().map(|client| client.queued_bytes).max();
-        let exempt_bytes = longest_queue.unwrap_or(0).saturating_sub(bounds.unread_bytes / 2);
+        let exempt_bytes = longest_queue.saturating_sub(bounds.unread_bytes / 2);
         let unread_bytes = queued_bytes.saturating_sub(exempt_bytes) + kernel_bytes;
 
         budget.still_tracked = budget.tracked.len();

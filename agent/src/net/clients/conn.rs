@@ -17,8 +17,8 @@ use crate::net::stream::{SocketReadiness, SocketStream};
 
 /// The server stops reading a client's requests when its queued output exceeds this size.
 pub const OUTPUT_SOFT_BYTES: usize = 1 << 20;
-/// The server disconnects a client when its queued output exceeds this size, not counting the
-/// largest reply. The client's session survives.
+/// The server disconnects a client that has stopped reading if its queued output exceeds this size,
+/// not counting the largest reply. The client's session survives.
 pub const OUTPUT_HARD_BYTES: usize = 16 << 20;
 /// Once an incomplete frame reaches this size, further input is read directly into its buffer.
 pub const READ_DIRECT_BYTES: usize = 16 << 10;
@@ -134,6 +134,8 @@ pub struct LivenessState {
     pub is_monitored: bool,
     /// Whether the client has sent data or read some of its output since the last check.
     pub was_active: bool,
+    /// The number of checks that have found too much output since the client last read any.
+    pub stalled_checks: u8,
 }
 
 /// A client connection and its buffers.
@@ -237,6 +239,18 @@ impl ClientConnection {
             self.pause.remove(ReadPauseReason::OutputFull);
         }
         is_full
+    }
+
+    /// Records that the socket has accepted some queued output.
+    #[inline]
+    pub fn record_progress(&mut self) {
+        self.liveness.was_active |= self.pause.contains(ReadPauseReason::OutputFull);
+        self.liveness.stalled_checks = 0;
+    }
+
+    /// Returns how much output may stay queued even if the client does not read.
+    pub fn output_allowance_bytes(&self) -> usize {
+        OUTPUT_HARD_BYTES + self.largest_bytes as usize
     }
 
     /// Returns whether the client may have requests that can be handled now.

@@ -5,6 +5,7 @@
 //! reports on the client's behalf that it is alive.
 //!
 //! A client with too much output counts as alive only if it reads some output or sends more data.
+//! It is disconnected if its output exceeds the hard limit and it has stopped reading.
 
 use super::ClientTable;
 use super::threads::find_connection;
@@ -13,6 +14,9 @@ use crate::net::clients::pause::ReadPauseReason;
 
 /// The interval between liveness checks.
 const CHECK_INTERVAL_MS: i64 = 100;
+/// A client above the hard limit for output is disconnected if it reads nothing during this many
+/// checks. Counting checks instead of time avoids blaming it for a stall of the server.
+const STALLED_CHECKS_MAX: u8 = 50;
 /// After the event loop has stopped reading for this long, clients on network threads are assumed
 /// to be alive, because the loop cannot see whether they have sent anything.
 const UNKNOWN_AFTER_MS: i64 = 1000;
@@ -85,6 +89,14 @@ impl ClientTable {
         let mut alive = Vec::new();
         for client @ (slot, _) in std::mem::take(&mut self.liveness.clients) {
             let Some(conn) = find_connection(&mut self.slots, client) else { continue };
+            if conn.unsent() > conn.output_allowance_bytes() {
+                conn.liveness.stalled_checks += 1;
+                if conn.liveness.stalled_checks >= STALLED_CHECKS_MAX {
+                    self.drop_for_overflow(slot, "has stopped reading");
+                    continue;
+                }
+            }
+
             let has_waiting_input = !conn.pause.contains(ReadPauseReason::OutputFull)
                 && !conn.is_served()
                 && (conn.io.readable || conn.has_backlog);

@@ -5,7 +5,7 @@ use zk_core::refusal::RefusalCause;
 
 use super::threads::find_connection;
 use super::{ClientTable, NetworkThreads};
-use crate::net::clients::conn::{OUTPUT_HARD_BYTES, OUTPUT_SOFT_BYTES, SocketOwner};
+use crate::net::clients::conn::{OUTPUT_SOFT_BYTES, SocketOwner};
 use crate::net::clients::io_thread::IoThreadCommand;
 use crate::net::clients::pause::ReadPauseReason;
 use crate::net::clients::queue::SendOutcome;
@@ -69,12 +69,8 @@ impl ClientTable {
         let queued = conn.unsent();
         let handed_off = self.threads.as_deref().map_or(0, NetworkThreads::unsent_bytes);
         let is_total_exceeded = self.output_bytes + handed_off > self.output_total_max;
-        let backlog_bytes = queued.saturating_sub(conn.largest_bytes as usize);
-        if backlog_bytes > OUTPUT_HARD_BYTES || (is_total_exceeded && queued > OUTPUT_SOFT_BYTES) {
-            self.counters.output_overflows += 1;
-            let reason = format_args!("the client has not read {queued} bytes of replies");
-            self.refusals.add(conn.peer, RefusalCause::Overflow, reason);
-            self.drop_now(slot);
+        if is_total_exceeded && queued > OUTPUT_SOFT_BYTES {
+            self.drop_for_overflow(slot, "the server has no memory for more unread replies");
             return;
         }
 
@@ -87,6 +83,17 @@ impl ClientTable {
         self.output_bytes += bytes.len();
         self.schedule_flush(slot);
         self.charge_output(slot, bytes.len());
+    }
+
+    /// Disconnects a client because too much of its output is queued.
+    #[cold]
+    pub(super) fn drop_for_overflow(&mut self, slot: u32, cause: &str) {
+        let Some(conn) = self.get_mut(slot) else { return };
+        let queued = conn.unsent();
+        self.counters.output_overflows += 1;
+        let reason = format_args!("the client has not read {queued} bytes of replies, and {cause}");
+        self.note_refusal(slot, RefusalCause::Overflow, reason);
+        self.drop_now(slot);
     }
 
     /// Returns how much memory may be used to build the response to a four-letter word.
@@ -160,8 +167,9 @@ impl ClientTable {
         };
 
         self.output_bytes -= queued_before - conn.queue.len();
-        conn.liveness.was_active |=
-            conn.pause.contains(ReadPauseReason::OutputFull) && conn.queue.len() < queued_before;
+        if conn.queue.len() < queued_before {
+            conn.record_progress();
+        }
         match sent {
             SendOutcome::All => {
                 self.buffer_pool.recycle(conn.queue.clear());

@@ -338,7 +338,7 @@ impl ClientTable {
                 let Some(conn) = find_connection(&mut self.slots, client) else { return };
                 let SocketOwner::NetworkThread(handed_off) = &mut conn.owner else { return };
                 handed_off.unsent -= count;
-                conn.liveness.was_active |= conn.pause.contains(ReadPauseReason::OutputFull);
+                conn.record_progress();
                 if conn.unsent() < OUTPUT_SOFT_BYTES / 2 {
                     conn.pause.remove(ReadPauseReason::OutputFull);
                     self.schedule_read(client.0);
