@@ -32,7 +32,11 @@ pub const ENDING_TIMEOUT_MS: i32 = 0;
 #[derive(Clone, Debug)]
 pub struct SessionEntry {
     pub id: i64,
+    /// The timeout of the latest connection that this server knows about.
     pub timeout_ms: i32,
+    /// The timeout in the session's latest createSession. Any later leader allows at least this
+    /// much, so no client may be granted more.
+    pub logged_timeout_ms: i32,
     /// The expiry time on the table's clock, rounded up to a bucket boundary.
     pub deadline_ms: i64,
     /// The connection that most recently opened or resumed the session.
@@ -54,6 +58,14 @@ pub struct SessionEntry {
     touched: bool,
     /// Whether the session is counted in `expiring`.
     expired: bool,
+}
+
+impl SessionEntry {
+    /// Returns the longest timeout that the client may be relying on. It may have reconnected to
+    /// another server since `timeout_ms` was set.
+    fn longest_timeout_ms(&self) -> i32 {
+        self.timeout_ms.max(self.logged_timeout_ms)
+    }
 }
 
 /// A set of sessions, indexed by ID and by expiry time.
@@ -106,12 +118,12 @@ impl SessionTable {
         self.by_id.is_empty()
     }
 
-    /// Returns the ID and timeout of each session whose createSession has been applied, in ID
-    /// order.
+    /// Returns the ID and logged timeout of each session whose createSession has been applied, in
+    /// ID order.
     pub fn iter(&self) -> impl Iterator<Item = (i64, i32)> + '_ {
         let all = self.by_id.iter().map(|(id, slot)| (*id, &*self.slots[*slot]));
         all.filter(|(_, session)| !session.is_provisional)
-            .map(|(id, session)| (id, session.timeout_ms))
+            .map(|(id, session)| (id, session.logged_timeout_ms))
     }
 
     /// Advances the table's clock, limiting the effect of a stall.
@@ -157,6 +169,7 @@ impl SessionTable {
                 self.slots[slot].closing = is_ending;
             }
             self.slots[slot].timeout_ms = timeout_ms;
+            self.slots[slot].logged_timeout_ms = timeout_ms;
             self.slots[slot].is_provisional = false;
             self.set_deadline(slot, deadline_ms);
             return slot;
@@ -165,6 +178,7 @@ impl SessionTable {
         let session = SessionEntry {
             id,
             timeout_ms,
+            logged_timeout_ms: timeout_ms,
             deadline_ms,
             owner: None,
             learner: None,
@@ -187,9 +201,12 @@ impl SessionTable {
     /// Until its createSession is applied, a provisional session is left out of snapshots and is
     /// dropped when the server's role ends.
     pub fn renew(&mut self, id: i64, timeout_ms: i32) -> u32 {
-        let early = self.find(id).is_none_or(|session| session.is_provisional);
-        let slot = self.add(id, timeout_ms.max(ENDING_TIMEOUT_MS + 1));
-        self.slots[slot].is_provisional = early;
+        let timeout_ms = timeout_ms.max(ENDING_TIMEOUT_MS + 1);
+        let applied = self.find(id).filter(|session| !session.is_provisional);
+        let logged_timeout_ms = applied.map(|session| session.logged_timeout_ms);
+        let slot = self.add(id, timeout_ms);
+        self.slots[slot].is_provisional = logged_timeout_ms.is_none();
+        self.slots[slot].logged_timeout_ms = logged_timeout_ms.unwrap_or(timeout_ms);
         slot
     }
 
@@ -241,11 +258,16 @@ impl SessionTable {
     }
 
     /// Touches the sessions that a learner has reported, each with its timeout in ms.
+    ///
+    /// A report never shortens a deadline, because it may come from an earlier connection that had
+    /// a shorter timeout.
     pub fn touch_reported(&mut self, mut reported: Vec<(i64, i32)>) {
         // Sorting by ID improves the cache locality of the lookups.
         reported.sort_by_key(|(id, _)| *id);
         for (id, timeout_ms) in reported {
-            if let Some(slot) = self.slot(id) {
+            if let Some(slot) = self.slot(id)
+                && self.slots[slot].deadline_ms <= self.expiry_bucket_ms(timeout_ms)
+            {
                 self.touch(slot, id, timeout_ms);
             }
         }
@@ -310,7 +332,7 @@ impl SessionTable {
     pub fn restart_timeouts(&mut self) {
         for slot in 0..self.slots.end() as u32 {
             if let Some(session) = self.slots.get(slot).filter(|session| !session.is_provisional) {
-                self.set_deadline(slot, self.expiry_bucket_ms(session.timeout_ms));
+                self.set_deadline(slot, self.expiry_bucket_ms(session.longest_timeout_ms()));
             }
         }
     }
@@ -320,7 +342,7 @@ impl SessionTable {
     pub fn extend_timeouts(&mut self, added_ms: i64) {
         for slot in 0..self.slots.end() as u32 {
             if let Some(session) = self.slots.get(slot) {
-                let renewed_ms = self.expiry_bucket_ms(session.timeout_ms);
+                let renewed_ms = self.expiry_bucket_ms(session.longest_timeout_ms());
                 let extended_ms = session.deadline_ms.saturating_add(added_ms).min(renewed_ms);
                 let deadline_ms = session.deadline_ms.max(extended_ms);
                 self.slots[slot].deadline_ms = deadline_ms;
@@ -479,7 +501,15 @@ mod tests {
         table.add(7, 250);
         table.renew(7, 300);
         table.detach_all();
-        assert_eq!(table.iter().collect::<Vec<_>>(), [(7, 300)]);
+        assert_eq!(table.iter().collect::<Vec<_>>(), [(7, 250)]);
+    }
+
+    #[test]
+    fn a_late_report_does_not_shorten_a_deadline() {
+        let mut table = SessionTable::new(100, 1, at(0));
+        table.add(7, 950);
+        table.touch_reported(vec![(7, 150)]);
+        assert_eq!(table.find(7).unwrap().deadline_ms, 1_000);
     }
 
     #[test]

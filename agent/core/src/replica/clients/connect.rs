@@ -155,6 +155,7 @@ impl ClientManager {
             _ => {}
         }
         server.upstream.on_session_moved(server.cx, session);
+        server.pipeline.raise_session_timeout(server.cx, server.upstream, session, conn.timeout_ms);
         server.pipeline.log_resume(server.cx, server.upstream, session);
         self.take_over(server, id, session);
     }
@@ -292,7 +293,7 @@ impl ClientManager {
         conn.waiting_bytes = 0;
         let parked = std::mem::take(&mut conn.waiting);
         if conn.handshake != HandshakeState::Answered {
-            self.answer_connect(server.cx, id, true);
+            self.answer_alive(server.cx, server.pipeline, id);
         }
         self.handle_parked(server, id, parked);
     }
@@ -315,6 +316,26 @@ impl ClientManager {
             session.owner = Some(client.conn);
         }
         self.on_session_ready(server, client.conn);
+    }
+
+    /// Accepts a handshake, with no longer a timeout than the next leader would allow.
+    ///
+    /// A raised timeout has normally been applied by now. The exceptions are an early answer during
+    /// a stall, and a leader that runs ZooKeeper or an earlier release.
+    pub(super) fn answer_alive(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &mut CommitPipeline,
+        id: ConnId,
+    ) {
+        let conn = &mut self.conns[id];
+        if let Some(session) = pipeline.sessions_mut().find_mut(conn.session) {
+            let granted_ms = conn.timeout_ms.min(session.logged_timeout_ms);
+            conn.lease.expires_ms -= i64::from(conn.timeout_ms - granted_ms);
+            conn.timeout_ms = granted_ms;
+            session.timeout_ms = granted_ms;
+        }
+        self.answer_connect(cx, id, true);
     }
 
     fn answer_expired(&mut self, cx: &mut StepContext, id: ConnId) {

@@ -59,7 +59,7 @@ impl ClientManager {
                 // abandon its session. Its requests still wait for the writes from its earlier
                 // connections.
                 if self.touch(pipeline, id) {
-                    self.answer_connect(cx, id, true);
+                    self.answer_alive(cx, pipeline, id);
                 }
             } else if !conn.waiting.is_empty() || conn.throttled > 0 {
                 self.on_unread(pipeline, id);

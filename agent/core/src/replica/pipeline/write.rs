@@ -228,6 +228,33 @@ impl CommitPipeline {
         result.expect("createSession always produces a transaction");
     }
 
+    /// Replicates the timeout that a reconnecting client has negotiated, if it exceeds the logged
+    /// one. Both zk-agent and ZooKeeper apply a repeated createSession by updating the timeout.
+    pub fn raise_session_timeout(
+        &mut self,
+        cx: &mut StepContext,
+        sequencer: &mut dyn TxnSequencer,
+        session: i64,
+        timeout_ms: i32,
+    ) {
+        let is_longer = self
+            .sessions
+            .find(session)
+            .is_some_and(|entry| !entry.closing && timeout_ms > entry.logged_timeout_ms);
+        // A pending createSession may have an even longer timeout, which must not be lowered.
+        if !is_longer || self.pending.opens_session(session) {
+            return;
+        }
+        if sequencer.txn_role() == TxnRole::Standalone {
+            // No other server can take over, and using no zxid matches ZooKeeper.
+            self.sessions.add(session, timeout_ms);
+        } else if self.has_disk_space {
+            let header = RequestHeader { xid: RESUME_XID, op: Op::CREATE_SESSION };
+            let write = WriteRequest::new(UnappliedWrite::new(None, header, cx.now), session);
+            self.create_session(cx, sequencer, write, timeout_ms);
+        }
+    }
+
     /// Logs a transaction for a resumed session, if this server is a leader that logs resumes.
     pub fn log_resume(
         &mut self,

@@ -19,6 +19,7 @@ mod read_only;
 mod reconfig;
 mod returning;
 mod rollover;
+mod session_timeouts;
 mod stalled_disks;
 mod syncs;
 mod throttle;

@@ -167,6 +167,8 @@ impl Leader {
 
         replica.clients.close_owner(&mut replica.cx, replica.pipeline, session);
         self.announce_move(&mut replica.cx, session, Some(peer));
+        let upstream = &mut LeaderHandle { leader: self, peers: replica.peers };
+        replica.pipeline.raise_session_timeout(&mut replica.cx, upstream, session, timeout_ms);
         self.on_resumed_at(replica, peer, session);
         Ok(())
     }
