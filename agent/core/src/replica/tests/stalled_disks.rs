@@ -1,9 +1,9 @@
-//! The leader reports a server as up to date only while its disk keeps storing proposals.
+//! A server serves and counts as up to date only while its disk keeps storing transactions.
 
-use super::testbed::TestEnsemble;
+use super::testbed::{TestEnsemble, line};
 use crate::event::Event;
 use crate::leader_command::LeaderCommand;
-use crate::members::Sid;
+use crate::members::{EnsembleMembership, Sid};
 
 const LEADER: Sid = 3;
 
@@ -55,4 +55,27 @@ fn a_server_that_works_through_a_backlog_stays_up_to_date() {
             bed.step(slow, Event::Durable { zxid });
         }
     }
+}
+
+#[test]
+fn an_observer_stops_serving_only_if_its_data_stays_stale() {
+    let lines = [1, 2, 3].map(|sid| line(sid, "participant")).join("\n");
+    let members = EnsembleMembership::parse(&format!("{lines}\n{}", line(4, "observer"))).unwrap();
+    let mut bed = TestEnsemble::with(&[1, 2, 3, 4], move |config| {
+        config.ensemble.as_mut().unwrap().members = members.clone();
+    });
+    bed.slow.insert(4);
+    bed.create(2, "/applied-ahead");
+    bed.advance_time(8_000);
+    assert!(bed.nodes[&4].serves && bed.has(4, "/applied-ahead"));
+
+    bed.create(2, "/waits");
+    bed.advance_time(2_500);
+    assert!(bed.nodes[&4].serves && !bed.has(4, "/waits"));
+    bed.advance_time(1_000);
+    assert!(!bed.nodes[&4].serves, "{}", bed.logs());
+
+    bed.resume_disk(4);
+    bed.advance_time(1_000);
+    assert!(bed.nodes[&4].serves && bed.has(4, "/waits"), "{}", bed.logs());
 }

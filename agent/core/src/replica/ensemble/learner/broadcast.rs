@@ -8,7 +8,7 @@ use super::Learner;
 use super::proposal::{ReceivedProposal, next_leader};
 use crate::members::Sid;
 use crate::replica::ensemble::context::{
-    PacketResult, RoleContext, RoleResult, leave_routinely, refuse,
+    PacketResult, RoleContext, RoleResult, leave, leave_routinely, refuse,
 };
 use crate::replica::ensemble::membership;
 use crate::txn::TxnBody;
@@ -26,6 +26,8 @@ pub(super) struct BroadcastState {
     has_new_commits: bool,
     /// Whether the server has stopped logging proposals because it is shutting down.
     is_draining: bool,
+    /// A committed zxid that waits for the local disk, and the time at which that was noticed.
+    unapplied: Option<(Zxid, i64)>,
 }
 
 impl BroadcastState {
@@ -197,7 +199,28 @@ impl Learner {
         if replica.pipeline.comparison().difference != 0 {
             self.send_comparison(replica);
         }
+        self.check_apply_lag(replica)?;
         self.check_role(replica)
+    }
+
+    /// Ends the role if a commit has waited for the local disk for `syncLimit`, so that clients
+    /// move to a server with current data. The leader cannot detect this on an observer.
+    fn check_apply_lag(&mut self, replica: &RoleContext) -> RoleResult {
+        let applied = replica.pipeline.applied();
+        let committed = replica.pipeline.committed();
+        let now_ms = replica.now_ms();
+        let unapplied = &mut self.broadcast.unapplied;
+        unapplied.take_if(|(zxid, _)| *zxid <= applied);
+        if applied < committed {
+            let (_, since_ms) = *unapplied.get_or_insert((committed, now_ms));
+            if now_ms - since_ms >= replica.peers.limits.sync_ms {
+                return leave(
+                    "committed writes have waited for this server's log for syncLimit; check \
+                     whether its disk is slow or full",
+                );
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether this server accepts memberships from its leader.
