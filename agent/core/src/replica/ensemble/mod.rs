@@ -7,6 +7,7 @@
 mod report;
 mod zookeeper_peers;
 mod certificates;
+mod leader_silence;
 mod probes;
 mod voting;
 mod membership;

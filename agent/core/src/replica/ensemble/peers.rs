@@ -140,7 +140,7 @@ impl PeerState {
         let init_ms = tick_ms * i64::from(ensemble.init_ticks);
         let sync_ms = tick_ms * i64::from(ensemble.sync_ticks);
         let members = MembershipState::new(ensemble, config.reconfig_enabled, epochs);
-        let mut voting = ElectionDriver::new(ensemble);
+        let mut voting = ElectionDriver::new(ensemble, sync_ms);
         members.announce(&mut voting);
         PeerState {
             me: ensemble.me,

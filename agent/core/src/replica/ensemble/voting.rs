@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::leader_silence::LeaderSilenceLimit;
 use super::probes::AddressProbes;
 use crate::config::EnsembleConfig;
 use crate::effect::{Effect, LogLevel};
@@ -25,6 +26,7 @@ pub struct ElectionDriver {
     pub election: LeaderElection,
     pub links: ElectionLinks,
     pub probes: AddressProbes,
+    pub leader_silence: LeaderSilenceLimit,
     /// The latest notification from each new process whose address probe is still pending.
     pub deferred: BTreeMap<Sid, Vec<u8>>,
     /// The next leader, if a reconfig or a handover has named one. The election is then skipped.
@@ -45,7 +47,7 @@ pub fn own_address(me: Sid, members: &EnsembleMembership) -> Option<String> {
 }
 
 impl ElectionDriver {
-    pub fn new(config: &EnsembleConfig) -> ElectionDriver {
+    pub fn new(config: &EnsembleConfig, sync_ms: i64) -> ElectionDriver {
         let me = config.me;
         let links = ElectionLinks::new(me, own_address(me, &config.members).unwrap_or_default());
         let election = LeaderElection::new(me, config.settle_ms);
@@ -58,6 +60,7 @@ impl ElectionDriver {
             election,
             links,
             probes: AddressProbes::default(),
+            leader_silence: LeaderSilenceLimit::new(sync_ms),
             deferred: BTreeMap::new(),
             designated: None,
             membership_text: String::new(),
@@ -193,9 +196,25 @@ impl ElectionDriver {
                 ElectionLinkAction::Probed(sid, payload) => {
                     self.probes.on_answer(sid, &payload, self.trailer.ensemble_id, cx.now.mono_ms)
                 }
-                ElectionLinkAction::Received(sid, payload) => received.push((sid, payload)),
+                ElectionLinkAction::Received(sid, payload) => {
+                    self.check_for_false_alarm(cx, sid, &payload);
+                    received.push((sid, payload));
+                }
             }
         }
         received
+    }
+
+    fn check_for_false_alarm(&mut self, cx: &mut StepContext, sid: Sid, payload: &[u8]) {
+        if let Some(trailer) = NotificationTrailer::decode(payload)
+            && self.leader_silence.on_heard(trailer.process.id, cx.now.mono_ms)
+        {
+            let line = format!(
+                "election: leader_timeout_raised timeout_ms={} reason=\"server {sid} was only \
+                 briefly unreachable, so this server temporarily waits longer for a silent leader\"",
+                self.leader_silence.limit_ms(cx.now.mono_ms)
+            );
+            cx.log(LogLevel::Info, line);
+        }
     }
 }

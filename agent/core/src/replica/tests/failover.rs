@@ -99,3 +99,52 @@ fn check_sessions_survive(fail: fn(&mut TestEnsemble)) {
     bed.advance_time(3_000);
     assert_eq!(bed.replica(3).sessions().count(), 0, "the silent session must still expire");
 }
+
+/// Returns an ensemble with a `syncLimit` of 10 s, and a silent session with a timeout of 20 s.
+fn with_silent_session(sids: &[i64]) -> TestEnsemble {
+    let mut bed =
+        TestEnsemble::with(sids, |config| config.ensemble.as_mut().unwrap().sync_ticks = 10);
+    bed.create(1, "/opens-the-session");
+    bed
+}
+
+/// Freezes the leader for a while. Returns whether another server has taken over in that time.
+fn freeze_leader(bed: &mut TestEnsemble, duration_ms: i64) -> bool {
+    let leader = bed.leader().unwrap();
+    bed.delayed.insert(leader);
+    let frozen = bed.nodes.get_mut(&leader).unwrap().replica.take();
+    bed.advance_time(duration_ms);
+    let is_replaced = bed.leader().is_some();
+    bed.nodes.get_mut(&leader).unwrap().replica = frozen;
+    bed.release(leader);
+    bed.advance_time(3_000);
+    is_replaced
+}
+
+#[test]
+fn repeated_network_interruptions_do_not_keep_a_silent_session_alive() {
+    for sids in [&[1, 2][..], &[1, 2, 3], &[1, 2, 3, 4, 5]] {
+        for (outage_ms, pause_ms) in [(2_000, 12_000), (2_000, 5_000), (5_000, 15_000)] {
+            let mut bed = with_silent_session(sids);
+            for _ in 0..60_000 / (outage_ms + pause_ms) {
+                bed.delayed.extend(sids);
+                bed.advance_time(outage_ms);
+                for sid in sids {
+                    bed.release(*sid);
+                }
+                bed.advance_time(pause_ms);
+            }
+            assert_eq!(bed.replica(1).sessions().count(), 0, "{outage_ms} ms: {}", bed.logs());
+        }
+    }
+}
+
+#[test]
+fn only_a_recent_false_alarm_delays_a_failover() {
+    let mut bed = with_silent_session(&[1, 2, 3]);
+    assert!(freeze_leader(&mut bed, 11_000));
+    assert!(freeze_leader(&mut bed, 2_000), "an outage beyond syncLimit is no false alarm");
+    assert!(!freeze_leader(&mut bed, 2_000), "{}", bed.logs());
+    bed.advance_time(60_000);
+    assert!(freeze_leader(&mut bed, 2_000), "{}", bed.logs());
+}

@@ -19,6 +19,7 @@ mod rollover;
 use zk_wire::Zxid;
 
 use super::context::{PacketError, PacketResult, RoleContext, RoleResult, leave, refuse};
+use super::leader_silence::SilentLeader;
 use super::peers::{PeerState, QuorumTimeouts};
 use super::report::ZabPhase;
 use crate::event::Event;
@@ -132,7 +133,7 @@ impl Learner {
             terms: None,
             sets_aside: false,
             dialing: discovery::LeaderDialState::new(replica, designated),
-            timeout: timeout::LeaderTimeout::new(now_ms + replica.peers.limits.init_ms),
+            timeout: timeout::LeaderTimeout::new(now_ms, replica.peers.limits.init_ms),
             catch_up: catch_up::CatchUpState::new(),
             broadcast: broadcast::BroadcastState::default(),
             requests: requests::ForwardedRequests::default(),
@@ -205,9 +206,10 @@ impl Learner {
     fn restart_timeout(&mut self, replica: &RoleContext) {
         let QuorumTimeouts { init_ms, sync_ms, .. } = replica.peers.limits;
         let pings_often = self.extensions & extension::PINGS != 0;
-        let serving_ms = if pings_often { sync_ms.min(extension::HUNG_MS) } else { sync_ms };
+        let silence_ms = replica.peers.voting.leader_silence.limit_ms(replica.now_ms());
+        let serving_ms = if pings_often { silence_ms } else { sync_ms };
         let timeout_ms = if self.serves() { serving_ms } else { init_ms };
-        self.timeout.set_deadline(replica.now_ms() + timeout_ms);
+        self.timeout.restart(replica.now_ms(), timeout_ms);
     }
 
     fn apply(&mut self, replica: &mut RoleContext) {
@@ -237,12 +239,24 @@ impl Learner {
             self.timeout.extend_if_stalled(now_ms);
         }
         if now_ms >= self.timeout.deadline_ms() {
+            self.record_silent_leader(replica);
             return leave(format!(
                 "the leader stopped responding while this server was {}",
                 self.phase.description()
             ));
         }
         self.dial_again_if_due(replica)
+    }
+
+    fn record_silent_leader(&self, replica: &mut RoleContext) {
+        let voting = &mut replica.peers.voting;
+        let Some(process_id) = voting.probes.admitted_process(self.leader) else { return };
+        let timeouts_ms = replica.pipeline.sessions().iter().map(|(_, timeout_ms)| timeout_ms);
+        voting.leader_silence.on_timeout(SilentLeader {
+            process_id,
+            silent_since_ms: self.timeout.started_ms(),
+            session_timeout_ms: timeouts_ms.max().unwrap_or(0).into(),
+        });
     }
 
     fn on_epochs_saved(&mut self, replica: &mut RoleContext) -> RoleResult {
