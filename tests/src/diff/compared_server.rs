@@ -42,9 +42,9 @@ pub const SILENT: &str = "silent";
 
 impl ComparedServer {
     /// Wraps `server` with the given number of empty session slots.
-    pub fn new(server: TestServer, slots: usize) -> ComparedServer {
+    pub fn new(server: TestServer, slots: usize, normalizer: ReplyNormalizer) -> ComparedServer {
         let slots = (0..slots).map(|_| SessionSlot::default()).collect();
-        ComparedServer { server, slots, normalizer: ReplyNormalizer::default() }
+        ComparedServer { server, slots, normalizer }
     }
 
     /// Returns whether the slot has an open connection.

@@ -17,9 +17,18 @@ use crate::raw::RawReply;
 pub struct ReplyNormalizer {
     sessions: Vec<i64>,
     times: BTreeMap<i64, i64>,
+    hides_zxids: bool,
 }
 
 impl ReplyNormalizer {
+    pub fn new(hides_zxids: bool) -> ReplyNormalizer {
+        ReplyNormalizer { hides_zxids, ..ReplyNormalizer::default() }
+    }
+
+    fn zxid(&self, zxid: i64) -> String {
+        if self.hides_zxids && zxid > 0 { "Z".to_owned() } else { zxid.to_string() }
+    }
+
     /// Names a session after the order in which it first appeared.
     fn session(&mut self, id: i64) -> String {
         if id == 0 {
@@ -39,9 +48,10 @@ impl ReplyNormalizer {
         if time_ms == 0 {
             return "0".to_owned();
         }
+        let name = self.zxid(zxid);
         match *self.times.entry(zxid).or_insert(time_ms) {
-            known if known == time_ms => format!("T({zxid})"),
-            known => format!("T({zxid}){:+}", time_ms - known),
+            known if known == time_ms => format!("T({name})"),
+            known => format!("T({name}){:+}", time_ms - known),
         }
     }
 
@@ -53,9 +63,9 @@ impl ReplyNormalizer {
         Ok(format!(
             "stat(czxid={} mzxid={} pzxid={} ctime={ctime} mtime={mtime} version={} cversion={} \
              aversion={} owner={owner} length={} children={})",
-            stat.czxid,
-            stat.mzxid,
-            stat.pzxid,
+            self.zxid(stat.czxid),
+            self.zxid(stat.mzxid),
+            self.zxid(stat.pzxid),
             stat.version,
             stat.cversion,
             stat.aversion,
@@ -85,7 +95,8 @@ impl ReplyNormalizer {
     /// Formats a reply to `op`, or a watch event if `op` is `None`.
     pub fn reply(&mut self, op: Option<Op>, reply: &RawReply) -> String {
         let header = reply.header;
-        let mut line = format!("xid={} zxid={} {}", header.xid, header.zxid.0, header.code);
+        let mut line =
+            format!("xid={} zxid={} {}", header.xid, self.zxid(header.zxid.0), header.code);
         if let Some(op) = op {
             line = format!("{} {line}", op.name().unwrap_or("unknown"));
         }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use zk_wire::Op;
 
 use crate::diff::compared_server::{ComparedServer, SILENT, StepResponses};
+use crate::diff::normalize::ReplyNormalizer;
 use crate::diff::plan::{self, EpisodeMode, PlannedHandshake, PlannedRequest};
 use crate::diff::text;
 use crate::diff::value::{ReferenceState, SUPER_DIGEST};
@@ -37,6 +38,8 @@ pub struct DiffSetup {
     pub mode: Option<EpisodeMode>,
     /// The number of requests per episode. Each episode starts with two empty servers.
     pub episode: u64,
+    /// Whether zxids must be equal. This needs a test switch that makes zk-agent log failed creates.
+    pub compares_zxids: bool,
 }
 
 impl DiffSetup {
@@ -44,7 +47,16 @@ impl DiffSetup {
     pub fn new(seed: u64, requests: u64) -> DiffSetup {
         let reference = ServerKind::Apache(crate::tools::ZooKeeperRelease::Apache39);
         let subject = ServerKind::Ours;
-        DiffSetup { seed, requests, reference, subject, kinds_max: 1, mode: None, episode: 25_000 }
+        DiffSetup {
+            seed,
+            requests,
+            reference,
+            subject,
+            kinds_max: 1,
+            mode: None,
+            episode: 25_000,
+            compares_zxids: true,
+        }
     }
 }
 
@@ -95,6 +107,7 @@ struct ServerPair {
     seed: u64,
     rng: Rng,
     mode: EpisodeMode,
+    compares_zxids: bool,
     seen: ReferenceState,
     next_xid: i32,
     reference: ComparedServer,
@@ -108,16 +121,25 @@ type ResponsePair = (usize, StepResponses, StepResponses);
 
 impl ServerPair {
     fn start(setup: &DiffSetup, seed: u64, mode: EpisodeMode) -> ServerPair {
-        let reference = TestServer::start(options(setup.reference, mode).log_failed_creates());
-        let subject = TestServer::start(options(setup.subject, mode).log_failed_creates());
+        let compares_zxids = setup.compares_zxids;
+        let start = |kind| {
+            let options = options(kind, mode);
+            let options = if compares_zxids { options.log_failed_creates() } else { options };
+            ComparedServer::new(
+                TestServer::start(options),
+                SLOTS,
+                ReplyNormalizer::new(!compares_zxids),
+            )
+        };
         ServerPair {
             seed,
             rng: Rng::new(seed),
             mode,
+            compares_zxids,
             seen: ReferenceState::default(),
             next_xid: 0,
-            reference: ComparedServer::new(reference, SLOTS),
-            subject: ComparedServer::new(subject, SLOTS),
+            reference: start(setup.reference),
+            subject: start(setup.subject),
             recent_steps: VecDeque::new(),
             steps: 0,
         }
@@ -232,7 +254,10 @@ impl ServerPair {
             for line in &left.lines {
                 *outcome.coverage.entry(coverage_key(line)).or_default() += 1;
             }
-            self.seen.zxid = self.seen.zxid.max(left.zxid);
+            // A request may contain a zxid only if it means the same to both servers.
+            if self.compares_zxids {
+                self.seen.zxid = self.seen.zxid.max(left.zxid);
+            }
             for path in &left.created {
                 self.seen.remember_path(path);
             }

@@ -41,6 +41,14 @@ fn our_server_answers_as_an_apache_one() {
 }
 
 #[test]
+fn our_server_answers_alike_apart_from_zxids_without_the_test_switch() {
+    let defaults = DiffSetup::new(number("ZK_DIFF_SEED", 11), number("ZK_DIFF_REQUESTS", 3_000));
+    let outcome = run(&DiffSetup { compares_zxids: false, ..defaults });
+    assert!(outcome.differences.is_empty(), "{}", transcripts(&outcome));
+    assert!(outcome.coverage.contains_key("create NODEEXISTS(-110)"), "{:?}", outcome.coverage);
+}
+
+#[test]
 fn an_apache_server_answers_as_itself() {
     let setup = DiffSetup { subject: APACHE, ..DiffSetup::new(number("ZK_DIFF_SEED", 7), 2_000) };
     let outcome = run(&setup);
