@@ -8,7 +8,7 @@ from typing import Protocol
 
 TOP = Path(__file__).resolve().parents[2]
 # From oldest to newest.
-RELEASES = ("6a5aeec", "2b9fb30", "36ea124")
+RELEASES = tuple((TOP / "tests/releases.txt").read_text().split())
 CURRENT = "current"
 
 

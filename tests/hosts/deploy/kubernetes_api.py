@@ -118,6 +118,18 @@ class Helm3Tests(unittest.TestCase):
         self.assertEqual(len(self.field("configmap/zk-servers", ".data.list").split()), size)
         self.assertEqual(self.field("statefulset/zk", ".spec.replicas"), str(size))
 
+    def use_lenient_chart(self) -> None:
+        shutil.rmtree(self.chart)
+        archive = SCRATCH / "released.tar"
+        run("git", "-c", f"safe.directory={TOP}", "-C", TOP, "archive", "-o", archive, f"{LENIENT_RELEASE}:{CHART}")
+        shutil.unpack_archive(archive, self.chart)
+
+    def test_pods_of_the_lenient_chart_cannot_be_resized(self) -> None:
+        self.use_lenient_chart()
+        self.helm("install", "zk", self.chart)
+        with self.assertRaisesRegex(CommandError, "older chart"):
+            self.helm("upgrade", "zk", TOP / CHART, "--set", "replicas=5")
+
     def test_flux_suffix(self) -> None:
         metadata = self.chart / "Chart.yaml"
         for revision in ("0123456789ab", "ba9876543210"):
@@ -142,10 +154,7 @@ class Helm3Tests(unittest.TestCase):
             self.kubectl("apply", "--server-side", "--filename=-", stdin=manifests)
             self.assertEqual(self.names("statefulsets"), ["zk"])
 
-        shutil.rmtree(self.chart)
-        archive = SCRATCH / "released.tar"
-        run("git", "-c", f"safe.directory={TOP}", "-C", TOP, "archive", "-o", archive, f"{LENIENT_RELEASE}:{CHART}")
-        shutil.unpack_archive(archive, self.chart)
+        self.use_lenient_chart()
         sync()
         shutil.rmtree(self.chart)
         shutil.copytree(TOP / CHART, self.chart)

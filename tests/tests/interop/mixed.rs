@@ -274,18 +274,28 @@ fn resumes_are_answered_behind_an_apache_observer_master() {
 }
 
 mod our_releases {
+    use zk_tests::releases;
+
     use super::*;
 
-    const FIRST: ServerKind = ServerKind::Earlier("6a5aeec");
-    const SECOND: ServerKind = ServerKind::Earlier("2b9fb30");
-
     #[test]
-    fn each_leads_and_follows_the_other_and_today_s_server() {
-        programme("both releases, and today's", &[FIRST, SECOND, OURS], &[], &[1, 2]);
+    fn consecutive_releases_and_this_build_lead_and_follow_each_other() {
+        for pair in releases::all().windows(2) {
+            let voters = [ServerKind::Earlier(pair[0]), ServerKind::Earlier(pair[1]), OURS];
+            programme(&format!("{pair:?} and this build"), &voters, &[], &[1, 2]);
+        }
     }
 
     #[test]
-    fn the_first_leads_and_follows_two_of_today_s_servers() {
-        programme("two of today's, one first release", &[OURS, OURS, FIRST], &[SECOND], &[2, 1]);
+    fn the_first_and_the_latest_release_lead_and_follow_a_majority_of_this_build() {
+        let [first, latest] = [releases::all()[0], releases::latest()].map(ServerKind::Earlier);
+        for (voter, observer) in [(first, latest), (latest, first)] {
+            programme(
+                &format!("{voter:?} in a minority"),
+                &[OURS, OURS, voter],
+                &[observer],
+                &[2, 1],
+            );
+        }
     }
 }

@@ -9,9 +9,12 @@ use zk_tests::crowd::{ClientCrowd, CrowdStats};
 use zk_tests::ensemble::{TestEnsemble, TestMember, compare};
 use zk_tests::raw::{framed, request};
 use zk_tests::reconfig::{DynamicEnsemble, open_as_super};
-use zk_tests::record;
 use zk_tests::server::ServerKind;
+use zk_tests::{record, releases};
 use zk_wire::{Code, Op};
+
+/// The releases that close their connections when they restart.
+const WITHOUT_HANDOVER: [&str; 2] = ["6a5aeec", "2b9fb30"];
 
 /// Returns how many connections were closed in the upgrade, in two more rolling restarts, and on the way back.
 fn up_and_down(earlier: ServerKind) -> [usize; 4] {
@@ -43,8 +46,16 @@ fn up_and_down(earlier: ServerKind) -> [usize; 4] {
 }
 
 #[test]
-fn connections_are_kept_once_no_member_is_of_a_release() {
-    for release in ["6a5aeec", "2b9fb30"] {
+fn connections_survive_an_upgrade_and_a_rollback() {
+    for release in releases::all().into_iter().filter(|release| !WITHOUT_HANDOVER.contains(release))
+    {
+        assert_eq!(up_and_down(ServerKind::Earlier(release)), [0; 4], "{release}");
+    }
+}
+
+#[test]
+fn connections_are_kept_once_every_member_can_hand_them_over() {
+    for release in WITHOUT_HANDOVER {
         let closed = up_and_down(ServerKind::Earlier(release));
         assert!(closed[0] >= 60 && closed[2] == 0 && closed[3] >= 60, "{release}: {closed:?}");
     }
@@ -58,7 +69,16 @@ fn connections_are_handed_over_from_and_to_the_first_version_of_format_1() {
 /// A write that is proposed just after a reconfig is committed with a txn that changes nothing.
 #[test]
 fn releases_follow_a_leader_that_commits_a_write_after_a_reconfig() {
-    let kinds = [ServerKind::Earlier("6a5aeec"), ServerKind::Earlier("2b9fb30"), ServerKind::Ours];
+    for pair in releases::all().windows(2) {
+        write_after_reconfig([
+            ServerKind::Earlier(pair[0]),
+            ServerKind::Earlier(pair[1]),
+            ServerKind::Ours,
+        ]);
+    }
+}
+
+fn write_after_reconfig(kinds: [ServerKind; 3]) {
     let mut ensemble = DynamicEnsemble::start(kinds, &[]);
     while let Some(sid) = ensemble.leader().filter(|sid| *sid != 3) {
         ensemble.servers.get_mut(&sid).unwrap().kill();

@@ -74,7 +74,6 @@ log_volume_() {
 from_release() { # from_release REPLICAS LATER-REPLICAS
     ctr images import "$released/target/oci/zk-agent.tar" || broken "no image of the release"
     chart=$released/packaging/helm/zk-agent install --set image.tag=released,replicas="$1" && write
-    refuses "older chart" upgrade --set image.tag=next,replicas="$2"
     upgrade --set image.tag=next || fault "helm upgrade fails"
     settles "upgraded after" 400 && watch_leaders && resize "$2"
 }
