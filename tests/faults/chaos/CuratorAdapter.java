@@ -64,6 +64,9 @@ public final class CuratorAdapter {
             case "create":
                 client.create().forPath(request[1], "0".getBytes());
                 return "ok";
+            case "delete":
+                client.delete().forPath(request[1]);
+                return "ok";
             case "set":
                 int expected = Integer.parseInt(request[3]);
                 Stat written = client.setData().withVersion(expected).forPath(request[1], request[2].getBytes());
@@ -99,6 +102,8 @@ public final class CuratorAdapter {
             return "bad-version";
         } catch (KeeperException.NoNodeException error) {
             return "no-node";
+        } catch (KeeperException.NodeExistsException error) {
+            return "node-exists";
         } catch (KeeperException error) {
             return "unknown";
         }

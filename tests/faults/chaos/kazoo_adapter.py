@@ -9,7 +9,12 @@ import sys
 from typing import Any
 
 from kazoo.client import KazooClient, KazooState  # type: ignore[import-not-found]
-from kazoo.exceptions import BadVersionError, KazooException, NoNodeError  # type: ignore[import-not-found]
+from kazoo.exceptions import (  # type: ignore[import-not-found]
+    BadVersionError,
+    KazooException,
+    NodeExistsError,
+    NoNodeError,
+)
 
 
 class KazooSession:
@@ -32,6 +37,8 @@ class KazooSession:
                 return [(self.client.client_id or [0])[0]]
             case ["create", path]:
                 self.client.create(path, b"0")
+            case ["delete", path]:
+                self.client.delete(path)
             case ["set", path, value, version]:
                 return [self.client.set(path, value.encode(), int(version)).version]
             case ["get", path]:
@@ -58,6 +65,8 @@ class KazooSession:
             return "bad-version"
         except NoNodeError:
             return "no-node"
+        except NodeExistsError:
+            return "node-exists"
         except KazooException:
             return "unknown"
 

@@ -10,6 +10,7 @@ import (
 	"log"
 	"math"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -20,11 +21,15 @@ const (
 	searchTimeout = time.Minute
 )
 
-// A znode starts with value 0 and version 0.
-type znode struct{ value, version int64 }
+// A znode exists at first. Each creation gives it value 0 and version 0.
+type znode struct {
+	value, version int64
+	deleted        bool
+}
 
 type operation struct {
-	// Kind is "read", "written", "rejected" (BADVERSION) or "unknown" (a write without a response).
+	// Kind is "read", "written", "created", "deleted", or one of the errors "rejected" (BADVERSION), "missing" (NONODE)
+	// and "exists" (NODEEXISTS). A request without a response is "unknown-write", "unknown-create" or "unknown-delete".
 	Kind       string
 	Start, End int64
 	// Value is the value that was read or sent.
@@ -36,20 +41,35 @@ type operation struct {
 func step(state, input, _ any) (bool, any) {
 	current := state.(znode)
 	op := input.(operation)
-	applies := op.Expected == anyVersion || op.Expected == current.version
-	next := znode{op.Value, current.version + 1}
+	applies := !current.deleted && (op.Expected == anyVersion || op.Expected == current.version)
+	next := znode{value: op.Value, version: current.version + 1}
 	switch op.Kind {
 	case "read":
-		return current == znode{op.Value, op.Version}, current
+		return current == znode{value: op.Value, version: op.Version}, current
 	case "written":
 		return applies && op.Version == next.version, next
+	case "created":
+		return current.deleted, znode{}
+	case "deleted":
+		return !current.deleted, znode{deleted: true}
 	case "rejected":
-		return !applies, current
-	case "unknown":
+		return !current.deleted && !applies, current
+	case "missing":
+		return current.deleted, current
+	case "exists":
+		return !current.deleted, current
+	case "unknown-write":
 		if applies {
 			return true, next
 		}
 		return true, current
+	case "unknown-create":
+		if current.deleted {
+			return true, znode{}
+		}
+		return true, current
+	case "unknown-delete":
+		return true, znode{deleted: true}
 	}
 	panic("unknown kind of operation: " + op.Kind)
 }
@@ -63,7 +83,7 @@ func check(input io.Reader) (porcupine.CheckResult, error) {
 		if err := decoder.Decode(&op); err != nil {
 			return porcupine.Unknown, err
 		}
-		if op.Kind == "unknown" {
+		if strings.HasPrefix(op.Kind, "unknown-") {
 			// The write may take effect at any later time. If it never does, it is ordered last.
 			op.End = math.MaxInt64
 		}

@@ -3,8 +3,8 @@
 //!
 //! Each session is a loopback connection to the adapter. Its first line is `SERVERS TIMEOUT_MS`.
 //! Every later line is a call of [`ClientSession`], with the arguments separated by spaces. The
-//! response is a line with `ok` and the resulting numbers, or with `bad-version`, `no-node` or
-//! `unknown`.
+//! response is a line with `ok` and the resulting numbers, or with `bad-version`, `no-node`,
+//! `node-exists` or `unknown`.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -77,6 +77,7 @@ impl AdapterSession {
             }
             Some("bad-version") => Err(CallError::BadVersion),
             Some("no-node") => Err(CallError::NoNode),
+            Some("node-exists") => Err(CallError::NodeExists),
             Some("unknown") => Err(CallError::Unknown),
             _ => panic!("the adapter answered {request:?} with {response:?}"),
         }
@@ -90,6 +91,10 @@ impl ClientSession for AdapterSession {
 
     fn create(&mut self, path: &str) -> Result<(), CallError> {
         self.call(&format!("create {path}")).map(drop)
+    }
+
+    fn delete(&mut self, path: &str) -> Result<(), CallError> {
+        self.call(&format!("delete {path}")).map(drop)
     }
 
     fn set(&mut self, path: &str, value: i64, expected: i32) -> Result<i32, CallError> {

@@ -26,11 +26,19 @@ pub enum RegisterResult {
     Rejected {
         expected: i32,
     },
+    Created,
+    Deleted,
+    /// A read, write or delete failed with `NONODE`.
+    Missing,
+    /// A create failed with `NODEEXISTS`.
+    Exists,
     /// A write without a response, which may or may not take effect.
-    Unknown {
+    UnknownWrite {
         value: i64,
         expected: i32,
     },
+    UnknownCreate,
+    UnknownDelete,
 }
 
 /// A write or a synced read of the register.

@@ -30,9 +30,15 @@ fn encode(call: &RegisterCall) -> String {
             format!(r#""written","value":{value},"expected":{expected},"version":{version}"#)
         }
         RegisterResult::Rejected { expected } => format!(r#""rejected","expected":{expected}"#),
-        RegisterResult::Unknown { value, expected } => {
-            format!(r#""unknown","value":{value},"expected":{expected}"#)
+        RegisterResult::UnknownWrite { value, expected } => {
+            format!(r#""unknown-write","value":{value},"expected":{expected}"#)
         }
+        RegisterResult::Created => r#""created""#.to_owned(),
+        RegisterResult::Deleted => r#""deleted""#.to_owned(),
+        RegisterResult::Missing => r#""missing""#.to_owned(),
+        RegisterResult::Exists => r#""exists""#.to_owned(),
+        RegisterResult::UnknownCreate => r#""unknown-create""#.to_owned(),
+        RegisterResult::UnknownDelete => r#""unknown-delete""#.to_owned(),
     };
     format!("{{\"start\":{},\"end\":{},\"kind\":{result}}}\n", call.span_ms.start, call.span_ms.end)
 }
@@ -54,7 +60,7 @@ mod tests {
     #[ignore = "needs Porcupine"]
     fn planted_violations_are_found() {
         let write = Written { value: 7, expected: -1, version: 1 };
-        let unknown = Unknown { value: 7, expected: -1 };
+        let unknown = UnknownWrite { value: 7, expected: -1 };
         let old = Read { value: 0, version: 0 };
         let new = Read { value: 7, version: 1 };
         assert!(accepts(5, &[old, write, new, Rejected { expected: 0 }]));
@@ -70,5 +76,20 @@ mod tests {
             !accepts(5, &[Written { value: 7, expected: 3, version: 1 }]),
             "an ignored condition"
         );
+    }
+
+    #[test]
+    #[ignore = "needs Porcupine"]
+    fn planted_violations_of_create_and_delete_are_found() {
+        let write = Written { value: 7, expected: -1, version: 1 };
+        assert!(accepts(5, &[write, Exists, Deleted, Missing, Created, write]));
+        assert!(accepts(15, &[Deleted, Exists]), "a concurrent create");
+        assert!(accepts(5, &[UnknownDelete, Exists, Missing, UnknownCreate, Missing, Exists]));
+        assert!(!accepts(5, &[Deleted, Exists]), "a stale NODEEXISTS");
+        assert!(!accepts(5, &[Deleted, UnknownCreate, Exists, Missing]), "an undone create");
+        assert!(!accepts(15, &[Deleted, Created, Created]), "two successful creates");
+        assert!(!accepts(15, &[Deleted, Deleted]), "two successful deletes");
+        assert!(!accepts(5, &[Deleted, write]), "a write to a deleted znode");
+        assert!(!accepts(5, &[Missing]), "a lost znode");
     }
 }

@@ -85,45 +85,63 @@ impl EpisodeContext {
             if !rng.one_in(4) {
                 version = self.read_register(session).unwrap_or(version);
             }
-            if rng.one_in(2) {
-                self.write_register(
-                    session,
-                    round * 100 + worker as i64,
-                    *rng.pick(&[ANY_VERSION, version]),
-                );
+            match rng.below(10) {
+                0..4 => {
+                    let value = round * 100 + worker as i64;
+                    let expected = *rng.pick(&[ANY_VERSION, version]);
+                    self.write_register(session, value, expected);
+                }
+                4..7 => self.change_register(RegisterResult::UnknownCreate, |path| {
+                    session.create(path).map(|()| RegisterResult::Created)
+                }),
+                7 => self.change_register(RegisterResult::UnknownDelete, |path| {
+                    session.delete(path).map(|()| RegisterResult::Deleted)
+                }),
+                _ => {}
             }
         }
     }
 
-    /// Records a synced read of the register, and returns its version.
+    /// Records a synced read of the register. Returns its version, which is 0 if it is missing.
     pub fn read_register(&self, session: &mut dyn ClientSession) -> Option<i32> {
         let started_ms = self.now_ms();
-        let (value, version) = match session.synced_get(&self.path("register")) {
-            // No write produces this state, so a missing register fails the check.
-            Err(CallError::NoNode) => (-1, -1),
-            result => result.ok()?,
+        let (result, version) = match session.synced_get(&self.path("register")) {
+            Ok((value, version)) => (RegisterResult::Read { value, version }, version),
+            Err(CallError::NoNode) => (RegisterResult::Missing, 0),
+            Err(_) => return None,
         };
-        let call = RegisterCall {
-            span_ms: started_ms..self.now_ms(),
-            result: RegisterResult::Read { value, version },
-        };
-        self.history().register.push(call);
+        self.history().register.push(RegisterCall { span_ms: started_ms..self.now_ms(), result });
         Some(version)
     }
 
     fn write_register(&self, session: &mut dyn ClientSession, value: i64, expected: i32) {
+        self.change_register(
+            RegisterResult::UnknownWrite { value, expected },
+            |path| match session.set(path, value, expected) {
+                Err(CallError::BadVersion) => Ok(RegisterResult::Rejected { expected }),
+                version => Ok(RegisterResult::Written { value, expected, version: version? }),
+            },
+        );
+    }
+
+    /// Records the result of `call`, or `unknown` if it gets no response.
+    fn change_register(
+        &self,
+        unknown: RegisterResult,
+        call: impl FnOnce(&str) -> Result<RegisterResult, CallError>,
+    ) {
         let started_ms = self.now_ms();
-        // The write is recorded first, because the call may still be waiting when the history is
+        // The change is recorded first, because the call may still be waiting when the history is
         // checked.
-        let result = RegisterResult::Unknown { value, expected };
         let index = append(
             &mut self.history().register,
-            RegisterCall { span_ms: started_ms..started_ms, result },
+            RegisterCall { span_ms: started_ms..started_ms, result: unknown },
         );
 
-        let result = match session.set(&self.path("register"), value, expected) {
-            Ok(version) => RegisterResult::Written { value, expected, version },
-            Err(CallError::BadVersion) => RegisterResult::Rejected { expected },
+        let result = match call(&self.path("register")) {
+            Ok(result) => result,
+            Err(CallError::NoNode) => RegisterResult::Missing,
+            Err(CallError::NodeExists) => RegisterResult::Exists,
             Err(_) => return,
         };
         self.history().register[index] =

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use zkclient::recipes::{Held, Holding, Lock};
-use zkclient::{Client, Code, Mode, NO_WATCH, Settings};
+use zkclient::{ANY_VERSION, Client, Code, Mode, NO_WATCH, Settings};
 
 /// How long one attempt to acquire a lock waits.
 pub const LOCK_WAIT: Duration = Duration::from_secs(3);
@@ -14,6 +14,7 @@ pub const LOCK_WAIT: Duration = Duration::from_secs(3);
 pub enum CallError {
     BadVersion,
     NoNode,
+    NodeExists,
     /// The call may or may not have taken effect.
     Unknown,
 }
@@ -23,6 +24,7 @@ impl From<zkclient::Error> for CallError {
         match error.of_server() {
             Some(Code::BAD_VERSION) => CallError::BadVersion,
             Some(Code::NO_NODE) => CallError::NoNode,
+            Some(Code::NODE_EXISTS) => CallError::NodeExists,
             _ => CallError::Unknown,
         }
     }
@@ -35,6 +37,7 @@ pub trait ClientSession: Send {
     fn id(&mut self) -> Result<i64, CallError>;
     /// Creates a persistent znode with the value 0.
     fn create(&mut self, path: &str) -> Result<(), CallError>;
+    fn delete(&mut self, path: &str) -> Result<(), CallError>;
     /// Returns the new version.
     fn set(&mut self, path: &str, value: i64, expected: i32) -> Result<i32, CallError>;
     /// Returns the value and the version.
@@ -88,6 +91,10 @@ impl ClientSession for NativeSession {
     fn create(&mut self, path: &str) -> Result<(), CallError> {
         self.client.create(path, b"0", Mode::Persistent)?;
         Ok(())
+    }
+
+    fn delete(&mut self, path: &str) -> Result<(), CallError> {
+        Ok(self.client.delete(path, ANY_VERSION)?)
     }
 
     fn set(&mut self, path: &str, value: i64, expected: i32) -> Result<i32, CallError> {
