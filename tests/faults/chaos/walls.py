@@ -1,6 +1,7 @@
 """Workloads of recipes.py about what clients may not do: read what an ACL hides, write more than a
 quota or the protocol allows, leave the subtree that is their root."""
 import hashlib
+import os
 import random
 import re
 import threading
@@ -242,8 +243,9 @@ class Giants(Workload):
             self.look(reader.get_async(self.PATH).get(timeout=6)[0], self.number)
 
     def too_big(self):
+        limit = int(os.environ.get("JUTE_MAXBUFFER", self.LIMIT))
         try:
-            self.client.set(self.PATH, self.value(self.number, self.LIMIT + 10_000))
+            self.client.set(self.PATH, self.value(self.number, limit + 10_000))
         except LOST:
             return self.all.count("too big")
         raise Broken("a value above the limit was taken")

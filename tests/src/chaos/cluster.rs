@@ -7,7 +7,8 @@ use zk_agent::disk::EXIT_DISK;
 
 use super::net::{self, ChaosNetwork, PEER_PORTS};
 use super::node::{CLIENT_PORT, ChaosServer};
-use crate::ensemble::committed_log::{LogArchive, MemberLog};
+use super::settings::DrawnSettings;
+use crate::ensemble::committed_log::{LogArchive, MemberLog, TxnMap};
 use crate::{four_letter, wait};
 
 /// The bounds of the pause between log scans. The pause grows with the duration of a scan, so that
@@ -19,6 +20,7 @@ const SCAN_PAUSE_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct ChaosCluster {
     pub net: ChaosNetwork,
+    pub settings: DrawnSettings,
     nodes: Vec<ChaosServer>,
     witness: LogArchive,
     /// The last zxid that was read from the log of each running server.
@@ -28,25 +30,29 @@ pub struct ChaosCluster {
 }
 
 impl ChaosCluster {
-    /// Creates and starts the servers.
+    /// Creates and starts the servers, with settings that depend on the seed.
     pub fn start(
         home: &Path,
-        count: usize,
+        voters: usize,
         seed: u64,
         binary: PathBuf,
         duration: Duration,
     ) -> ChaosCluster {
+        let settings = DrawnSettings::new(seed);
+        println!("chaos: {settings:?}");
+        let count = voters + settings.observers;
         let net = ChaosNetwork::new(count, seed);
         let nodes: Vec<_> =
             (1..=count).map(|number| ChaosServer::new(home, number, duration)).collect();
         for node in &nodes {
-            node.configure(&settings(node, count));
+            node.configure(&config_text(node, voters, &settings));
         }
 
         let witness = LogArchive::default();
         let next_scan = Instant::now();
         let mut cluster = ChaosCluster {
             net,
+            settings,
             nodes,
             witness,
             last_saved_zxids: vec![0; count],
@@ -85,14 +91,24 @@ impl ChaosCluster {
 
     /// Saves the transactions in the log of a stopped server for the final check.
     pub fn save_log(&mut self, number: usize) {
-        let stored = MemberLog::read(&self.nodes[number - 1].data_dir());
+        let stored = self.read_log(number);
         self.witness.add(&stored);
     }
 
+    fn read_log(&self, number: usize) -> MemberLog {
+        MemberLog::read_separate(&self.nodes[number - 1].data_dir(), &self.log_dir(number))
+    }
+
+    fn log_dir(&self, number: usize) -> PathBuf {
+        let node = &self.nodes[number - 1];
+        if self.settings.has_log_dir { node.log_dir() } else { node.data_dir() }
+    }
+
     fn save_running_log(&mut self, number: usize) {
+        let log_dir = self.log_dir(number);
         let last_saved = &mut self.last_saved_zxids[number - 1];
         if let Some(stored) =
-            MemberLog::read_running(&self.nodes[number - 1].data_dir(), *last_saved)
+            MemberLog::read_running(&self.nodes[number - 1].data_dir(), &log_dir, *last_saved)
         {
             *last_saved = stored.last_zxid();
             self.witness.add(&stored);
@@ -178,8 +194,10 @@ impl ChaosCluster {
             self.save_logs_if_due();
             let modes: Vec<Option<String>> =
                 self.numbers().map(|number| self.mode(number)).collect();
-            let leaders = modes.iter().filter(|mode| mode.as_deref() == Some("leader")).count();
-            leaders == 1 && modes.iter().all(Option::is_some)
+            let count = |name| modes.iter().filter(|mode| mode.as_deref() == Some(name)).count();
+            count("leader") == 1
+                && count("observer") == self.settings.observers
+                && modes.iter().all(Option::is_some)
         });
     }
 
@@ -193,33 +211,40 @@ impl ChaosCluster {
         self.nodes.iter().map(tail).collect::<Vec<_>>().join("\n----\n")
     }
 
-    /// Kills all servers and returns the committed transactions.
+    /// Stops all servers, verifies their files and returns the committed transactions.
     ///
     /// # Panics
-    /// Panics if the logs contradict each other, or if a server logged a digest mismatch.
-    pub fn finish(mut self) -> crate::ensemble::committed_log::TxnMap {
+    /// Panics if a file is damaged, if the logs contradict each other, or if a server logged a
+    /// digest mismatch.
+    pub fn stop(&mut self) -> TxnMap {
         for node in &mut self.nodes {
-            node.kill();
-        }
-        for node in &self.nodes {
+            let status = node.terminate();
+            assert!(status.is_some_and(|status| status.success()), "{}", node.output());
             assert!(!node.output().contains("digest_mismatch"), "{}", node.output());
         }
-        let stored: Vec<MemberLog> =
-            self.nodes.iter().map(|node| MemberLog::read(&node.data_dir())).collect();
+        for node in &self.nodes {
+            node.verify(&self.binary);
+        }
+        let stored: Vec<MemberLog> = self.numbers().map(|number| self.read_log(number)).collect();
         std::mem::take(&mut self.witness).finish(&stored)
     }
 }
 
-fn settings(node: &ChaosServer, count: usize) -> String {
-    let servers = (1..=count).map(|to| {
-        format!("server.{to}={}:{}:{}\n", net::address(to), PEER_PORTS[0], PEER_PORTS[1])
-    });
-    // Take snapshots often, but keep the older log segments, which the final check needs.
-    format!(
-        "tickTime=1000\ninitLimit=10\nsyncLimit=4\nclientPort={CLIENT_PORT}\n\
-         clientPortAddress={}\nadmin.enableServer=false\n4lw.commands.whitelist=*\n\
-         snapCount=5000\nautopurge.snapRetainCount=100000\nenforceQuota=true\n{}",
+fn config_text(node: &ChaosServer, voters: usize, settings: &DrawnSettings) -> String {
+    let mut text = format!(
+        "clientPort={CLIENT_PORT}\nclientPortAddress={}\nadmin.enableServer=false\n\
+         4lw.commands.whitelist=*\nenforceQuota=true\n{}",
         node.address().ip(),
-        servers.collect::<String>()
-    )
+        settings.lines()
+    );
+    if settings.has_log_dir {
+        text += &format!("dataLogDir={}\n", node.log_dir().display());
+    }
+    let [quorum_port, election_port] = PEER_PORTS;
+    for number in 1..=voters + settings.observers {
+        let role = if number <= voters { "participant" } else { "observer" };
+        let host = net::address(number);
+        text += &format!("server.{number}={host}:{quorum_port}:{election_port}:{role}\n");
+    }
+    text
 }

@@ -9,6 +9,7 @@ pub mod proxy;
 pub mod net;
 pub mod switch;
 pub mod disk;
+pub mod settings;
 pub mod node;
 pub mod cluster;
 pub mod recipes;

@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use zk_agent::disk::EXIT_DISK;
@@ -11,6 +12,7 @@ use super::disk::LoopDisk;
 use super::net;
 
 use crate::process::TestProcess;
+use crate::program;
 use crate::service_manager::FakeServiceManager;
 
 pub const CLIENT_PORT: u16 = 2181;
@@ -58,6 +60,17 @@ impl ChaosServer {
 
     pub fn data_dir(&self) -> PathBuf {
         self.disk.place().join("data")
+    }
+
+    /// Returns the directory to use if the server has a separate `dataLogDir`.
+    pub fn log_dir(&self) -> PathBuf {
+        self.disk.place().join("log")
+    }
+
+    /// Asserts that none of the stopped server's files is damaged.
+    pub fn verify(&self, binary: &Path) {
+        let arguments = ["verify", "--strict", "--config"];
+        program::run(Command::new(binary).args(arguments).arg(self.home.join("zoo.cfg")));
     }
 
     /// Returns the address that clients connect to.
@@ -133,6 +146,7 @@ impl ChaosServer {
     pub fn wipe(&mut self) {
         assert!(self.process.is_none(), "cannot wipe the disk of a running server");
         let _ = std::fs::remove_dir_all(self.data_dir());
+        let _ = std::fs::remove_dir_all(self.log_dir());
         self.write_id();
     }
 }

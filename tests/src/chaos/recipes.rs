@@ -24,7 +24,13 @@ pub struct KazooRecipes {
 
 impl KazooRecipes {
     /// Starts the script. The `python` interpreter must have kazoo installed.
-    pub fn start(python: &Path, home: &Path, addresses: &[SocketAddr], seed: u64) -> KazooRecipes {
+    pub fn start(
+        python: &Path,
+        home: &Path,
+        addresses: &[SocketAddr],
+        seed: u64,
+        request_bytes_max: i32,
+    ) -> KazooRecipes {
         let output = home.join("recipes");
         let file = File::create(&output).expect("the scratch file is writable");
         let errors =
@@ -33,6 +39,7 @@ impl KazooRecipes {
         let mut command = Command::new(python);
         command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("faults/chaos/recipes.py"));
         command.arg(hosts.join(",")).arg(seed.to_string());
+        command.env("JUTE_MAXBUFFER", request_bytes_max.to_string());
         command.stdin(Stdio::null()).stdout(file).stderr(errors);
         KazooRecipes { child: command.spawn().expect("python runs"), output }
     }

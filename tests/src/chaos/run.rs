@@ -2,6 +2,7 @@
 //! repair.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -9,17 +10,18 @@ use std::time::{Duration, Instant};
 use super::cluster::ChaosCluster;
 use super::net::BlockMode;
 use super::recipes::KazooRecipes;
-use crate::ensemble::committed_log;
 use crate::ensemble::load::{self, RecordedWorkload, ServerAccess, WorkloadPlan};
-use crate::history::{CheckSummary, CheckedGuarantees};
+use crate::ensemble::{committed_log, compare};
+use crate::history::{CheckSummary, CheckedGuarantees, remove_local_session_ends};
 use crate::rng::Rng;
 use crate::scratch::ScratchDir;
+use crate::wait;
 
 /// How much earlier than its timeout a session may expire. A server reports client activity to the
 /// leader twice per tick, and may fail before it does so.
 const EXPIRY_SLACK_MS: i64 = 3_000;
 
-/// A kind of fault to inject. `Wipe` is never combined with another fault.
+/// A kind of fault to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum ChaosFault {
     KillLeader,
@@ -43,7 +45,17 @@ enum ChaosFault {
     FullDisk,
     PowerCut,
     PowerCutAll,
+    /// Replaces both kinds of power cut if the servers run with `forceSync=no`.
+    UnsyncedPowerCut,
     Wipe,
+}
+
+impl ChaosFault {
+    /// Returns whether a server loses acknowledged writes. No other fault may occur then, because
+    /// that server needs a working quorum to get its data back.
+    fn loses_data(self) -> bool {
+        matches!(self, ChaosFault::UnsyncedPowerCut | ChaosFault::Wipe)
+    }
 }
 
 const FAULTS: [(u32, ChaosFault); 22] = [
@@ -74,7 +86,7 @@ const FAULTS: [(u32, ChaosFault); 22] = [
 /// The parameters of a chaos run.
 #[derive(Clone, Debug)]
 pub struct ChaosOptions {
-    /// The seed that determines the faults, their targets and their durations.
+    /// The seed that determines the settings, the faults, their targets and their durations.
     pub seed: u64,
     /// How long to keep injecting faults.
     pub duration: Duration,
@@ -110,7 +122,15 @@ pub fn run(options: &ChaosOptions) -> CheckSummary {
     let addresses: Vec<_> =
         cluster.numbers().map(|number| cluster.node(number).address()).collect();
     let recipes = options.python.as_deref();
-    let recipes = recipes.map(|python| KazooRecipes::start(python, home.path(), &addresses, seed));
+    let recipes = recipes.map(|python| {
+        KazooRecipes::start(
+            python,
+            home.path(),
+            &addresses,
+            seed,
+            cluster.settings.request_bytes_max(),
+        )
+    });
     let addresses = addresses.into_iter().map(|address| (address, ServerAccess::All)).collect();
     let create2_in_multi = true;
     let plan = WorkloadPlan { readers: 5, writers: 2, timeout_ms: 8_000, seed, create2_in_multi };
@@ -132,11 +152,15 @@ impl ChaosRun {
     fn run_round(&mut self) {
         let mut faults: Vec<ChaosFault> = Vec::new();
         for _ in 0..*self.rng.weighted(&[(5, 1), (2, 2), (1, 3)]) {
-            let fault = *self.rng.weighted(&FAULTS);
-            // A wipe must be the only fault, because the wiped server needs a working quorum to get
-            // its data back.
-            if fault == ChaosFault::Wipe && !faults.is_empty() || faults.contains(&ChaosFault::Wipe)
-            {
+            let fault = match *self.rng.weighted(&FAULTS) {
+                ChaosFault::PowerCut | ChaosFault::PowerCutAll
+                    if !self.cluster.settings.syncs() =>
+                {
+                    ChaosFault::UnsyncedPowerCut
+                }
+                fault => fault,
+            };
+            if faults.first().is_some_and(|first| first.loses_data() || fault.loses_data()) {
                 continue;
             }
             faults.push(fault);
@@ -237,6 +261,7 @@ impl ChaosRun {
                 let all: Vec<usize> = self.cluster.numbers().collect();
                 self.cut_power(&all);
             }
+            ChaosFault::UnsyncedPowerCut => self.cut_unsynced_power(),
             ChaosFault::Wipe => self.wipe(),
             _ => self.partition(fault),
         }
@@ -257,6 +282,17 @@ impl ChaosRun {
             self.cluster.node(*number).kill();
             self.cluster.node(*number).disk.power_on();
         }
+    }
+
+    /// Cuts one server's power, and starts it once the others have committed writes without it.
+    fn cut_unsynced_power(&mut self) {
+        self.cluster.wait_serving();
+        let number = self.random_server();
+        self.cut_power(&[number]);
+        let has_progress = self.load.wait_for_writes(100, || self.cluster.save_logs_if_due());
+        assert!(has_progress, "no progress without server {number}\n{}", self.cluster.output());
+        self.cluster.revive(number);
+        self.cluster.wait_serving();
     }
 
     /// Wipes one server's disk once all servers are healthy and have its data.
@@ -347,15 +383,42 @@ impl ChaosRun {
         let restarts = self.counts.get(&ChaosFault::RestartSome).copied().unwrap_or(0);
         assert!(adopted > 0 || restarts < 10, "no connection was kept in {restarts} restarts");
 
-        let entries = self.load.finish();
+        let mut entries = self.load.finish();
         let promises = CheckedGuarantees {
             linearizable_sync: true,
             session_order: false,
             expiry_slack_ms: Some(EXPIRY_SLACK_MS),
         };
-        let mut log = self.cluster.finish();
+        let mut log = check_full_restart(&mut self.cluster, &addresses);
+        for address in addresses {
+            self.cluster.settings.check_effects(address);
+        }
+        if self.cluster.settings.has_local_sessions() {
+            remove_local_session_ends(&mut entries, &committed_log::committed(&log));
+        }
         // Ignore the transactions of kazoo's clients, which use a separate part of the tree.
         log.retain(|_, txn| !kazoo_sessions.contains(&committed_log::session(txn)));
         load::verify(entries, &log, &promises)
     }
+}
+
+/// Stops all servers, and checks that they return with the same tree. Returns the transactions that
+/// were committed before the stop.
+fn check_full_restart(
+    cluster: &mut ChaosCluster,
+    addresses: &[SocketAddr],
+) -> committed_log::TxnMap {
+    let before = wait::value("the ephemeral znodes of the stopped clients expire", || {
+        cluster.save_logs_if_due();
+        let tree = compare::read_tree(addresses[0]).ok()?;
+        tree.values().all(|(_, stat, _)| stat.ephemeral_owner == 0).then_some(tree)
+    });
+    let log = cluster.stop();
+    cluster.heal();
+    cluster.wait_serving();
+    for address in addresses {
+        let after = compare::read_tree(*address);
+        assert!(after.as_ref() == Ok(&before), "the restart changed the tree of {address}");
+    }
+    log
 }

@@ -35,14 +35,20 @@ pub struct MemberLog {
 impl MemberLog {
     /// Reads the zk-agent and ZooKeeper logs in the data directory of a stopped server.
     pub fn read(data_dir: &Path) -> MemberLog {
+        MemberLog::read_separate(data_dir, data_dir)
+    }
+
+    /// Like [`MemberLog::read`], for a server that may have a separate `dataLogDir`.
+    pub fn read_separate(data_dir: &Path, log_dir: &Path) -> MemberLog {
         let mut log = TxnMap::new();
         let files =
-            ZooKeeperFiles::list(&data_dir.join("version-2")).expect("cannot list the directory");
+            ZooKeeperFiles::list(&log_dir.join("version-2")).expect("cannot list the directory");
         for (_, path) in &files.logs {
             read_zookeeper_log(path, &mut log);
         }
         let agent_dir = data_dir.join("zk-agent");
-        read_agent_log(&agent_dir, 0, &mut log).expect("cannot read the zk-agent log");
+        read_agent_log(&log_dir.join("zk-agent"), 0, &mut log)
+            .expect("cannot read the zk-agent log");
         MemberLog { base: base(&agent_dir, &log), log, has_zookeeper_files: !files.logs.is_empty() }
     }
 
@@ -50,19 +56,20 @@ impl MemberLog {
     ///
     /// Returns `None` if the log cannot be read consistently right now. If the log still contains
     /// the zxid `seen`, earlier transactions are omitted.
-    pub fn read_running(data_dir: &Path, seen: i64) -> Option<MemberLog> {
+    pub fn read_running(data_dir: &Path, log_dir: &Path, seen: i64) -> Option<MemberLog> {
         let agent_dir = data_dir.join("zk-agent");
-        let before = list_segments(&agent_dir).ok()?;
+        let segment_dir = log_dir.join("zk-agent");
+        let before = list_segments(&segment_dir).ok()?;
         let mut log = TxnMap::new();
-        read_agent_log(&agent_dir, seen, &mut log).ok()?;
+        read_agent_log(&segment_dir, seen, &mut log).ok()?;
         if seen > 0 && !log.contains_key(&seen) {
-            return MemberLog::read_running(data_dir, 0);
+            return MemberLog::read_running(data_dir, log_dir, 0);
         }
 
         let base = if seen > 0 { None } else { base(&agent_dir, &log) };
         // If the directory changed during the read, the result could mix old and new files.
         let is_unchanged =
-            list_segments(&agent_dir).ok()? == before && !agent_dir.join("rewrite").exists();
+            list_segments(&segment_dir).ok()? == before && !agent_dir.join("rewrite").exists();
         is_unchanged.then_some(MemberLog { base, log, has_zookeeper_files: false })
     }
 

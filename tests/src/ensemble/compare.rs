@@ -27,7 +27,7 @@ const CONFIG: &str = "/zookeeper/config";
 /// # Panics
 /// Panics if the server stops serving clients. No faults are injected at this point, so that would
 /// indicate an unnecessary election.
-fn read_tree(address: SocketAddr) -> Result<TreeContents, String> {
+pub fn read_tree(address: SocketAddr) -> Result<TreeContents, String> {
     let mut conn = RawSession::open(address);
     conn.ok(Op::SYNC, &record::path("/"));
 

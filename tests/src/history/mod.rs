@@ -18,6 +18,8 @@ mod watch_rules;
 pub mod generate;
 pub mod mutate;
 
+use std::collections::BTreeSet;
+
 pub use record::{
     CheckedGuarantees, ClientHistory, CommittedKind, CommittedTxn, ConsistencyRule, HistoryAnomaly,
     HistoryEntry, RecordedEvent, RecordedReply, RecordedRequest,
@@ -76,4 +78,19 @@ pub fn check(
         ..CheckSummary::default()
     };
     anomalies.finish().map(|()| summary)
+}
+
+/// Removes the closes and expirations of local sessions, which have no transaction.
+pub fn remove_local_session_ends(entries: &mut Vec<HistoryEntry>, txns: &[CommittedTxn]) {
+    let begins = txns.iter().filter(|txn| matches!(txn.kind, CommittedKind::Begin));
+    let global_sessions: BTreeSet<i64> = begins.map(|txn| txn.session).collect();
+    let mut closes = BTreeSet::new();
+    entries.retain(|entry| match &entry.event {
+        RecordedEvent::Invoke { call, session, request: RecordedRequest::Close, .. } => {
+            global_sessions.contains(session) || !closes.insert(*call)
+        }
+        RecordedEvent::Return { call, .. } => !closes.contains(call),
+        RecordedEvent::Expired { session } => global_sessions.contains(session),
+        _ => true,
+    });
 }
