@@ -11,26 +11,38 @@ use crate::zab::extension::HUNG_MS;
 #[derive(Clone, Copy, Debug)]
 pub struct SilentLeader {
     pub process_id: u64,
+    pub epoch: i64,
     pub silent_since_ms: i64,
     /// The longest timeout of any session when this server left.
     pub session_timeout_ms: i64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct RaisedLimit {
+    limit_ms: i64,
+    /// The limit applies only to later epochs. If this one continues, only this server was
+    /// partitioned, and no timeout has been restarted.
+    after_epoch: i64,
+    until_ms: i64,
 }
 
 #[derive(Debug)]
 pub struct LeaderSilenceLimit {
     sync_ms: i64,
     suspect: Option<SilentLeader>,
-    raised_ms: i64,
-    raised_until_ms: i64,
+    raised: Option<RaisedLimit>,
 }
 
 impl LeaderSilenceLimit {
     pub fn new(sync_ms: i64) -> LeaderSilenceLimit {
-        LeaderSilenceLimit { sync_ms, suspect: None, raised_ms: 0, raised_until_ms: i64::MIN }
+        LeaderSilenceLimit { sync_ms, suspect: None, raised: None }
     }
 
-    pub fn limit_ms(&self, now_ms: i64) -> i64 {
-        self.sync_ms.min(if now_ms < self.raised_until_ms { self.raised_ms } else { HUNG_MS })
+    /// Returns how long the leader of `epoch` may be silent.
+    pub fn limit_ms(&self, epoch: i64, now_ms: i64) -> i64 {
+        let raised =
+            self.raised.filter(|raised| epoch > raised.after_epoch && now_ms < raised.until_ms);
+        self.sync_ms.min(raised.map_or(HUNG_MS, |raised| raised.limit_ms))
     }
 
     pub fn on_timeout(&mut self, leader: SilentLeader) {
@@ -48,8 +60,11 @@ impl LeaderSilenceLimit {
         }
         // Both values need a margin: TCP doubles its retransmission delay, and the leader adds the
         // length of each later interruption to every session.
-        self.raised_ms = 2 * silence_ms.max(HUNG_MS);
-        self.raised_until_ms = now_ms + 3 * leader.session_timeout_ms.max(self.sync_ms);
+        self.raised = Some(RaisedLimit {
+            limit_ms: 2 * silence_ms.max(HUNG_MS),
+            after_epoch: leader.epoch,
+            until_ms: now_ms + 3 * leader.session_timeout_ms.max(self.sync_ms),
+        });
         true
     }
 }

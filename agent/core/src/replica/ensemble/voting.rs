@@ -210,9 +210,8 @@ impl ElectionDriver {
             && self.leader_silence.on_heard(trailer.process.id, cx.now.mono_ms)
         {
             let line = format!(
-                "election: leader_timeout_raised timeout_ms={} reason=\"server {sid} was only \
-                 briefly unreachable, so this server temporarily waits longer for a silent leader\"",
-                self.leader_silence.limit_ms(cx.now.mono_ms)
+                "election: false_alarm server={sid} reason=\"the leader was only briefly \
+                 unreachable, so this server temporarily waits longer for the next one\""
             );
             cx.log(LogLevel::Info, line);
         }

@@ -148,3 +148,14 @@ fn only_a_recent_false_alarm_delays_a_failover() {
     bed.advance_time(60_000);
     assert!(freeze_leader(&mut bed, 2_000), "{}", bed.logs());
 }
+
+#[test]
+fn an_interruption_of_one_follower_does_not_delay_the_first_failover() {
+    let mut bed = with_silent_session(&[1, 2, 3]);
+    bed.delayed.insert(1);
+    bed.advance_time(5_000);
+    bed.release(1);
+    bed.advance_time(3_000);
+    assert!(bed.nodes[&1].serves, "{}", bed.logs());
+    assert!(freeze_leader(&mut bed, 2_000), "{}", bed.logs());
+}

@@ -206,7 +206,7 @@ impl Learner {
     fn restart_timeout(&mut self, replica: &RoleContext) {
         let QuorumTimeouts { init_ms, sync_ms, .. } = replica.peers.limits;
         let pings_often = self.extensions & extension::PINGS != 0;
-        let silence_ms = replica.peers.voting.leader_silence.limit_ms(replica.now_ms());
+        let silence_ms = replica.peers.voting.leader_silence.limit_ms(self.epoch, replica.now_ms());
         let serving_ms = if pings_often { silence_ms } else { sync_ms };
         let timeout_ms = if self.serves() { serving_ms } else { init_ms };
         self.timeout.restart(replica.now_ms(), timeout_ms);
@@ -254,6 +254,7 @@ impl Learner {
         let timeouts_ms = replica.pipeline.sessions().iter().map(|(_, timeout_ms)| timeout_ms);
         voting.leader_silence.on_timeout(SilentLeader {
             process_id,
+            epoch: self.epoch,
             silent_since_ms: self.timeout.started_ms(),
             session_timeout_ms: timeouts_ms.max().unwrap_or(0).into(),
         });
