@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""run.py [ClickHouse|Solr|HBase|Kafka|secured ..] - the applications of docs/guides/connect-*.md, set up as shown.
+"""run.py [ClickHouse|Solr|HBase|Kafka|secured|tuned ..] - the applications of docs/guides/connect-*.md, as shown.
 
 Goal: each does its main job on our ensemble, also while the leader is killed, and loses neither data nor its session.
 Its connections to the other servers stay open. "secured" runs the Java client and ClickHouse with TLS and logins.
@@ -10,6 +10,7 @@ Needs root, because everything runs in a network namespace that has only loopbac
 """
 
 import ctypes
+import http.client
 import os
 import re
 import socket
@@ -17,7 +18,9 @@ import subprocess
 import sys
 import tempfile
 import textwrap
-from contextlib import ExitStack
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -31,6 +34,12 @@ ZKPEER = os.environ.get("ZKPEER", "/opt/zkpeer")
 PATIENCE_S = 240
 # The packages that bin/hbase opens on Java 17.
 OPENS = [f"--add-opens=java.base/{name}=ALL-UNNAMED" for name in ("java.nio", "sun.nio.ch", "java.lang")]
+# The values that ClickHouse's documentation suggests for ZooKeeper, with forceSync=no added.
+TUNED_SETTINGS = """
+    initLimit=300 syncLimit=10 maxClientCnxns=2000 maxSessionTimeout=60000000 autopurge.snapRetainCount=10
+    autopurge.purgeInterval=1 preAllocSize=131072 snapCount=3000000 leaderServes=yes standaloneEnabled=false
+    forceSync=no jute.maxbuffer=8388608
+"""
 CLONE_NEWUTS = 0x04000000
 CLONE_NEWNET = 0x40000000
 
@@ -41,6 +50,7 @@ class Trial:
     def __init__(self, name: str, home: Path, stack: ExitStack) -> None:
         self.name, self.home, self.stack = name, home, stack
         self.ports = zk.free_ports(11)
+        self.program = os.environ["ZK_AGENT_BIN"]
         self.servers: dict[int, subprocess.Popen[bytes]] = {}
 
     def section(self) -> str:
@@ -64,7 +74,7 @@ class Trial:
         ports = self.ports
         return [f"server.{n + 1}=127.0.0.1:{ports[3 + n]}:{ports[6 + n]};127.0.0.1:{ports[n]}" for n in range(3)]
 
-    def port_settings(self, at: int) -> list[str]:
+    def server_settings(self, at: int) -> list[str]:
         return self.members()
 
     def start_server(self, at: int) -> None:
@@ -72,12 +82,12 @@ class Trial:
         data.mkdir(exist_ok=True)
         (data / "myid").write_text(str(at + 1))
         lines = [f"dataDir={data}", "tickTime=2000", "initLimit=10", "syncLimit=5", self.blocks("ini")]
-        lines += self.port_settings(at)
+        lines += self.server_settings(at)
         lines.append(f"agent.adminSocket={self.home}/zk{at}.sock")
         words = [*re.findall("whitelist=(.*)", self.blocks("ini")), "cons"]
         lines.append(f"4lw.commands.whitelist={','.join(words)}")
         settings.write_text("\n".join(lines))
-        self.servers[at] = self.spawn(f"zk{at}", os.environ["ZK_AGENT_BIN"], "--config", str(settings))
+        self.servers[at] = self.spawn(f"zk{at}", self.program, "--config", str(settings))
 
     def leader(self) -> int:
         zk.wait("all servers", lambda: all(map(zk.mode, self.ports[:3])))
@@ -101,11 +111,11 @@ class Trial:
         for command, output in re.findall(r"\$ (.*)\n([^$]*)", self.blocks("console")):
             assert self.shell(command) == output, f"{command} does not print {output}"
 
-    def start_application(self) -> subprocess.Popen[bytes]:
+    def start_application(self, *options: str) -> subprocess.Popen[bytes]:
         self.run_commands()
         if self.name.startswith("ClickHouse"):
             python = f"{ZKPEER}/clickhouse-venv/bin/python"
-            return self.spawn("job", python, str(HERE / "clickhouse.py"), self.blocks("xml"))
+            return self.spawn("job", python, str(HERE / "clickhouse.py"), self.blocks("xml"), *options)
         java = jvm.compiled([HERE / "Job.java", HERE / f"{self.name}Job.java"], self.name.lower(), self.home)
         return self.spawn("job", *java, *OPENS, f"{self.name}Job", self.blocks("properties", "xml"), str(self.ports[9]))
 
@@ -158,7 +168,7 @@ class SecuredTrial(Trial):
     def section(self) -> str:
         return super().section().replace("/etc/clickhouse-server", str(self.home))
 
-    def port_settings(self, at: int) -> list[str]:
+    def server_settings(self, at: int) -> list[str]:
         return [
             *(member.split(";")[0] for member in self.members()),
             f"secureClientPort={self.ports[at]}",
@@ -206,6 +216,74 @@ class SecuredTrial(Trial):
         self.finish(job)
 
 
+class TunedUpgradeTrial(Trial):
+    """ClickHouse inserts rows while a tuned ensemble is upgraded from the latest release and then fully restarted."""
+
+    rows = 0
+
+    def server_settings(self, at: int) -> list[str]:
+        return [*self.members(), *TUNED_SETTINGS.split(), f"dataLogDir={self.home}/log{at}"]
+
+    def query(self, replica: int, sql: str) -> str:
+        with closing(http.client.HTTPConnection(f"127.0.0.1:812{replica}", timeout=PATIENCE_S)) as server:
+            server.request("POST", "/?wait_end_of_query=1", sql)
+            return server.getresponse().read().decode().strip()
+
+    def expect(self, replica: int, sql: str, result: str) -> None:
+        zk.wait(sql, lambda: self.query(replica, sql) == result, state=lambda: self.query(replica, sql))
+
+    def insert_until(self, is_done: threading.Event) -> None:
+        """Repeats a failed insert, as an application would. ClickHouse stores a repeated block only once."""
+        while not is_done.wait(0.1):
+            self.expect(1 + self.rows % 2, f"INSERT INTO db.events VALUES ({100 + self.rows})", "")
+            self.rows += 1
+
+    def wait_for_rows(self) -> None:
+        self.leader()
+        wanted = self.rows + 10
+        zk.wait("more rows", lambda: self.rows >= wanted, seconds=PATIENCE_S)
+
+    def restart(self, *servers: int) -> None:
+        for at in servers:
+            self.servers[at].terminate()
+            assert self.servers[at].wait(PATIENCE_S) == 0
+        for at in servers:
+            self.shell(f"{self.program} verify --strict --config zk{at}.cfg")
+            self.start_server(at)
+        self.wait_for_rows()
+
+    def run(self) -> None:
+        self.name = "ClickHouse"
+        release = (HERE.parents[1] / "releases.txt").read_text().split()[-1]
+        self.program = f"{os.environ.get('CARGO_TARGET_DIR', HERE.parents[2] / 'target')}/earlier/{release}"
+        for at in range(3):
+            self.start_server(at)
+        self.leader()
+        self.start_application("--serve")
+        zk.wait("ClickHouse", lambda: self.said("ready for clients"), seconds=PATIENCE_S)
+        # These rows are znodes, and fill several log segments.
+        for first in range(100, 20_100, 2_000):
+            self.expect(1, f"INSERT INTO map SELECT number, 2 FROM numbers({first}, 2000)", "")
+
+        is_done = threading.Event()
+        with ThreadPoolExecutor() as pool:
+            inserts = pool.submit(self.insert_until, is_done)
+            try:
+                self.wait_for_rows()
+                self.program = os.environ["ZK_AGENT_BIN"]
+                for at in range(3):
+                    self.restart(at)
+                self.restart(0, 1, 2)
+            finally:
+                is_done.set()
+                inserts.result()
+        for replica in 1, 2:
+            self.expect(replica, "SELECT count() FROM db.events WHERE key >= 100", str(self.rows))
+            self.expect(replica, "SELECT count() FROM map", "20100")
+        assert not list(self.home.glob("*/zk-agent/damaged-*")), "a server had to repair itself"
+        print(f"applications: ok: ClickHouse has all {self.rows} rows after an upgrade from {release} and a restart")
+
+
 def isolate_network() -> None:
     if ctypes.CDLL(None).unshare(CLONE_NEWNET | CLONE_NEWUTS):
         sys.exit("applications: cannot create a network namespace; run this as root")
@@ -215,10 +293,10 @@ def isolate_network() -> None:
 
 def main() -> None:
     isolate_network()
-    for name in sys.argv[1:] or ["ClickHouse", "Solr", "HBase", "Kafka", "secured"]:
+    for name in sys.argv[1:] or ["ClickHouse", "Solr", "HBase", "Kafka", "secured", "tuned"]:
         with tempfile.TemporaryDirectory() as home, ExitStack() as stack:
             try:
-                trial = SecuredTrial if name == "secured" else Trial
+                trial = {"secured": SecuredTrial, "tuned": TunedUpgradeTrial}.get(name, Trial)
                 trial(name, Path(home), stack).run()
             except Exception:
                 for log in sorted(Path(home).glob("*.log"), reverse=True):
