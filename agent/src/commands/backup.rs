@@ -7,9 +7,10 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::{fsync, getegid};
+use zk_wire::Zxid;
 
 use crate::commands::history::state_before;
-use crate::commands::server_query::{committed_zxid, report_backup};
+use crate::commands::server_query::{committed_log, is_log_blocked, report_backup};
 use crate::commands::tools::backup_writer::{
     BackupOptions, BackupSummary, stream_backup, write_backup,
 };
@@ -17,6 +18,7 @@ use crate::commands::tools::run::ToolError;
 use crate::disk::directory::layout::list_segments;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::IoErrorContext;
+use crate::disk::log::committed::CommittedLog;
 use crate::history::HistoryMoment;
 use crate::settings::offline::OfflineToolSettings;
 use crate::sys::clock;
@@ -49,11 +51,11 @@ pub fn run(
 
     let past_state = before.map(|moment| state_before(settings, moment)).transpose()?;
     let is_newest = past_state.is_none();
-    let through = committed_zxid(settings);
+    let committed = if is_newest { committed_log(settings) } else { None };
     let options = BackupOptions {
         data_dir: &settings.data_dir,
         log_dir: &settings.log_dir,
-        through,
+        through: committed.map(|log| log.through),
         to,
         keep,
         now_ms: clock::now().wall_ms,
@@ -66,17 +68,12 @@ pub fn run(
         write_backup(&options, past_state, &settings.core)?
     };
 
-    if is_newest && through.is_some() {
-        report_backup(settings);
-    }
-    if is_newest
-        && through.is_none()
-        && let Some(member) = member_id
-    {
-        print_notice(&format!(
-            "warning: server {member} is not serving or cannot be reached, so its latest \
-             transactions up to {zxid} may not be committed"
-        ));
+    if is_newest {
+        match staleness_warning(settings, committed, member_id, zxid) {
+            Some(warning) => print_notice(&format!("warning: {warning}")),
+            None if committed.is_some() => report_backup(settings),
+            None => {}
+        }
     }
 
     let mut text = format!("backup={} zxid={zxid} znodes={znodes}\n", path.display());
@@ -88,6 +85,32 @@ pub fn run(
         text.push_str(&format!("removed={}\n", path.display()));
     }
     Ok(text)
+}
+
+/// Returns a warning if a backup that ends at `zxid` may differ from the ensemble's latest state.
+fn staleness_warning(
+    settings: &OfflineToolSettings,
+    committed: Option<CommittedLog>,
+    member_id: Option<i64>,
+    zxid: Zxid,
+) -> Option<String> {
+    if let Some(warning) = committed.and_then(|log| log.warning()) {
+        return Some(warning);
+    }
+    let member = member_id?;
+    if committed.is_none() {
+        return Some(format!(
+            "server {member} is not serving or cannot be reached, so its latest transactions up \
+             to {zxid} may not be committed"
+        ));
+    }
+    // Such a member stops applying transactions, while the other members continue.
+    is_log_blocked(settings).then(|| {
+        format!(
+            "server {member} cannot write to its log, so the backup may lack committed \
+             transactions after {zxid}; check whether its disk is full, and back up another member"
+        )
+    })
 }
 
 /// Syncs standard output if it is redirected to a file.

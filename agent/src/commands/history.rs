@@ -11,7 +11,7 @@ use zk_core::tree::DataTree;
 use zk_wire::Zxid;
 use zk_wire::wording::{printable, printable_multiline};
 
-use super::server_query::committed_zxid;
+use super::server_query::committed_log;
 use super::tools::json_lines::{write_subtree, write_znode};
 use super::tools::run::ToolError;
 use super::tools::stored_state::StoredState;
@@ -79,14 +79,17 @@ fn print_changes(
     settings: &OfflineToolSettings,
     out: &mut dyn Write,
 ) -> Result<(), ToolError> {
-    let list = search(settings, |search| ChangeList::search(search, &options.query))?;
+    let (mut list, lag_warning) =
+        search(settings, |search| ChangeList::search(search, &options.query))?;
+    let unprinted_warnings = list.warnings.clone();
+    list.warnings.extend(lag_warning);
     let written = match options.output {
         HistoryOutputFormat::Json => writeln!(out, "{}", printable(&list.to_json().compact())),
         _ => write_table(&list, out),
     };
     flush_output(written, out)?;
 
-    warn(&list.warnings);
+    warn(&unprinted_warnings);
     if let Some(error) = list.error {
         print_message("the list of changes is incomplete");
         return Err(error.into());
@@ -105,8 +108,9 @@ fn print_state(
     }
 
     let path = &query.path;
-    let (header, tree) =
-        search(settings, |search| search.run(|history| load_past_tree(history, query, settings)))??;
+    let (past, _) =
+        search(settings, |search| search.run(|history| load_past_tree(history, query, settings)))?;
+    let (header, tree) = past?;
     let root = tree.find(path).ok_or_else(|| {
         ToolError::NoZnode(format!(
             "{path} did not exist at that moment; its history shows when it existed"
@@ -140,7 +144,7 @@ pub fn state_before(
     let read = |history: &HistoryReader<'_>| {
         state::load_before(history, find_state(history, moment)?, &settings.core)
     };
-    let (recovered, last_txn) = search(settings, |search| search.run(read))?;
+    let ((recovered, last_txn), _) = search(settings, |search| search.run(read))?;
     Ok(StoredState { recovered, last_txn, startup_error: None })
 }
 
@@ -179,7 +183,8 @@ fn wait_for_txn(settings: &OfflineToolSettings, session: i64) -> Result<(), Hist
     loop {
         let is_last_attempt = started.elapsed() > LAG_MAX;
         let is_running = is_locked(&paths.data.join(LOCK));
-        let through = if is_running { committed_zxid(settings) } else { None };
+        let committed = if is_running { committed_log(settings) } else { None };
+        let through = committed.map(|log| log.through);
         let search = HistorySearch { paths, through, should_continue: &|_| true };
         if search.run(|history| history.has_recent_txn_of(session))? {
             return Ok(());
@@ -193,15 +198,20 @@ fn wait_for_txn(settings: &OfflineToolSettings, session: i64) -> Result<(), Hist
 
 /// Runs a search up to the server's last applied transaction, and shows its progress if standard
 /// error is a terminal.
+///
+/// If the log lacks committed transactions, this prints a warning and also returns it.
 fn search<T>(
     settings: &OfflineToolSettings,
     work: impl FnOnce(HistorySearch<'_>) -> Result<T, HistoryError>,
-) -> Result<T, HistoryError> {
+) -> Result<(T, Option<String>), HistoryError> {
     lower_thread_priority(NICE);
     let paths = &paths(settings);
     let dir = settings.data_dir.display();
     let is_running = is_locked(&paths.data.join(LOCK));
-    let through = if is_running { committed_zxid(settings) } else { None };
+    let committed = if is_running { committed_log(settings) } else { None };
+    let through = committed.map(|log| log.through);
+    let lag_warning = committed.and_then(|log| log.warning());
+    warn(lag_warning.as_slice());
     match DirectoryIdentity::load(&paths.identity_path())? {
         Some(identity) if through.is_none() && identity.ensemble.is_some() => {
             print_message(&format!(
@@ -229,7 +239,7 @@ fn search<T>(
 
     let result = work(HistorySearch { paths, through, should_continue: &on_segment });
     show_progress("");
-    result
+    Ok((result?, lag_warning))
 }
 
 /// Loads the tree as it was before `query.before`, or by default before the latest run of

@@ -13,8 +13,8 @@ use zk_wire::Zxid;
 use zk_wire::status::{MemberStatus, ServerStatus};
 
 use crate::admin::directory_id::{APPLIED_ZXID_PATH, DirectoryId};
-use crate::disk::directory::log_extent::wait_until_logged;
 use crate::disk::directory::paths::{DataPaths, LOCK};
+use crate::disk::log::committed::CommittedLog;
 use crate::settings::ClientTlsSettings;
 use crate::settings::offline::OfflineToolSettings;
 use crate::sys::file::is_locked;
@@ -24,11 +24,11 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a response.
 const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 
-/// Returns the zxid of the last transaction that the server has applied, which is known to be
-/// committed, and waits for that transaction to reach the log.
+/// Asks for the last transaction that the server has applied, which is known to be committed, and
+/// waits for that transaction to reach the log.
 ///
 /// Returns `None` if the data directory's server is not serving or cannot be reached.
-pub fn committed_zxid(settings: &OfflineToolSettings) -> Option<Zxid> {
+pub fn committed_log(settings: &OfflineToolSettings) -> Option<CommittedLog> {
     let paths = DataPaths::new(&settings.data_dir, Some(&settings.log_dir));
     let applied = match query_admin_socket(settings, None) {
         Some(applied) => applied,
@@ -37,12 +37,17 @@ pub fn committed_zxid(settings: &OfflineToolSettings) -> Option<Zxid> {
         }
         None => return None,
     };
-    wait_until_logged(&paths, applied);
-    Some(applied)
+    Some(CommittedLog::wait_for(&paths, applied))
+}
+
+/// Returns whether the server reports that it cannot write to its log. Call this only after
+/// [`committed_log`] has confirmed the server's identity.
+pub fn is_log_blocked(settings: &OfflineToolSettings) -> bool {
+    query(settings, b"srvr").is_some_and(|response| ServerStatus::parse(&response).is_disk_full)
 }
 
 /// Notifies the server of a successful backup, so that it can update its backup metric. Call this
-/// only after [`committed_zxid`] has confirmed the server's identity.
+/// only after [`committed_log`] has confirmed the server's identity.
 pub fn report_backup(settings: &OfflineToolSettings) {
     if let Some(directory) = DirectoryId::read(&DataPaths::new(&settings.data_dir, None))
         && query_admin_socket(settings, Some(directory.backup_token)).is_none()

@@ -101,7 +101,7 @@ impl HistoryFiles {
             if let Some(after) = file.after() {
                 self.segments.insert(0, HistorySegment { file, after, end: end.replace(after) });
             } else if age > 0
-                && let Err(error) = last_zxid_in(&file)
+                && let Err(error) = file.last_zxid()
             {
                 // Normally only the newest segment is empty. This older one is unreadable.
                 damage = Some(error);
@@ -116,25 +116,10 @@ impl HistoryFiles {
     }
 }
 
-/// Returns the last zxid in a segment. Fails if a record is damaged and later records prove that it
-/// had been synced.
-fn last_zxid_in(file: &ListedSegment) -> Result<Option<Zxid>> {
-    let mut last = None;
-    let read = file.visit(None, &mut |item| {
-        match item {
-            LogItem::Txn(head, _) => last = Some(head.zxid),
-            LogItem::Gap(gap) => return Err(gap.into()),
-            LogItem::Segment(_) => {}
-        }
-        Ok(ControlFlow::Continue(()))
-    });
-    read.map(|_| last)
-}
-
 impl HistorySegment {
     /// Returns the zxid of the segment's last transaction, or of its first damaged transaction.
     pub fn last(&self) -> Result<Zxid> {
-        match last_zxid_in(&self.file) {
+        match self.file.last_zxid() {
             Err(DiskError::Corrupt { last_good, .. }) => Ok(Zxid(last_good.0.saturating_add(1))),
             result => Ok(result?.unwrap_or(self.after)),
         }

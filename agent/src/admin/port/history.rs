@@ -9,7 +9,7 @@ use super::access::AdminCaller;
 use super::shared::{AdminState, HandlerResult, ResourceReservation};
 use super::tree::{limit_param, path_param};
 use crate::admin::http::{HttpRequest, HttpResponse};
-use crate::disk::directory::log_extent::wait_until_logged;
+use crate::disk::log::committed::CommittedLog;
 use crate::history::list::{ChangeList, HistoryQuery};
 use crate::history::{HistoryError, HistoryMoment, HistorySearch};
 use crate::json::Json;
@@ -37,27 +37,28 @@ pub fn history(
         return Err(busy.with_header("Retry-After", "5"));
     };
 
-    let (paths, through) = shared.queries.ask(|view| {
+    let (paths, applied) = shared.queries.ask(|view| {
         (view.disk.dir().paths().clone(), view.is_serving().then(|| view.core.tree().last_zxid()))
     })?;
-    let Some(applied) = through else {
+    let Some(applied) = applied else {
         return Err(HttpResponse::error(
             503,
             "this server is not serving requests; ask another member",
         ));
     };
-    wait_until_logged(&paths, applied);
+    let committed = CommittedLog::wait_for(&paths, applied);
 
     let started = Instant::now();
     let search = HistorySearch {
         paths: &paths,
-        through,
+        through: Some(committed.through),
         should_continue: &|_| started.elapsed() < SEARCH_TIMEOUT,
     };
-    let list = ChangeList::search(search, &query).map_err(|error| match error {
+    let mut list = ChangeList::search(search, &query).map_err(|error| match error {
         HistoryError::Disk(_) => HttpResponse::error(500, error),
         _ => HttpResponse::error(400, error),
     })?;
+    list.warnings.extend(committed.warning());
     caller.rights.reserve(FIELDS_PER_CHANGE * list.size.0, list.size.1);
     caller.rights.check_size()?;
     Ok(list.to_json())

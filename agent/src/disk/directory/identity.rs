@@ -65,6 +65,11 @@ pub struct DirectoryIdentity {
 }
 
 impl DirectoryIdentity {
+    /// Returns whether the directory has belonged to an ensemble.
+    pub fn is_member(&self) -> bool {
+        self.server_id != 0 || self.ensemble.is_some()
+    }
+
     /// Creates an identity with a random directory ID.
     ///
     /// # Errors

@@ -39,10 +39,7 @@ pub const WAS_CUT: &str = "was-cut";
 
 const TITLE: &str = "zk-agent extent";
 /// The maximum time by which the extent file lags behind the log, unless its disk is slow.
-const RECORD_EVERY: Duration = Duration::from_millis(20);
-/// The maximum wait for the log. With the default `syncLimit`, a member whose disk stalls for
-/// longer than this stops serving clients.
-const LOG_WAIT_MAX: Duration = Duration::from_secs(15);
+pub(crate) const RECORD_EVERY: Duration = Duration::from_millis(20);
 const SECTOR_BYTES: usize = 512;
 /// The maximum length of a recorded `dataLogDir`. A longer path must be passed to `move-data`
 /// explicitly.
@@ -123,20 +120,6 @@ pub(super) fn mount_depth(path: &Path) -> usize {
     let device = device_of(&existing);
     let mount_point = existing.ancestors().take_while(|dir| device_of(dir) == device).last();
     mount_point.map_or(0, |dir| dir.components().count())
-}
-
-/// Waits until a running server's log contains `applied`.
-///
-/// A member may reply to a write before the write has reached its own disk. If the wait times out,
-/// the missing transactions are reported when the log is read.
-pub fn wait_until_logged(paths: &DataPaths, applied: Zxid) {
-    let began = Instant::now();
-    let lags =
-        || matches!(LogExtentRecord::load(&paths.data), Ok(Some(extent)) if extent.zxid < applied);
-    // No transaction has a counter of 0, so there is nothing to wait for in that case.
-    while applied.counter() != 0 && lags() && began.elapsed() < LOG_WAIT_MAX {
-        std::thread::sleep(RECORD_EVERY / 2);
-    }
 }
 
 /// Returns the generation of the log in `logs`, or `None` if the generation file is missing or

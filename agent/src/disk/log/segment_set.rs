@@ -167,6 +167,23 @@ impl ListedSegment {
         }
     }
 
+    /// Returns the zxid of the segment's last transaction.
+    ///
+    /// # Errors
+    /// Fails if a record is damaged and later records prove that it had been synced.
+    pub fn last_zxid(&self) -> Result<Option<Zxid>> {
+        let mut last = None;
+        let read = self.visit(None, &mut |item| {
+            match item {
+                LogItem::Txn(head, _) => last = Some(head.zxid),
+                LogItem::Gap(gap) => return Err(gap.into()),
+                LogItem::Segment(_) => {}
+            }
+            Ok(ControlFlow::Continue(()))
+        });
+        read.map(|_| last)
+    }
+
     /// Visits the segment's transactions and gaps. `end` is the zxid that the segment must reach,
     /// if known.
     ///
