@@ -19,6 +19,7 @@ use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::paths::{DataPaths, timestamped_name};
 use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::create_dirs;
+use crate::disk::recovery::recover::has_never_caught_up;
 use crate::disk::recovery::restore;
 use crate::sys::file::{space, sync_dir};
 
@@ -210,10 +211,28 @@ fn load_source(
     let stored = match past {
         Some(past) => past,
         None => {
-            stored_state::load_directories(&paths, options.through, config)?.require_complete()?
+            let stored = stored_state::load_directories(&paths, options.through, config)?
+                .require_complete()?;
+            if identity.is_member() {
+                check_caught_up(&stored.recovered)?;
+            }
+            stored
         }
     };
     Ok((stored, (identity.server_id > 0).then_some(identity.server_id)))
+}
+
+/// Rejects the state of a new or emptied member, which would displace the good backups.
+fn check_caught_up(state: &LoadedState) -> Result<()> {
+    let last = state.tree.last_zxid();
+    let is_from_standalone = last.epoch() == 0 && last != Zxid::ZERO;
+    if is_from_standalone || !has_never_caught_up(state.epochs, last) {
+        return Ok(());
+    }
+    Err(refusal(
+        "this member has never caught up with a leader, so its data is empty or incomplete".into(),
+        "back up another member, or try again when this one has joined a quorum",
+    ))
 }
 
 fn names(dir: &Path) -> io::Result<Vec<String>> {

@@ -16,6 +16,7 @@ use super::truncate_log::truncate_segment;
 use super::verify::{FileVerdict, verify};
 use crate::commands::args::{AgentCommand, parse};
 use crate::disk::apache::export::ZooKeeperSnapshotWriter;
+use crate::disk::directory::identity::save_epochs;
 use crate::disk::directory::layout::{list_segments, segment_path, snapshot_path};
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::log::allocator::LogSpaceAllowance;
@@ -563,4 +564,43 @@ fn the_tools_read_a_truncated_segment_and_do_not_advise_a_cut() {
     }
     fs::remove_file(paths.identity_path()).unwrap();
     assert_eq!(salvage(&paths, &mut RecordingReplayTarget::default()).unwrap(), Zxid(4));
+}
+
+#[test]
+fn a_member_is_backed_up_only_after_it_has_caught_up() {
+    let first_of_epoch = (1 << 32) + 1;
+    for (accepted, current, txn, is_allowed) in [
+        (0, 0, None, false),
+        (1, 0, Some(first_of_epoch), false),
+        (1, 1, None, true),
+        // The data comes from a standalone server.
+        (1, 0, Some(1), true),
+        // The epochs were lost.
+        (0, 0, Some(first_of_epoch), true),
+    ] {
+        let test = tempfile::tempdir().unwrap();
+        let (data, recovery, _) = recover_all(test.path()).unwrap();
+        save_epochs(&data.epochs_path(), zk_core::StoredEpochs { accepted, current }).unwrap();
+        let mut log = TestLog::start(recovery);
+        if let Some(zxid) = txn {
+            log.writer.append(Zxid(zxid), &session_txn(zxid));
+        }
+        log.writer.close().unwrap();
+
+        let dir = test.path();
+        let to = &dir.join("backups");
+        let older = to.join("zk-19700101T000000Z-5");
+        fs::create_dir_all(&older).unwrap();
+        let options = BackupOptions {
+            data_dir: dir,
+            log_dir: dir,
+            through: None,
+            to,
+            keep: Some(1),
+            now_ms: 5000,
+        };
+        let result = write_backup(&options, None, &zk_core::Config::default());
+        assert_eq!(result.is_ok(), is_allowed, "{accepted} {current} {txn:?}: {result:?}");
+        assert_eq!(older.exists(), !is_allowed);
+    }
 }

@@ -230,6 +230,12 @@ pub(super) fn load_base(
     Ok((loaded, base))
 }
 
+/// Returns whether a member whose data ends at `last` has yet to complete its first synchronization
+/// with a leader.
+pub fn has_never_caught_up(saved: StoredEpochs, last: Zxid) -> bool {
+    saved.current == 0 && saved.accepted >= last.epoch()
+}
+
 fn open_for_writing(path: &Path) -> Result<File> {
     File::options().read(true).write(true).open(path).context("open", path)
 }
@@ -522,8 +528,8 @@ fn proven_epochs(
     notes: &mut Vec<String>,
 ) -> Result<StoredEpochs> {
     // A new member that was stopped while catching up must not vote as if it had all the data.
-    let was_catching_up = saved.current == 0 && saved.accepted >= last.epoch();
-    let current = if was_catching_up { 0 } else { saved.current.max(last.epoch()) };
+    let current =
+        if has_never_caught_up(saved, last) { 0 } else { saved.current.max(last.epoch()) };
     let epochs = StoredEpochs { accepted: saved.accepted.max(current), current };
     check_epoch(epochs.accepted).map_err(|detail| DiskError::Inconsistent {
         detail: format!("the newest transaction is {last}: {detail}"),
