@@ -249,13 +249,13 @@ fn load_past_tree(
     query: &HistoryQuery,
     settings: &OfflineToolSettings,
 ) -> Result<Result<(Json, DataTree), ToolError>, HistoryError> {
-    if query.before.is_none() {
-        // A gap may hide other deletions.
-        warn(&history.warnings(&history.txns));
-    }
+    let chosen = query.before.map(|moment| history.find_state(moment)).transpose()?;
+    // In a search for deletions, any gap may hide some of them.
+    let warnings = history.warnings(&chosen.map_or(history.txns.clone(), |zxid| zxid..zxid));
+    warn(&warnings);
 
-    let (zxid, run) = match query.before {
-        Some(moment) => (find_state(history, moment)?, None),
+    let (zxid, run) = match chosen {
+        Some(zxid) => (zxid, None),
         None => match newest_run(history, &query.path)? {
             Some(run) => (run.first.zxid, Some(run)),
             None => {
@@ -283,6 +283,7 @@ fn load_past_tree(
     let header = object! {
         "before": Json::hex(zxid.0),
         "deletions": run.map(describe),
+        "warnings": Json::list(warnings),
     };
     Ok(Ok((header, state::load_before(history, zxid, &settings.core)?.0.tree)))
 }

@@ -106,10 +106,12 @@ pub fn undelete(ctx: &mut CommandContext<'_>, args: &UndeleteArgs) -> Result<()>
     conn.sync("/")?;
 
     past.compare(ctx, conn, &root, args.overwrite)?;
-    let warnings = past.warnings();
+    let mut warnings = past.warnings();
     for warning in &warnings {
         print_notice(warning);
     }
+    // `zk-agent history` has already printed its own warnings.
+    warnings.extend(past.header["warnings"].as_array().into_iter().flatten().map(cell));
     let total = past.znodes.len();
     let summary = past.summary();
     let before = cell(&past.header["before"]);

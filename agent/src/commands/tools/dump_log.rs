@@ -5,19 +5,22 @@ use std::io::{self, Read, Write};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use zk_core::txn::Txn;
-use zk_wire::Zxid;
+use zk_core::txn::{Txn, TxnHeader};
 use zk_wire::path::is_inside;
+use zk_wire::{Reader, Zxid};
 
 use super::txn_format::{DataDisplayFormat, json_line, text_line};
 use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::apache::log::{NextRecord, ZooKeeperLogReader};
-use crate::disk::directory::layout::list_segments;
+use crate::disk::directory::layout::{list_segments, list_snapshots};
+use crate::disk::directory::past_files::list_past;
+use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::is_purged;
 use crate::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};
 use crate::disk::retries::ReadRetries;
 use crate::disk::source::MappedFile;
+use crate::history::segments::HistoryGap;
 use crate::history::{HistoryMoment, changes};
 
 /// The selection and output format of the transactions to print.
@@ -63,6 +66,28 @@ impl TxnFilter {
     }
 }
 
+impl DumpOptions {
+    /// Returns whether a range of zxids or times was requested.
+    fn has_range(&self) -> bool {
+        let TxnFilter { since, before, .. } = self.filter;
+        self.from != Zxid(i64::MIN) || self.to != Zxid(i64::MAX) || since.or(before).is_some()
+    }
+
+    /// Returns the zxid that precedes the requested range, and the last zxid in that range.
+    fn zxid_bounds(&self) -> (Zxid, Zxid) {
+        let previous = |zxid: Zxid| Zxid(zxid.0.saturating_sub(1));
+        let first = match self.filter.since {
+            Some(HistoryMoment::Zxid(since)) => self.from.max(since),
+            _ => self.from,
+        };
+        let last = match self.filter.before {
+            Some(HistoryMoment::Zxid(before)) => self.to.min(previous(before)),
+            _ => self.to,
+        };
+        (previous(first), last)
+    }
+}
+
 impl Default for DumpOptions {
     fn default() -> DumpOptions {
         DumpOptions {
@@ -75,26 +100,44 @@ impl Default for DumpOptions {
     }
 }
 
+/// The result of printing a log.
+#[derive(Debug)]
+pub struct DumpSummary {
+    /// The number of transactions printed.
+    pub shown: u64,
+    /// A warning about transactions that the reader may expect but that were not printed.
+    pub warning: Option<String>,
+}
+
 /// A progress callback, which receives the bytes processed so far and the total bytes.
 pub type ProgressFn<'p> = dyn FnMut(u64, u64) + 'p;
 
-/// Prints the transactions of a log to `out`, and returns how many were printed.
+/// Prints the transactions of a log to `out`.
 ///
 /// `path` can be a zk-agent segment, a ZooKeeper log file, a `dataDir` or `dataLogDir`, or their
 /// `zk-agent` or `version-2` subdirectory. If a directory has logs in both formats, the zk-agent
-/// log is printed.
+/// log is printed. A requested range is also read from the directory's past files.
 ///
 /// # Errors
-/// Fails on an I/O error or a damaged log. Intact transactions are printed before the damage is
-/// reported. Also fails if a server purges an unread file after the output has begun.
+/// Fails on an I/O error or a gap in the requested range. Intact transactions are printed before
+/// the gap is reported. Also fails if a server purges an unread file after the output has begun.
 pub fn dump(
     path: &Path,
     options: &DumpOptions,
     out: &mut dyn Write,
     progress: &mut ProgressFn<'_>,
-) -> Result<u64> {
-    let mut printer =
-        LogPrinter { options, out, progress, total_bytes: 0, finished_bytes: 0, shown: 0 };
+) -> Result<DumpSummary> {
+    let mut printer = LogPrinter {
+        options,
+        out,
+        progress,
+        total_bytes: 0,
+        finished_bytes: 0,
+        shown: 0,
+        first_gap: None,
+        last_time_ms: None,
+        warning: None,
+    };
     let is_present = path.exists();
     let mut retries = ReadRetries::default();
     while let Err(error) = printer.print_log(path) {
@@ -109,7 +152,7 @@ pub fn dump(
 
     (printer.progress)(printer.total_bytes, printer.total_bytes);
     printer.out.flush().context("print the transactions in", path)?;
-    Ok(printer.shown)
+    Ok(DumpSummary { shown: printer.shown, warning: printer.warning })
 }
 
 /// Returns the file at or below `input` that caused `error` by being deleted or recycled.
@@ -160,6 +203,21 @@ fn is_native_segment(path: &Path) -> io::Result<bool> {
     Ok(&magic[..read] == b"zkag")
 }
 
+fn time_ms_of(txn: &[u8]) -> Option<i64> {
+    TxnHeader::decode(&mut Reader::new(txn)).ok().map(|header| header.time_ms)
+}
+
+/// Returns the time of a log's first transaction.
+fn first_time_ms(log: &SegmentSet) -> Result<Option<i64>> {
+    let mut time_ms = None;
+    log.read(Zxid::ZERO, &mut |item| {
+        let LogItem::Txn(_, txn) = item else { return Ok(ControlFlow::Continue(())) };
+        time_ms = time_ms_of(txn);
+        Ok(ControlFlow::Break(()))
+    })?;
+    Ok(time_ms)
+}
+
 struct LogPrinter<'d> {
     options: &'d DumpOptions,
     out: &'d mut dyn Write,
@@ -167,6 +225,11 @@ struct LogPrinter<'d> {
     total_bytes: u64,
     finished_bytes: u64,
     shown: u64,
+    /// The first gap in the requested range.
+    first_gap: Option<DiskError>,
+    /// The time of the last transaction that was read from a segment.
+    last_time_ms: Option<i64>,
+    warning: Option<String>,
 }
 
 impl LogPrinter<'_> {
@@ -174,6 +237,8 @@ impl LogPrinter<'_> {
         let (is_native, files) = find_log_files(path)?;
         self.finished_bytes = 0;
         self.total_bytes = 0;
+        self.first_gap = None;
+        self.last_time_ms = None;
         for file in &files {
             self.total_bytes += std::fs::metadata(file).context("read", file)?.len();
         }
@@ -181,11 +246,83 @@ impl LogPrinter<'_> {
         if !is_native {
             return files.iter().try_for_each(|file| self.print_zookeeper_log(file));
         }
-        let set = match files[0].parent() {
-            Some(dir) if path.is_dir() => SegmentSet::list(dir)?,
-            _ => SegmentSet { segments: vec![ListedSegment::read(path, None)?], unfinished: None },
-        };
-        self.print_segments(&set)
+        match files[0].parent() {
+            Some(dir) if path.is_dir() => self.print_directory(dir)?,
+            _ => {
+                let segments = vec![ListedSegment::read(path, None)?];
+                self.print_segments(&SegmentSet { segments, unfinished: None }, Zxid(i64::MAX))?;
+            }
+        }
+        self.first_gap.take().map_or(Ok(()), Err)
+    }
+
+    /// Prints the current log, preceded by the requested part of the logs that a leader's snapshot
+    /// has replaced.
+    fn print_directory(&mut self, dir: &Path) -> Result<()> {
+        let (base, _) = self.options.zxid_bounds();
+        let current = SegmentSet::list(dir)?;
+        let paths = DataPaths { data: dir.into(), logs: dir.into(), ..DataPaths::new(dir, None) };
+        let mut logs = Vec::new();
+        for past in list_past(&paths)?.iter().filter(|past| !past.segments.is_empty()) {
+            logs.push((SegmentSet::from_files(&past.segments)?, past.through));
+        }
+        if !logs.is_empty() && !self.options.has_range() {
+            logs.clear();
+            self.warning = Some(
+                "the output begins where this server last received a snapshot from the leader; \
+                 use --from or --since to include older transactions"
+                    .into(),
+            );
+        }
+        let past_segments = logs.iter().flat_map(|(log, _)| &log.segments);
+        self.total_bytes += past_segments.map(|segment| segment.size).sum::<u64>();
+        logs.push((current, Zxid(i64::MAX)));
+
+        // A log without transactions begins at the newest snapshot, which may be in another
+        // directory.
+        let snapshot = list_snapshots(dir)?.pop().map(|(zxid, _)| zxid);
+        let mut previous_end = None;
+        for (log, end) in &logs {
+            match (previous_end, log.base_zxid().or(snapshot)) {
+                (Some(after), Some(through)) => {
+                    self.check_gap(HistoryGap { after, through }, log)?
+                }
+                (Some(after), None) => {
+                    self.warning = Some(format!(
+                        "the log ends at {after}, after which this server received a snapshot \
+                         from the leader"
+                    ));
+                }
+                (None, Some(begins)) if (Zxid::ZERO..begins).contains(&base) => {
+                    self.warning = Some(format!("the log contains no transactions up to {begins}"));
+                }
+                (None, _) => {}
+            }
+            if base < *end {
+                self.print_segments(log, *end)?;
+            }
+            previous_end = Some(*end);
+        }
+        Ok(())
+    }
+
+    /// Records the gap that precedes `log`, if it may contain requested transactions.
+    fn check_gap(&mut self, gap: HistoryGap, log: &SegmentSet) -> Result<()> {
+        let (base, last) = self.options.zxid_bounds();
+        let TxnFilter { since, before, .. } = self.options.filter;
+        let mut is_requested = gap.after.max(base) < gap.through.min(last);
+        if let Some(HistoryMoment::Time(before_ms)) = before {
+            is_requested &= self.last_time_ms.is_none_or(|time_ms| time_ms < before_ms);
+        }
+        if let Some(HistoryMoment::Time(since_ms)) = since {
+            is_requested &= first_time_ms(log)?.is_none_or(|time_ms| time_ms >= since_ms);
+        }
+        if is_requested {
+            let remedy = "the output omits them".into();
+            self.first_gap
+                .get_or_insert(DiskError::Inconsistent { detail: gap.to_string(), remedy });
+        }
+        Ok(())
     }
 
     fn show(&mut self, offset: u64, zxid: Zxid, txn: &[u8]) -> io::Result<()> {
@@ -201,15 +338,10 @@ impl LogPrinter<'_> {
         writeln!(self.out, "{}", line(zxid, txn, self.options.data))
     }
 
-    /// Prints all intact transactions, then returns an error for the first gap in the requested
-    /// range, if any.
-    fn print_segments(&mut self, set: &SegmentSet) -> Result<()> {
-        let mut from = self.options.from;
-        if let Some(HistoryMoment::Zxid(since)) = self.options.filter.since {
-            from = from.max(since);
-        }
-        let base = Zxid(from.0.saturating_sub(1));
-
+    /// Prints the intact transactions up to `end`, and records the first gap in the requested
+    /// range. Any transactions after `end` may be uncommitted.
+    fn print_segments(&mut self, set: &SegmentSet, end: Zxid) -> Result<()> {
+        let (base, _) = self.options.zxid_bounds();
         let mut first_gap = None;
         let mut segment_bytes = 0;
         let mut follows_gap = false;
@@ -222,23 +354,26 @@ impl LogPrinter<'_> {
                     first_gap.get_or_insert(gap);
                     follows_gap = true;
                 }
+                LogItem::Txn(head, _) if head.zxid > end => return Ok(ControlFlow::Break(())),
                 LogItem::Txn(head, txn) => {
+                    self.last_time_ms = time_ms_of(txn);
                     if std::mem::take(&mut follows_gap) && head.resumes_by(base) {
                         first_gap = None;
                     }
                     self.show(head.offset, head.zxid, txn)
                         .context("write to", Path::new("standard output"))?;
-                    if head.zxid >= self.options.to {
+                    if head.zxid >= self.options.to.min(end) {
                         return Ok(ControlFlow::Break(()));
                     }
                 }
             }
             Ok(ControlFlow::Continue(()))
         })?;
-        match first_gap {
-            Some(gap) => Err(gap.into()),
-            None => Ok(()),
+        self.finished_bytes += segment_bytes;
+        if let Some(gap) = first_gap {
+            self.first_gap.get_or_insert(gap.into());
         }
+        Ok(())
     }
 
     fn print_zookeeper_log(&mut self, path: &Path) -> Result<()> {

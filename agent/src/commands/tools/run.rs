@@ -176,12 +176,15 @@ pub fn run(
                 let to = arguments.to.unwrap_or(Zxid(i64::MAX));
                 let options =
                     DumpOptions { json: arguments.json, data, from, to, filter: arguments.filter };
-                dump(
+                let summary = dump(
                     &input?,
                     &options,
                     &mut BufWriter::new(out),
                     &mut progress_reporter(print_notice),
                 )?;
+                if let Some(warning) = summary.warning {
+                    print_notice(&format!("warning: {warning}"));
+                }
                 Ok(())
             }
         },

@@ -18,6 +18,7 @@ use crate::commands::args::{AgentCommand, parse};
 use crate::disk::apache::export::ZooKeeperSnapshotWriter;
 use crate::disk::directory::identity::save_epochs;
 use crate::disk::directory::layout::{list_segments, segment_path, snapshot_path};
+use crate::disk::directory::past_files::keep_as_past;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::log::allocator::LogSpaceAllowance;
 use crate::disk::recover;
@@ -96,7 +97,7 @@ fn a_log_is_shown_from_a_directory_or_a_file_in_both_formats() {
     let show = |path: &std::path::Path, options: &DumpOptions| {
         let mut out = Vec::new();
         let count = dump(path, options, &mut out, &mut |done, total| assert!(done <= total));
-        (count.unwrap(), String::from_utf8(out).unwrap())
+        (count.unwrap().shown, String::from_utf8(out).unwrap())
     };
     let (count, text) = show(test.path(), &DumpOptions::default());
     assert_eq!((count, text.lines().count()), (30, 30));
@@ -115,7 +116,7 @@ fn a_log_is_shown_from_a_directory_or_a_file_in_both_formats() {
     let (count, text) = show(&test.path().join("elsewhere"), &DumpOptions::default());
     assert_eq!((count, text.contains("zxid=0x7 createSession")), (1, true));
     let nothing = dump(&version2.join(".."), &options, &mut Vec::new(), &mut |_, _| ());
-    assert_eq!(nothing.unwrap(), 0);
+    assert_eq!(nothing.unwrap().shown, 0);
     fs::remove_file(version2.join("log.7")).unwrap();
     let error = dump(&version2, &options, &mut Vec::new(), &mut |_, _| ()).unwrap_err();
     assert!(error.to_string().contains("no transaction log"), "{error}");
@@ -130,7 +131,7 @@ fn dump_during_purge(options: &DumpOptions) -> Result<u64, DiskError> {
             fs::remove_file(path).unwrap();
         }
     };
-    dump(test.path(), options, &mut Vec::new(), &mut purge)
+    dump(test.path(), options, &mut Vec::new(), &mut purge).map(|summary| summary.shown)
 }
 
 #[test]
@@ -603,4 +604,37 @@ fn a_member_is_backed_up_only_after_it_has_caught_up() {
         assert_eq!(result.is_ok(), is_allowed, "{accepted} {current} {txn:?}: {result:?}");
         assert_eq!(older.exists(), !is_allowed);
     }
+}
+
+/// Goal: `log` reads a range from the past files too, and fails if that range overlaps their gap.
+/// Method: transactions up to 8 are committed in a past file, and the current log begins at 0x15.
+#[test]
+fn a_range_of_the_log_includes_past_files_and_reports_their_gap() {
+    let test = populated_dir();
+    keep_as_past(&segment(&test, 1), Zxid(8)).unwrap();
+    fs::remove_file(segment(&test, 2)).unwrap();
+    for (range, expected) in [
+        ("", Some((10, 1))),
+        ("--from 3 --to 8", Some((6, 0))),
+        ("--before 0x9", Some((8, 0))),
+        ("--from 0x15", Some((10, 0))),
+        ("--since 2024-01-01T00:00:00Z", Some((0, 0))),
+        ("--before 2023-01-01T00:00:00Z", Some((0, 0))),
+        ("--to 9", None),
+        ("--from 0x14", None),
+        ("--since 2023-01-01T00:00:00Z", None),
+    ] {
+        let mut notices = Vec::new();
+        match run_with_notices("log", range, Some(test.path().into()), &mut notices) {
+            Ok(text) => {
+                assert_eq!(Some((text.lines().count(), notices.len())), expected, "{range}")
+            }
+            Err(error) => assert!(expected.is_none() && error.contains("gap after 0x8"), "{error}"),
+        }
+    }
+
+    let mut out = Vec::new();
+    let options = DumpOptions { from: Zxid(1), ..DumpOptions::default() };
+    dump(test.path(), &options, &mut out, &mut |done, total| assert!(done <= total)).unwrap_err();
+    assert_eq!(String::from_utf8(out).unwrap().lines().count(), 18);
 }

@@ -1,5 +1,5 @@
 //! Manages past files, which are snapshots and segments that a leader's snapshot has replaced. Only
-//! the history feature reads them.
+//! the history feature and `zk-agent log` read them.
 //!
 //! ```text
 //! past-<zxid>-snapshot-<zxid>     the first zxid is the last transaction known to be committed

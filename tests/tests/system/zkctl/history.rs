@@ -45,12 +45,12 @@ fn paths(server: &TestServer) -> DataPaths {
     DataPaths::new(&server.home().join("data"), None)
 }
 
-fn segment(server: &TestServer, index: usize) -> PathBuf {
+pub fn segment(server: &TestServer, index: usize) -> PathBuf {
     list_segments(&paths(server).logs).unwrap().swap_remove(index).1
 }
 
 /// A server with 120 versions of `/n` in several segments, and many snapshots. Also returns their zxids.
-fn with_long_log() -> (TestServer, Vec<Zxid>) {
+pub fn with_long_log() -> (TestServer, Vec<Zxid>) {
     let server = TestServer::start(TestServerOptions::new(ServerKind::Ours).line("snapCount=10"));
     let mut conn = RawSession::open(server.address());
     let mut zxids = vec![conn.call(Op::CREATE, &record::create("/n", b"first", 0)).header.zxid];

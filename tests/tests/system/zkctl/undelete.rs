@@ -9,7 +9,7 @@ use zk_tests::record;
 use zk_tests::rng::Rng;
 use zk_wire::{Acl, Op, perms};
 
-use super::history::{conf, on_files};
+use super::history::{conf, on_files, segment, with_long_log};
 use super::terminal::{Terminal, zkctl_at};
 use super::*;
 
@@ -239,4 +239,20 @@ fn the_summary_announces_the_znodes_that_will_be_skipped() {
     let ran = zkctl(server.address(), &["undelete", "/app/config", "--yes", "--conf", &conf]);
     assert_eq!(ran.out, "written\t1\nskipped\t1\n", "{ran:?}");
     assert!(ran.error.contains("1 znode to create, 1 to skip,"), "{ran:?}");
+}
+
+/// Goal: a gap in the history, which may hide deletions, is among the warnings in the JSON output.
+/// Method: turn the first segment into a past file that is committed only up to its first
+/// transaction.
+#[test]
+fn a_gap_in_the_history_is_reported_in_json() {
+    let (server, _) = with_long_log();
+    good(&server, &["rm", "/n"]);
+    let first = segment(&server, 0);
+    let past = first.with_file_name("past-0000000000000001-log-0000000000000001");
+    std::fs::rename(first, past).unwrap();
+    let ran = undelete(&server, "/n -o json");
+    let report: Value = serde_json::from_str(&ran.out).unwrap();
+    assert!(report["warnings"].to_string().contains("has a gap after 0x1 "), "{ran:?}");
+    assert_eq!(ran.error.matches("has a gap").count(), 1, "{ran:?}");
 }
