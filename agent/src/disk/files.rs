@@ -133,15 +133,21 @@ pub(crate) fn publish(file: &File, path: &Path) -> Result<()> {
     sync_parent(path)
 }
 
-/// Copies a file and its permissions. Does nothing if the file does not exist.
+/// Copies a file with its permissions and modification time. Does nothing if the file does not
+/// exist.
 pub(crate) fn copy(from: &Path, to: &Path) -> Result<()> {
     let mut source = match File::open(from) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         other => other.context("open", from)?,
     };
     write(to, |file| {
-        file.set_permissions(source.metadata()?.permissions())?;
-        io::copy(&mut source, file).map(drop)
+        let metadata = source.metadata()?;
+        file.set_permissions(metadata.permissions())?;
+        io::copy(&mut source, file)?;
+        // The age of the history is derived from this time. Some filesystems do not allow setting
+        // it, which only makes the history expire later.
+        let _ = file.set_modified(metadata.modified()?);
+        Ok(())
     })
 }
 
@@ -197,5 +203,16 @@ mod tests {
         write(&path, |_| Err(ErrorKind::StorageFull.into())).unwrap_err();
         assert_eq!(file_names(dir.path()).unwrap(), ["file"]);
         assert_eq!(fs::read(path).unwrap(), b"old");
+    }
+
+    #[test]
+    fn a_copy_keeps_the_modification_time() {
+        let dir = tempfile::tempdir().unwrap();
+        let [from, to] = ["from", "to"].map(|name| dir.path().join(name));
+        let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1_700_000_000);
+        fs::write(&from, "data").unwrap();
+        File::open(&from).unwrap().set_modified(time).unwrap();
+        copy(&from, &to).unwrap();
+        assert_eq!(to.metadata().unwrap().modified().unwrap(), time);
     }
 }
