@@ -267,7 +267,7 @@ pub fn snapshot_path(dir: &Path, zxid: Zxid) -> PathBuf {
     dir.join(format!("{SNAPSHOT_PREFIX}{:016x}", zxid.0))
 }
 
-pub(super) fn list(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>> {
+pub(crate) fn list(dir: &Path, prefix: &str) -> Result<Vec<(u64, PathBuf)>> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),

@@ -5,6 +5,7 @@
 //! format, so `zk-agent log` can read it. The server itself never reads it.
 
 use std::ops::ControlFlow;
+use std::path::Path;
 
 use zk_wire::Zxid;
 
@@ -12,9 +13,10 @@ use super::record::{self, RecordKind};
 use super::segment::{HEADER_BYTES, RECORDS_START, SegmentHeader};
 use super::segment_set::{LogItem, SegmentSet};
 use crate::disk::directory::identity::replace_file;
-use crate::disk::directory::layout::DataDir;
+use crate::disk::directory::layout::{DataDir, list};
 use crate::disk::error::Result;
 use crate::disk::files::{exists, file_names, remove, temporary_path};
+use crate::sys::file::modified_ms;
 
 const PREFIX: &str = "tail-";
 /// The size at which further transactions are omitted. The oldest are saved because they are the
@@ -22,6 +24,9 @@ const PREFIX: &str = "tail-";
 const TAIL_BYTES_MAX: usize = 16 << 20;
 /// The maximum number of tail files. The files with the lowest zxids are removed first.
 const TAILS_MAX: usize = 8;
+/// The minimum time for which a tail is kept, so that an operator can inspect it even if the
+/// history is turned off.
+const AGE_MS_MIN: i64 = 24 * 3_600_000;
 /// The file is never recycled, so any salt will do.
 const SALT: u64 = 1;
 
@@ -33,6 +38,18 @@ pub fn save(dir: &DataDir, after: Zxid) {
     if let Err(error) = try_save(dir, after) {
         log::warn!("disk: tail_not_saved after={after} error={:?}", error.cause());
     }
+}
+
+/// Removes the tails in `logs` that are older than the history's age limit, because they contain
+/// client data just as the history does.
+pub fn remove_expired(logs: &Path, history_age_ms: i64, now_ms: i64) -> Result<()> {
+    let oldest_ms = now_ms.saturating_sub(history_age_ms.max(AGE_MS_MIN));
+    for (_, path) in list(logs, PREFIX)? {
+        if path.metadata().is_ok_and(|file| modified_ms(&file) < oldest_ms) {
+            remove(&path)?;
+        }
+    }
+    Ok(())
 }
 
 fn try_save(dir: &DataDir, after: Zxid) -> Result<()> {

@@ -19,13 +19,14 @@ use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::Result;
 use crate::disk::files::remove;
 use crate::disk::log::allocator::LogSpaceAllowance;
+use crate::disk::log::discarded_tail;
 use crate::settings::HistoryLimits;
 use crate::sys::file::{dir_bytes, space};
 
 /// The number of obsolete segments to keep for reuse, not counting segments purged from the
 /// history.
 const SPARES_MAX: u64 = 2;
-/// The name prefixes of files and directories that are kept for the operator and never purged.
+/// The name prefixes of files and directories that are kept for the operator even if space is low.
 const SET_ASIDE_PREFIXES: [&str; 4] = ["aside-", "damaged-", "cut-", "tail-"];
 
 /// The number of snapshots to keep for recovery. The log is kept from the oldest of them onward.
@@ -144,6 +145,13 @@ impl RetentionPolicy {
         let newest = current.states.last().map_or(self.origin, |state| state.zxid);
         let is_short = budget.slack(self.usage(kept), SpaceMargin::Reserve).is_none();
         let purges = self.snapshots != SnapshotRetention::All;
+        if purges
+            && let Err(error) =
+                discarded_tail::remove_expired(&self.paths.logs, self.history.age_ms, now_ms)
+        {
+            // This must not keep the log from being purged. The next purge tries again.
+            log::debug!("disk: tail_not_removed error=\"{error}\"");
+        }
         Ok(PurgeOutcome {
             log: LogSpaceAllowance {
                 through,
@@ -423,6 +431,27 @@ mod tests {
                 Zxid(through)
             );
             assert_eq!(snapshot_zxids(&dir)[0], through.max(1));
+        }
+    }
+
+    #[test]
+    fn a_tail_expires_with_the_history_but_is_kept_for_at_least_a_day() {
+        const HOUR_MS: i64 = 3_600_000;
+        let temp = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();
+        let tail = dir.logs().join("tail-0000000100000005");
+        for (snapshots, history_hours, age_hours, is_kept) in [
+            (SnapshotRetention::Default, 0, 23, true),
+            (SnapshotRetention::Default, 0, 25, false),
+            (SnapshotRetention::Default, 48, 47, true),
+            (SnapshotRetention::Default, 48, 49, false),
+            (SnapshotRetention::All, 48, 49, true),
+        ] {
+            fs::File::create(&tail).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+            let limits = HistoryLimits { age_ms: history_hours * HOUR_MS, bytes_max: 1 << 20 };
+            let mut retention = RetentionPolicy::new(&dir, snapshots, limits);
+            retention.purge(FreeSpaceAssumption::Reported, age_hours * HOUR_MS).unwrap();
+            assert_eq!(tail.exists(), is_kept, "{snapshots:?} {history_hours} {age_hours}");
         }
     }
 }
