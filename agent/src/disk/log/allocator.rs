@@ -51,8 +51,8 @@ pub struct LogSpaceAllowance {
     pub segment_bytes_max: u64,
     /// The space that new segments must leave free for an upcoming snapshot.
     pub snapshot_reserve_bytes: u64,
-    /// Whether to report a full disk rather than use the snapshot reserve. This is set if purging
-    /// is disabled and enabling it would free nothing without a new snapshot.
+    /// Whether to report a full disk rather than use the snapshot reserve. This is set if the
+    /// settings prevent purging, and correcting them may free nothing without a new snapshot.
     pub stops_at_reserve: bool,
 }
 

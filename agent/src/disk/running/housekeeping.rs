@@ -14,7 +14,7 @@ use crate::sys::clock;
 
 /// The largest change to the wall clock that is not treated as a jump.
 const STEP_MS_MAX: i64 = 60_000;
-/// The minimum time between two warnings about a shortened history.
+/// The minimum time between two warnings of the same kind.
 const WARNING_PAUSE_MS: i64 = 3_600_000;
 
 /// A wall clock that ignores a forward jump until it has persisted for a while, so that a wrong
@@ -52,7 +52,8 @@ pub struct DirectoryHousekeeper {
     last_purge: PurgeOutcome,
     has_failed: bool,
     lacked_files: bool,
-    warn_at_ms: i64,
+    history_warning_at_ms: i64,
+    space_warning_at_ms: i64,
 }
 
 impl DirectoryHousekeeper {
@@ -68,7 +69,8 @@ impl DirectoryHousekeeper {
             last_purge: PurgeOutcome::default(),
             has_failed: false,
             lacked_files: false,
-            warn_at_ms: i64::MIN,
+            history_warning_at_ms: i64::MIN,
+            space_warning_at_ms: i64::MIN,
         }
     }
 
@@ -85,9 +87,15 @@ impl DirectoryHousekeeper {
         self.has_failed = purged.is_err();
 
         let outcome = purged.unwrap_or_default();
-        if outcome.is_shortened && now.mono_ms >= self.warn_at_ms {
-            self.warn_at_ms = now.mono_ms + WARNING_PAUSE_MS;
+        if outcome.is_shortened && now.mono_ms >= self.history_warning_at_ms {
+            self.history_warning_at_ms = now.mono_ms + WARNING_PAUSE_MS;
             log::warn!("{HISTORY_SHORTENED} (the disk is nearly full, or a quota is used up)");
+        }
+        if let Some(obstacles) = &outcome.obstacles
+            && now.mono_ms >= self.space_warning_at_ms
+        {
+            self.space_warning_at_ms = now.mono_ms + WARNING_PAUSE_MS;
+            log::warn!("disk: space_low ({obstacles})");
         }
         if outcome.is_incomplete && !self.last_purge.is_incomplete {
             log::error!(

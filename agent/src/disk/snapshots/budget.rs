@@ -21,6 +21,9 @@ const FREE_BYTES_MIN: u64 = 10 << 30;
 /// The maximum ratio of snapshot bytes to log bytes written, when snapshots are taken to free
 /// space.
 const AMPLIFICATION_MAX: u64 = 8;
+/// A history of up to `1 / SMALL_HISTORY_PART` of the available space is not discarded for other
+/// programs. That is about two segments, one of which would be kept as a spare anyway.
+const SMALL_HISTORY_PART: u64 = SEGMENTS_MIN / 2;
 
 #[derive(Clone, Copy, Debug)]
 pub struct VolumeSpace {
@@ -40,8 +43,8 @@ pub struct DiskUsage {
 pub enum SpaceMargin {
     /// Only the reserve. Surplus snapshots are removed to maintain this margin.
     Reserve,
-    /// The reserve or the share for other programs, whichever is larger. Spares and the history are
-    /// removed to maintain this margin.
+    /// The reserve or the share for other programs, whichever is larger. Spares and a large history
+    /// are removed to maintain this margin.
     Generous,
 }
 
@@ -57,6 +60,8 @@ pub struct SpaceBudget {
     pub snapshot_bytes: u64,
     /// The number of snapshots to keep, if the operator has configured it.
     pub snapshots_required: Option<usize>,
+    /// The number of complete snapshots that exist.
+    pub snapshot_count: usize,
 }
 
 impl SpaceBudget {
@@ -69,10 +74,33 @@ impl SpaceBudget {
         self.log_volume.free_bytes.saturating_add(own_bytes)
     }
 
+    fn snapshot_capacity(&self) -> u64 {
+        match self.data_volume {
+            Some(volume) => volume.free_bytes.saturating_add(self.used.snapshot_bytes),
+            None => self.log_capacity(),
+        }
+    }
+
+    /// Returns whether the volume would fill up before the configured number of snapshots exists.
+    /// No snapshot can free any space in that case, however early it is taken.
+    pub fn is_retention_unreachable(&self) -> bool {
+        let Some(required) = self.snapshots_required else { return false };
+        // On average, the schedule takes a snapshot after three quarters of the interval.
+        let log_bytes = self.on_log_volume(self.interval_bytes_min() / 4 * 3);
+        let retained_bytes = (self.snapshot_bytes + log_bytes).saturating_mul(required as u64);
+        self.snapshot_count < required
+            && retained_bytes.saturating_add(self.snapshot_bytes) > self.snapshot_capacity()
+    }
+
     /// Returns the capacity left for the log after subtracting the required snapshots and one
     /// snapshot in progress.
     fn log_share(&self) -> u64 {
-        let snapshots = self.snapshots_required.unwrap_or(1) as u64 + 1;
+        let retained = if self.is_retention_unreachable() {
+            self.snapshot_count
+        } else {
+            self.snapshots_required.unwrap_or(1)
+        };
+        let snapshots = retained as u64 + 1;
         let snapshots_bytes = self.snapshot_bytes.saturating_mul(snapshots);
         self.log_capacity().saturating_sub(self.on_log_volume(snapshots_bytes))
     }
@@ -86,10 +114,17 @@ impl SpaceBudget {
     /// Returns the amount of log growth after which a snapshot is due. At this interval, the
     /// segments for all retained snapshots use at most half of the log's share.
     pub fn snapshot_interval_bytes(&self) -> u64 {
-        let intervals = self.snapshots_required.unwrap_or(KEEP_MIN) as u64 + 1;
-        let least =
-            SEGMENT_BYTES_MIN.max(self.on_log_volume(self.snapshot_bytes) / AMPLIFICATION_MAX);
-        (self.log_share() / (2 * intervals)).max(least)
+        let intervals = if self.is_retention_unreachable() {
+            // A rare snapshot is still needed to notice that the tree has shrunk enough to fit.
+            1
+        } else {
+            self.snapshots_required.unwrap_or(KEEP_MIN) as u64 + 1
+        };
+        (self.log_share() / (2 * intervals)).max(self.interval_bytes_min())
+    }
+
+    fn interval_bytes_min(&self) -> u64 {
+        SEGMENT_BYTES_MIN.max(self.on_log_volume(self.snapshot_bytes) / AMPLIFICATION_MAX)
     }
 
     /// Estimates the size of the next snapshot, allowing for growth of the tree.
@@ -107,6 +142,16 @@ impl SpaceBudget {
         self.on_log_volume(self.next_snapshot_bytes())
     }
 
+    /// Returns the margin that must stay free for a history of this size to be kept.
+    pub fn history_margin(&self, history_bytes: u64) -> SpaceMargin {
+        let available = self.log_share().min(self.snapshot_capacity());
+        if history_bytes <= available / SMALL_HISTORY_PART {
+            SpaceMargin::Reserve
+        } else {
+            SpaceMargin::Generous
+        }
+    }
+
     /// Returns the space beyond `margin` that the log's volume would have if only `kept` were
     /// retained. Returns `None` if either volume would fall short of the margin.
     pub fn slack(&self, kept: DiskUsage, margin: SpaceMargin) -> Option<u64> {
@@ -117,8 +162,7 @@ impl SpaceBudget {
             }
         };
         if let Some(volume) = self.data_volume {
-            let capacity = volume.free_bytes.saturating_add(self.used.snapshot_bytes);
-            capacity
+            self.snapshot_capacity()
                 .checked_sub(kept.snapshot_bytes + free_min(volume, self.next_snapshot_bytes()))?;
         }
         let reserve = self.snapshot_reserve_bytes() + SEGMENTS_RESERVED * self.segment_bytes();
@@ -138,6 +182,7 @@ mod tests {
             used: DiskUsage::default(),
             snapshot_bytes,
             snapshots_required: None,
+            snapshot_count: 1,
         }
     }
 

@@ -28,6 +28,8 @@ use crate::sys::file::{dir_bytes, space};
 const SPARES_MAX: u64 = 2;
 /// The name prefixes of files and directories that are kept for the operator even if space is low.
 const SET_ASIDE_PREFIXES: [&str; 4] = ["aside-", "damaged-", "cut-", "tail-"];
+const UNREACHABLE_RETENTION: &str = "the disk will fill up, because autopurge.snapRetainCount \
+    keeps more snapshots than fit on it; lower or remove the setting, or add space";
 
 /// The number of snapshots to keep for recovery. The log is kept from the oldest of them onward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,8 +85,8 @@ pub struct PurgeOutcome {
     pub releasable_bytes: u64,
     /// Whether another program has removed a snapshot or segment that recovery would need.
     pub is_incomplete: bool,
-    /// If space is short, a message that lists the files and settings that prevent a purge from
-    /// freeing more.
+    /// If space is short or bound to run out, a message that lists the files and settings that
+    /// prevent a purge from freeing more.
     pub obstacles: Option<String>,
 }
 
@@ -119,13 +121,21 @@ impl RetentionPolicy {
     /// Fails if a directory cannot be read or synced, or if a file cannot be removed.
     pub fn purge(&mut self, free_space: FreeSpaceAssumption, now_ms: i64) -> Result<PurgeOutcome> {
         self.inventory.refresh(&self.paths)?;
-        let budget = self.budget(free_space);
+        self.purge_within(self.budget(free_space), free_space, now_ms)
+    }
+
+    fn purge_within(
+        &self,
+        budget: SpaceBudget,
+        free_space: FreeSpaceAssumption,
+        now_ms: i64,
+    ) -> Result<PurgeOutcome> {
         let (wanted, history_count, required_from) = self.wanted_states(&budget, now_ms);
         let mut first =
             if free_space == FreeSpaceAssumption::Exhausted { history_count } else { 0 };
         while first < required_from {
-            let margin =
-                if first < history_count { SpaceMargin::Generous } else { SpaceMargin::Reserve };
+            let history = &wanted[first.min(history_count)..history_count];
+            let margin = budget.history_margin(replay_bases::bytes(history));
             if budget.slack(self.usage(&wanted[first..]), margin).is_some() {
                 break;
             }
@@ -152,6 +162,13 @@ impl RetentionPolicy {
             // This must not keep the log from being purged. The next purge tries again.
             log::debug!("disk: tail_not_removed error=\"{error}\"");
         }
+        let is_unreachable = budget.is_retention_unreachable();
+        let has_reserve = budget.log_volume.free_bytes >= budget.snapshot_reserve_bytes();
+        let obstacles = if is_short {
+            self.obstacles()
+        } else {
+            is_unreachable.then(|| UNREACHABLE_RETENTION.to_owned())
+        };
         Ok(PurgeOutcome {
             log: LogSpaceAllowance {
                 through,
@@ -159,7 +176,8 @@ impl RetentionPolicy {
                 spare_bytes: self.spare_bytes(&budget, kept, history),
                 segment_bytes_max: budget.segment_bytes(),
                 snapshot_reserve_bytes: budget.snapshot_reserve_bytes(),
-                stops_at_reserve: !purges && current.states.len() <= 1,
+                stops_at_reserve: (!purges && current.states.len() <= 1)
+                    || (is_unreachable && has_reserve),
             },
             begins_ms: kept.first().map(|oldest| oldest.time_ms),
             is_shortened: first > 0,
@@ -168,7 +186,7 @@ impl RetentionPolicy {
             snapshot_interval_bytes: purges.then(|| budget.snapshot_interval_bytes()),
             releasable_bytes: current.releasable_bytes(newest),
             is_incomplete: Some(newest) < self.trusted || current.lacks_log_above(newest),
-            obstacles: if is_short { self.obstacles() } else { None },
+            obstacles,
         })
     }
 
@@ -198,6 +216,7 @@ impl RetentionPolicy {
                 .states
                 .last()
                 .map_or(0, |newest| newest.file_bytes),
+            snapshot_count: self.inventory.current.states.len(),
             snapshots_required: match self.snapshots {
                 SnapshotRetention::Configured(count) => Some(count),
                 SnapshotRetention::Default | SnapshotRetention::All => None,
@@ -452,6 +471,62 @@ mod tests {
             let mut retention = RetentionPolicy::new(&dir, snapshots, limits);
             retention.purge(FreeSpaceAssumption::Reported, age_hours * HOUR_MS).unwrap();
             assert_eq!(tail.exists(), is_kept, "{snapshots:?} {history_hours} {age_hours}");
+        }
+    }
+
+    /// Purges as if the files were on a 1 GiB volume, with this free space and snapshot size.
+    fn purge_on_volume(
+        retention: &mut RetentionPolicy,
+        free_mib: u64,
+        snapshot_mib: u64,
+    ) -> PurgeOutcome {
+        retention.inventory.refresh(&retention.paths).unwrap();
+        let budget = SpaceBudget {
+            log_volume: VolumeSpace { free_bytes: free_mib << 20, size_bytes: 1 << 30 },
+            snapshot_bytes: snapshot_mib << 20,
+            ..retention.budget(FreeSpaceAssumption::Reported)
+        };
+        retention.purge_within(budget, FreeSpaceAssumption::Reported, 0).unwrap()
+    }
+
+    #[test]
+    fn snapshots_are_not_hurried_unless_they_can_free_space() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();
+        for zxid in 1..=3 {
+            write_snapshot(&dir, zxid);
+        }
+        let purge = |count, free_mib| {
+            let snapshots = SnapshotRetention::Configured(count);
+            let mut retention = RetentionPolicy::new(&dir, snapshots, HistoryLimits::default());
+            purge_on_volume(&mut retention, free_mib, 10)
+        };
+        let too_many = purge(60, 512);
+        assert!(too_many.snapshot_interval_bytes > Some(200 << 20));
+        assert_eq!(too_many.obstacles.as_deref(), Some(UNREACHABLE_RETENTION));
+        assert_eq!(too_many.log.segment_bytes_max, 16 << 20);
+        assert!(too_many.log.stops_at_reserve);
+        assert!(!purge(60, 8).log.stops_at_reserve, "there is no reserve left to protect");
+        assert!(purge(40, 512).snapshot_interval_bytes.unwrap() < 2 << 20);
+        // Once all retained snapshots exist, each new one replaces the oldest.
+        assert!(!purge(3, 20).log.stops_at_reserve);
+    }
+
+    #[test]
+    fn only_a_history_that_matters_is_discarded_for_other_programs() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();
+        let mut base = SnapshotFile::create(dir.data(), Zxid(1), 1).unwrap();
+        base.write_piece(&vec![0; 4 << 20]).unwrap();
+        base.finish().unwrap();
+        for zxid in 2..=4 {
+            write_snapshot(&dir, zxid);
+        }
+        let limits = HistoryLimits { age_ms: 12_000, bytes_max: 1 << 30 };
+        let mut retention = RetentionPolicy::new(&dir, SnapshotRetention::Default, limits);
+        for (free_mib, expected) in [(90, &[1, 2, 3, 4][..]), (20, &[2, 3, 4])] {
+            purge_on_volume(&mut retention, free_mib, 0);
+            assert_eq!(snapshot_zxids(&dir), expected);
         }
     }
 }
