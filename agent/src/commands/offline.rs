@@ -6,9 +6,11 @@ use zk_wire::tool_output::ASIDE_DIRECTORY;
 
 use super::tools::run::ToolError;
 use super::{backup, recover};
+use crate::disk::directory::layout::list_snapshots;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::directory::relocation::move_data;
 use crate::disk::directory::set_aside::set_aside;
+use crate::disk::snapshots::volumes::StorageVolumes;
 use crate::history::HistoryMoment;
 use crate::settings::offline::OfflineToolSettings;
 use crate::sys::clock;
@@ -47,7 +49,17 @@ pub fn run(
         DataDirCommand::Recover(options) => recover::run(&paths, core, options, print_notice)?,
         DataDirCommand::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)?
         {
-            Some(aside) => format!("{ASIDE_DIRECTORY}{}\n", aside.display()),
+            Some(aside) => {
+                // A member will receive about as much data as it had.
+                let newest = list_snapshots(&aside).unwrap_or_default().pop();
+                let file = newest.and_then(|(_, path)| path.metadata().ok());
+                let snapshot_bytes = file.map_or(0, |file| file.len());
+                let volumes = StorageVolumes::measure(&paths);
+                if let Some(warning) = volumes.set_aside_warning(snapshot_bytes) {
+                    print_notice(&format!("warning: {warning}"));
+                }
+                format!("{ASIDE_DIRECTORY}{}\n", aside.display())
+            }
             None => format!("{data} holds no data\n"),
         },
         DataDirCommand::MoveData { from, from_log } => {

@@ -13,6 +13,7 @@ use zk_core::{Config, EnsembleId, LoadedState, StoredEpochs};
 use zk_wire::tool_output::ASIDE_DIRECTORY;
 use zk_wire::{Reader, Zxid};
 
+use super::tools::backup_writer::snapshot_bytes;
 use super::tools::stored_state::{self, StoredState};
 use super::tools::txn_format::format_utc;
 use crate::disk::apache::file_names::ZooKeeperFiles;
@@ -27,6 +28,7 @@ use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files;
 use crate::disk::log::segment_set::SegmentSet;
 use crate::disk::recovery::restore;
+use crate::disk::snapshots::volumes::StorageVolumes;
 use crate::disk::source::MappedFile;
 use crate::json::{Json, object};
 use crate::sys::clock;
@@ -104,9 +106,14 @@ pub fn run(
     }
 
     let StoredState { mut recovered, last_txn, startup_error } = load(paths, config, options)?;
-    let warning = startup_error.map(|error| error.cause());
-    if let Some(cause) = &warning {
-        print_notice(&format!("warning: {cause}"));
+    let mut warnings = Vec::from_iter(startup_error.map(|error| error.cause()));
+    // Unreadable files are set aside too.
+    if has_data(paths).unwrap_or(true) {
+        let bytes = snapshot_bytes(&recovered).context("measure the data for", &paths.data_dir)?;
+        warnings.extend(StorageVolumes::measure_without_spares(paths).set_aside_warning(bytes));
+    }
+    for warning in &warnings {
+        print_notice(&format!("warning: {warning}"));
     }
     let (members, old_cluster) = membership(paths);
     let all_znodes = recovered.tree.len();
@@ -137,7 +144,7 @@ pub fn run(
             members,
             ensemble: old_cluster.agreed.then(|| format!("{:032x}", old_cluster.id)),
             found_znodes: Some(found_znodes),
-            warning,
+            warning: (!warnings.is_empty()).then(|| warnings.join("; ")),
             zxid: Some(zxid),
             time_ms: Some(time_ms),
             znodes: Some(znodes),

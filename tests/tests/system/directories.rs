@@ -102,7 +102,9 @@ fn a_recovery_ends_sessions_raises_the_epoch_and_keeps_the_old_files() {
     sh(&server, 78, "agent set-aside");
     server.kill();
     assert!(sh(&server, 0, "agent recover --if-empty --from none").contains("stays"));
+    sh(&server, 0, "touch data/zk-agent/spare-0000000000000009");
     sh(&server, 0, "agent set-aside; agent verify data/zk-agent/aside-*");
+    assert_eq!(sh(&server, 0, "find data -name 'spare-*'"), "");
     sh(&server, 78, "agent recover");
     sh(&server, 0, "agent recover --if-empty --epoch 7 --from data/zk-agent/aside-*");
     sh(&server, 0, "agent recover --epoch 7");

@@ -126,6 +126,13 @@ impl Write for ByteCounter {
     }
 }
 
+/// Returns the size of `state` as a snapshot in ZooKeeper's format.
+pub fn snapshot_bytes(state: &LoadedState) -> io::Result<u64> {
+    let mut counter = ByteCounter(0);
+    write_state(state, false, &mut counter)?;
+    Ok(counter.0)
+}
+
 /// Rejects a backup that would fill the server's own volume, because the server would then purge
 /// its history to free disk space.
 fn check_space(options: &BackupOptions<'_>, state: &LoadedState) -> Result<()> {
@@ -136,15 +143,13 @@ fn check_space(options: &BackupOptions<'_>, state: &LoadedState) -> Result<()> {
 
     // Some file systems report no size.
     let Ok((free_bytes, 1..)) = space(options.to) else { return Ok(()) };
-    let mut needed = ByteCounter(0);
-    write_state(state, false, &mut needed).context("write", options.to)?;
-    if needed.0 <= free_bytes {
+    let needed = snapshot_bytes(state).context("write", options.to)?;
+    if needed <= free_bytes {
         return Ok(());
     }
     let reason = format!(
-        "the backup needs {} bytes, but the server's volume has only {free_bytes} free; use \
-         another volume",
-        needed.0
+        "the backup needs {needed} bytes, but the server's volume has only {free_bytes} free; \
+         use another volume"
     );
     Err(io::Error::new(io::ErrorKind::StorageFull, reason)).context("write a backup to", options.to)
 }

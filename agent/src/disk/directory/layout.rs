@@ -27,7 +27,7 @@ use super::completeness::{check_directories, has_new_log_disk};
 use super::identity::DirectoryIdentity;
 use super::log_extent::{LogExtentRecord, WAS_CUT};
 use super::paths::{
-    DataPaths, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, lock, parse_file_number,
+    DataPaths, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, SPARE_PREFIX, lock, parse_file_number,
 };
 use super::provenance::PROVENANCE;
 use super::set_aside;
@@ -35,9 +35,6 @@ use crate::disk::error::{DiskError, IoErrorContext, Result};
 pub use crate::disk::files::temporary_path;
 use crate::disk::files::{TEMPORARY_PREFIX, exists, remove};
 use crate::sys::file::FileLock;
-
-/// The file name prefix of spares, which are obsolete segments that are kept for reuse.
-pub const SPARE_PREFIX: &str = "spare-";
 
 /// The number of times that a starting server tries to take the lock.
 pub const LOCK_ATTEMPTS: u32 = 100;

@@ -16,6 +16,8 @@ pub const AGENT_DIR: &str = stored_data::AGENT_SUBDIRECTORY;
 pub const ZOOKEEPER_DIR: &str = stored_data::ZOOKEEPER_SUBDIRECTORY;
 /// The file name prefix of log segments.
 pub const LOG_PREFIX: &str = stored_data::AGENT_LOG_PREFIX;
+/// The file name prefix of spares, which are obsolete segments that are kept for reuse.
+pub const SPARE_PREFIX: &str = "spare-";
 /// The file name prefix of snapshots.
 pub const SNAPSHOT_PREFIX: &str = "snapshot-";
 /// The name of the lock file.

@@ -17,10 +17,10 @@ use std::path::{Path, PathBuf};
 
 use super::completeness::{MOVING, check_directories};
 use super::identity::{DirectoryIdentity, replace_file};
-use super::layout::{SPARE_PREFIX, list_segments, list_snapshots, remove_temporaries};
+use super::layout::{list_segments, list_snapshots, remove_temporaries};
 use super::log_extent::{EXTENT, GENERATION, LogExtentRecord, WAS_CUT};
 use super::paths::{
-    DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, is_same_dir, lock,
+    DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, SPARE_PREFIX, is_same_dir, lock,
 };
 use super::set_aside;
 use crate::disk::error::{DiskError, IoErrorContext, Result};

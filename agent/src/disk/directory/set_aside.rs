@@ -9,7 +9,10 @@ use std::path::{Path, PathBuf};
 
 use super::identity::{MetadataFields, append_checksum, read_metadata_file, replace_file};
 use super::log_extent::{LogExtentRecord, generation_of};
-use super::paths::{AGENT_DIR, DataPaths, LOCK, LOG_PREFIX, ZOOKEEPER_DIR, timestamped_name};
+use super::paths::{
+    AGENT_DIR, DataPaths, LOCK, LOG_PREFIX, SPARE_PREFIX, ZOOKEEPER_DIR, parse_file_number,
+    timestamped_name,
+};
 use crate::disk::error::{IoErrorContext, Result};
 use crate::disk::files::{exists, file_names, make_dir, move_all, remove};
 
@@ -47,6 +50,12 @@ pub(crate) fn swap_data(
     let prepared = paths.data.join(PREPARED);
     if exists(&prepared)? {
         fs::remove_dir_all(&prepared).context("remove", &prepared)?;
+    }
+    // Spares contain nothing that the old data needs, and the new data may need their space.
+    for name in file_names(&paths.logs)? {
+        if parse_file_number(&name, SPARE_PREFIX).is_some() {
+            remove(&paths.logs.join(name))?;
+        }
     }
     make_dir(&prepared)?;
     prepare(&prepared)?;

@@ -35,6 +35,7 @@ use super::running::provenance_writer::ProvenanceWriter;
 use super::running::schedule::SnapshotSchedule;
 use super::running::snapshotter::{SnapshotOptions, SnapshotOutcome, SnapshotWriter};
 use super::snapshots::purge::{RetentionPolicy, SnapshotRetention};
+use super::snapshots::volumes::StorageVolumes;
 use crate::log_events::SLOW_SYNC;
 use crate::settings::ServerSettings;
 use crate::sys::file::dir_bytes;
@@ -155,6 +156,9 @@ impl DiskService {
         config: Config,
         wake: &WakeFn,
     ) -> Result<DiskService, DiskError> {
+        if let Some(warning) = StorageVolumes::measure(dir.paths()).size_warning() {
+            log::warn!("disk: volume_too_small ({warning})");
+        }
         let kept = match settings.disk.snapshot_retention {
             Some(count) if settings.disk.has_retain_count => {
                 SnapshotRetention::Configured(count as usize)

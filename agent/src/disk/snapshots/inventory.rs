@@ -7,10 +7,10 @@ use zk_wire::Zxid;
 use super::budget::DiskUsage;
 use super::replay_bases::ReplayBase;
 use super::snapshot::looks_complete;
-use crate::disk::directory::layout::{SPARE_PREFIX, list_segments, list_snapshots};
+use crate::disk::directory::layout::{list_segments, list_snapshots};
 use crate::disk::directory::past_files::{list_past, parse_name};
 use crate::disk::directory::paths::{
-    DataPaths, LOG_PREFIX, RECEIVED, SNAPSHOT_PREFIX, parse_file_number,
+    DataPaths, LOG_PREFIX, RECEIVED, SNAPSHOT_PREFIX, SPARE_PREFIX, parse_file_number,
 };
 use crate::disk::error::Result;
 use crate::disk::files::{TEMPORARY_PREFIX, file_names};

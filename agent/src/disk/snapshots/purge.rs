@@ -6,14 +6,13 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 
 use zk_wire::Zxid;
 
 use super::budget::{DiskUsage, KEEP_MIN, SpaceBudget, SpaceMargin, VolumeSpace};
 use super::inventory::FileInventory;
 use super::replay_bases::{self, ReplayBase};
+use super::volumes::StorageVolumes;
 use crate::disk::directory::layout::DataDir;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::Result;
@@ -21,7 +20,7 @@ use crate::disk::files::remove;
 use crate::disk::log::allocator::LogSpaceAllowance;
 use crate::disk::log::discarded_tail;
 use crate::settings::HistoryLimits;
-use crate::sys::file::{dir_bytes, space};
+use crate::sys::file::dir_bytes;
 
 /// The number of obsolete segments to keep for reuse, not counting segments purged from the
 /// history.
@@ -191,24 +190,14 @@ impl RetentionPolicy {
     }
 
     fn budget(&self, free_space: FreeSpaceAssumption) -> SpaceBudget {
-        let DataPaths { data, logs, .. } = &self.paths;
-        let volume = |dir: &Path| {
-            // Some filesystems do not report a size. Treat them as unlimited until a write fails.
-            let reported = space(dir).ok().filter(|(_, size_bytes)| *size_bytes > 0);
-            let (free_bytes, size_bytes) = reported.unwrap_or((u64::MAX, u64::MAX));
-            VolumeSpace {
-                free_bytes: if free_space == FreeSpaceAssumption::Exhausted {
-                    0
-                } else {
-                    free_bytes
-                },
-                size_bytes,
-            }
+        let volumes = StorageVolumes::measure(&self.paths);
+        let assumed = |volume: VolumeSpace| match free_space {
+            FreeSpaceAssumption::Reported => volume,
+            FreeSpaceAssumption::Exhausted => VolumeSpace { free_bytes: 0, ..volume },
         };
-        let device = |dir: &Path| dir.metadata().ok().map(|metadata| metadata.dev());
         SpaceBudget {
-            log_volume: volume(logs),
-            data_volume: (device(data) != device(logs)).then(|| volume(data)),
+            log_volume: assumed(volumes.log),
+            data_volume: volumes.data.map(assumed),
             used: self.inventory.used,
             snapshot_bytes: self
                 .inventory
