@@ -157,7 +157,9 @@ class Client:
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.input = self.socket.makefile("rb")
         self.socket.sendall(text(struct.pack(">iqiq", 0, 0, session_ms, 0) + text(bytes(16))))
-        self.id = hex(int.from_bytes(self.frame()[8:16], "big"))
+        granted = self.frame()
+        self.session_ms = int.from_bytes(granted[4:8], "big")
+        self.id = hex(int.from_bytes(granted[8:16], "big"))
 
     def send(self, *requests: Request, xid: int = 1) -> None:
         """Sends the requests in one piece."""

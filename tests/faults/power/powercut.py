@@ -8,6 +8,11 @@ mounted again and the server started on it. What is there must be what some pref
 connection's writes leaves, and that prefix must hold every acknowledged write. In every second round
 the log has holes for its zeros, as after a sparse copy, and direct writes go through the page cache.
 
+The settings come from ../settings.txt, and are drawn again for each cut. With forceSync=no, a cut
+may lose acknowledged writes, but a restart may not. The deployment is drawn once: the log may have
+a filesystem of its own, and the server may be the only voter of an ensemble with an observer. At
+the end, the servers are stopped, their files verified strictly, and their trees compared again.
+
 Needs root, a loop device, gcc, mkfs.ext4, unshare. Everything that it makes is removed again.
 """
 import argparse
@@ -22,18 +27,24 @@ import subprocess
 import sys
 import threading
 import time
+import zlib
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../lib"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+from drawn_settings import Settings
 from server import FOREVER
 from sweep import build
-from zk import GET_CHILDREN, SEED, Client, create, delete, free_ports, mode, read_data, set_data, text, wait
+from zk import DEADLINE_S, GET_CHILDREN, SEED, SYNC, Client, create, delete, free_ports, mode, read_data, set_data, text, wait
 
 FS_IOC_SHUTDOWN = 0x8004587D
 NO_LOG_FLUSH = 2
 WINDOW = 20  # children that a connection leaves behind it
 IN_FLIGHT = 64
 CONNECTIONS = 4
+# Large enough for several consecutive rounds without purging. The image is a sparse file.
+IMAGE_BYTES = 2 << 30
+# Longer than the interval at which a server checks its files.
+UPKEEP_S = 1.2
 
 
 def payload(index):
@@ -91,77 +102,161 @@ class Writer(threading.Thread):
             pass
 
 
-class Machine:
-    """The filesystem and the server on it."""
+class Disk:
+    """A filesystem on a loop device."""
 
-    def __init__(self, binary):
-        self.home, self.library = build()
-        self.image = os.path.join(self.home, "image")
-        self.mount_point = os.path.join(self.home, "disk")
-        self.binary, self.loop, self.process, self.mounted = binary, None, None, False
-        os.mkdir(self.mount_point)
-        with open(self.image, "wb") as image:
-            image.truncate(768 << 20)
-        run("mkfs.ext4", "-q", "-F", self.image)
-        self.loop = run("losetup", "--find", "--show", self.image).strip()
+    def __init__(self, mount_point: str) -> None:
+        self.mount_point, self.mounted = mount_point, False
+        os.mkdir(mount_point)
+        with open(f"{mount_point}.image", "wb") as image:
+            image.truncate(IMAGE_BYTES)
+        run("mkfs.ext4", "-q", "-F", image.name)
+        self.loop = run("losetup", "--find", "--show", image.name).strip()
         run("blockdev", "--setrw", self.loop)
-        self.mount()
-        (self.port,) = free_ports(1)
-        self.config = os.path.join(self.home, "zoo.cfg")
-        with open(self.config, "w") as config:
-            config.write(
-                f"dataDir={self.mount_point}/data\nclientPort={self.port}\n"
-                "clientPortAddress=127.0.0.1\nsnapCount=3000\nagent.historyMaxMb=128\n4lw.commands.whitelist=*\n"
-            )
 
-    def mount(self):
+    def mount(self) -> None:
         run("mount", self.loop, self.mount_point)
         self.mounted = True
 
-    def start(self, is_cached=False):
-        cached = {"LD_PRELOAD": self.library, "FAIL": f"direct:0:1:{FOREVER}"} if is_cached else {}
-        self.log = open(os.path.join(self.home, "log"), "ab")
-        self.process = subprocess.Popen(
-            [self.binary, "--config", self.config], stdout=self.log, stderr=self.log, env=os.environ | cached
-        )
-        try:
-            wait("the server", lambda: self.process.poll() is not None or mode(self.port))
-        except AssertionError as error:
-            self.fail(error)
-        if self.process.poll() is not None:
-            self.fail(f"the server did not start: exit {self.process.returncode}")
-
-    def cut(self):
+    def cut(self) -> None:
         fd = os.open(self.mount_point, os.O_RDONLY)
         fcntl.ioctl(fd, FS_IOC_SHUTDOWN, struct.pack("I", NO_LOG_FLUSH))
         os.close(fd)
 
+    def unmount(self) -> None:
+        run("umount", self.mount_point)
+        self.mounted = False
+
+    def close(self) -> None:
+        if self.mounted:
+            subprocess.run(["umount", self.mount_point], check=False)
+        subprocess.run(["losetup", "-d", self.loop], check=False)
+
+
+class Server:
+    """The paths, ports and process of one server. Server 1 is the only voter."""
+
+    def __init__(self, number: int, home: str, disks: list[Disk]) -> None:
+        self.number, self.process = number, None
+        self.config, self.log = f"{home}/zoo{number}.cfg", f"{home}/log{number}"
+        self.data_dir, self.log_dir = (f"{disk.mount_point}/data{number}" for disk in (disks[0], disks[-1]))
+        self.port, quorum_port, election_port = free_ports(3)
+        role = "participant" if number == 1 else "observer"
+        self.member_line = f"server.{number}=127.0.0.1:{quorum_port}:{election_port}:{role}"
+        os.mkdir(self.data_dir)
+        with open(f"{self.data_dir}/myid", "w") as myid:
+            myid.write(f"{number}\n")
+        run("sync", "--file-system", self.data_dir)
+
+    def output(self) -> str:
+        with open(self.log, errors="replace") as log:
+            return log.read()
+
+    def snapshots(self) -> set[str]:
+        return set(glob.glob(f"{self.data_dir}/zk-agent/snapshot-*"))
+
+
+class Machine:
+    """The filesystems and the servers on them."""
+
+    def __init__(self, binary):
+        self.home, self.library = build()
+        self.binary, self.disks, self.servers = binary, [], []
+
+    def deploy(self, settings: Settings) -> None:
+        for name in ["disk", "log-disk"] if settings.has_separate_log else ["disk"]:
+            self.disks.append(Disk(os.path.join(self.home, name)))
+        self.mount()
+        self.servers = [Server(1 + index, self.home, self.disks) for index in range(1 + settings.number("observers"))]
+        self.voter = self.servers[0]
+
+    def configure(self, settings: Settings) -> None:
+        self.settings = settings
+        for server in self.servers:
+            lines = [f"dataDir={server.data_dir}", f"clientPort={server.port}", "clientPortAddress=127.0.0.1"]
+            lines += ["agent.historyMaxMb=128", "4lw.commands.whitelist=*", *settings.lines()]
+            if len(self.disks) > 1:
+                lines.append(f"dataLogDir={server.log_dir}")
+            if len(self.servers) > 1:
+                lines += ["standaloneEnabled=false", *(member.member_line for member in self.servers)]
+            with open(server.config, "w") as config:
+                config.write("\n".join(lines) + "\n")
+
+    def mount(self):
+        for disk in self.disks:
+            disk.mount()
+
+    def start(self, is_cached=False, may_diverge=False):
+        for server in self.servers:
+            if self.start_server(server, is_cached):
+                continue
+            # An observer that has kept writes which the voter lost leaves the decision to the operator.
+            assert may_diverge and server is not self.voter, f"server {server.number} has diverged"
+            server.process.kill()
+            server.process.wait()
+            self.tool(server, "set-aside")
+            for directory in glob.glob(f"{self.home}/*disk/data*/zk-agent/aside-*"):
+                shutil.rmtree(directory)
+            assert self.start_server(server, is_cached), f"the empty server {server.number} has diverged"
+
+    def start_server(self, server: Server, is_cached: bool) -> bool:
+        """Returns True when the server is serving, or False if it reports that its data has diverged."""
+        cached = {"LD_PRELOAD": self.library, "FAIL": f"direct:0:1:{FOREVER}"} if is_cached else {}
+        with open(server.log, "ab") as log:
+            offset = len(server.output())
+            server.process = subprocess.Popen(
+                [self.binary, "--config", server.config], stdout=log, stderr=log, env=os.environ | cached
+            )
+
+        def has_diverged() -> bool:
+            return "history: diverged" in server.output()[offset:]
+
+        wait("the server", lambda: server.process.poll() is not None or mode(server.port) or has_diverged())
+        assert server.process.poll() is None, f"the server did not start: exit {server.process.returncode}"
+        assert "repair: begun" not in server.output()[offset:], f"server {server.number} found damage"
+        return not has_diverged()
+
+    def tool(self, server: Server, *words: str) -> None:
+        ran = subprocess.run([self.binary, *words, "--config", server.config], capture_output=True, text=True)
+        findings = "".join(line for line in ran.stdout.splitlines(True) if line.startswith(("BAD", "skip")))
+        assert ran.returncode == 0, f"`{' '.join(words)}` failed on server {server.number}: {findings}{ran.stderr}"
+
+    def stop(self, how: signal.Signals) -> None:
+        for server in reversed(self.servers):
+            server.process.send_signal(how)
+            code = server.process.wait(DEADLINE_S)
+            assert code in (0, -signal.SIGKILL), f"server {server.number} exited with code {code}"
+
+    def cut(self):
+        for disk in self.disks:
+            disk.cut()
+
     def end(self):
         """What became of the server: its exit code, or that it had to be ended."""
         try:
-            code = self.process.wait(3)
+            code = self.voter.process.wait(3)
         except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
             code = "ended by us"
-        self.log.close()
-        run("umount", self.mount_point)
-        self.mounted = False
+        self.kill()
+        for disk in self.disks:
+            disk.unmount()
         return code
 
+    def kill(self) -> None:
+        for server in self.servers:
+            if server.process is not None:
+                server.process.kill()
+                server.process.wait()
+
     def fail(self, why):
-        with open(os.path.join(self.home, "log"), errors="replace") as log:
-            tail = "".join(log.readlines()[-30:])
-        raise SystemExit(f"powercut: {why}\n{tail}")
+        started = [server for server in self.servers if server.process is not None]
+        tail = "\n".join(f"{server.number}: {line}" for server in started for line in server.output().splitlines()[-30:])
+        raise SystemExit(f"powercut: {why}\nsettings: {' '.join(self.settings.lines())}\n{tail}")
 
     def close(self):
-        if self.process is not None and self.process.poll() is None:
-            self.process.send_signal(signal.SIGKILL)
-            self.process.wait()
-        if self.mounted:
-            subprocess.run(["umount", self.mount_point], check=False)
-        if self.loop:
-            subprocess.run(["losetup", "-d", self.loop], check=False)
+        self.kill()
+        for disk in self.disks:
+            disk.close()
         shutil.rmtree(self.home, ignore_errors=True)
 
 
@@ -182,10 +277,12 @@ def read_state(client, root):
     return names, read_data(client, root)
 
 
-def check(client, writer):
+def check(client, writer, may_lose):
     """The number of writes that are there; an error when it is no such number."""
     state = read_state(client, writer.root)
-    for count in range(writer.acknowledged, writer.sent + 1):
+    if state is None and may_lose:
+        return 0, None
+    for count in range(0 if may_lose else writer.acknowledged, writer.sent + 1):
         if state == state_after(count):
             break
     else:
@@ -200,16 +297,69 @@ def check(client, writer):
     return count, None
 
 
-def round_of(machine, number, rng, settled, totals):
-    is_cached = number % 2 == 1
-    if is_cached:
-        for segment in glob.glob(f"{machine.mount_point}/data/zk-agent/log-*"):
-            run("fallocate", "--dig-holes", segment)
-    machine.start(is_cached)
-    writers = [Writer(machine.port, b"/r%d-%d" % (number, c)) for c in range(CONNECTIONS)]
+def start_writers(machine: Machine, name: bytes) -> list[Writer]:
+    writers = [Writer(machine.voter.port, b"/%s-%d" % (name, c)) for c in range(CONNECTIONS)]
     for writer in writers:
         writer.start()
     wait("the first answers", lambda: all(writer.acknowledged for writer in writers))
+    return writers
+
+
+def check_writers(machine: Machine, writers: list[Writer], may_lose: bool, settled: dict, totals: dict) -> None:
+    """Checks what the voter has kept of each writer's work, and records that state in `settled`."""
+    client = Client(machine.voter.port)
+    _, _, zxid = client.call(GET_CHILDREN, text(b"/") + b"\0")
+    for writer in writers:
+        assert may_lose or zxid >= writer.zxid, f"zxid {writer.zxid} acknowledged, {zxid} there"
+        count, fault = check(client, writer, may_lose)
+        assert not fault, fault
+        totals["acknowledged"] += writer.acknowledged
+        totals["survived"] += count
+        totals["lost"] += max(0, writer.acknowledged - count)
+        settled[writer.root] = read_subtree(client, writer.root)
+
+
+def read_subtree(client: Client, root: bytes) -> tuple | None:
+    """Returns the data of a writer's root and the checksum of each child's data."""
+    state = read_state(client, root)
+    return state and (state[1], {name: zlib.crc32(read_data(client, root + b"/" + name)) for name in state[0]})
+
+
+def compare_trees(machine: Machine, settled: dict) -> None:
+    for server in machine.servers:
+        client = Client(server.port)
+        client.call(SYNC, text(b"/"))
+        for root, subtree in settled.items():
+            assert read_subtree(client, root) == subtree, f"{root!r} changed later on server {server.number}"
+
+
+def restart_under_load(machine: Machine, number: int, rng: random.Random, settled: dict, totals: dict) -> None:
+    """Ends the processes but keeps the page cache, which must lose nothing even with forceSync=no."""
+    client = Client(machine.voter.port)
+    # Fill at least the smallest segments, and let the server's periodic work run on the unsynced log.
+    for _ in range(8):
+        assert client.call(*set_data(b"/", bytes(400_000)))[0] == 0
+    time.sleep(UPKEEP_S)
+    writers = start_writers(machine, b"restart%d" % number)
+    machine.stop(rng.choice([signal.SIGTERM, signal.SIGKILL]))
+    for writer in writers:
+        writer.join()
+    machine.start()
+    check_writers(machine, writers, False, settled, totals)
+
+
+def round_of(machine, number, rng, settled, totals):
+    settings = Settings.draw(rng)
+    machine.configure(settings)
+    snapshots = machine.voter.snapshots()
+    is_cached = number % 2 == 1
+    if is_cached:
+        for segment in glob.glob(f"{machine.voter.log_dir}/zk-agent/log-*"):
+            run("fallocate", "--dig-holes", segment)
+    machine.start(is_cached)
+    if not settings.syncs:
+        restart_under_load(machine, number, rng, settled, totals)
+    writers = start_writers(machine, b"r%d" % number)
     time.sleep(rng.uniform(0.02, 0.6))
     machine.cut()
     code = machine.end()
@@ -219,25 +369,14 @@ def round_of(machine, number, rng, settled, totals):
             totals["refused"] += 1
     totals["exits"][code] = totals["exits"].get(code, 0) + 1
     machine.mount()
-    machine.start()
-    client = Client(machine.port)
-    _, _, zxid = client.call(GET_CHILDREN, text(b"/") + b"\0")
-    for writer in writers:
-        if zxid < writer.zxid:
-            machine.fail(f"cut {number}: zxid {writer.zxid} acknowledged, {zxid} there")
-        count, fault = check(client, writer)
-        if fault:
-            machine.fail(f"cut {number}: {fault}")
-        totals["acknowledged"] += writer.acknowledged
-        totals["survived"] += count
-        settled[writer.root] = count
+    machine.start(may_diverge=not settings.syncs)
+    check_writers(machine, writers, not settings.syncs, settled, totals)
+    for server in machine.servers:
+        settings.check_server(server.port)
     # The limit is so low that cuts also hit purges. A search for no znode reads all that they have left.
-    search = [machine.binary, "history", "--config", machine.config, "/none"]
-    searched = subprocess.run(search, capture_output=True, text=True)
-    if searched.returncode:
-        machine.fail(f"cut {number}: the history is not whole: {searched.stderr}")
-    machine.process.send_signal(signal.SIGKILL)
-    machine.process.wait()
+    machine.tool(machine.voter, "history", "/none")
+    machine.stop(signal.SIGKILL)
+    settings.check_retention(snapshots, machine.voter.snapshots())
 
 
 def main():
@@ -248,23 +387,30 @@ def main():
     binary = os.path.realpath(os.environ["ZK_AGENT_BIN"])
     print(f"powercut: seed {options.seed}", flush=True)
     rng, settled = random.Random(options.seed), {}
-    totals = {"acknowledged": 0, "survived": 0, "refused": 0, "exits": {}}
+    totals = {"acknowledged": 0, "survived": 0, "lost": 0, "refused": 0, "exits": {}}
     machine = Machine(binary)
     try:
+        machine.deploy(Settings.draw(rng))
+        print(f"powercut: filesystems {len(machine.disks)}, observers {len(machine.servers) - 1}", flush=True)
         for number in range(options.cuts):
+            stage = f"cut {number}"
             round_of(machine, number, rng, settled, totals)
+        stage = "final checks"
         machine.start()
-        client = Client(machine.port)
-        for root, count in settled.items():
-            if read_state(client, root) != state_after(count):
-                machine.fail(f"{root!r} changed after a later cut")
+        machine.stop(signal.SIGTERM)
+        for server in machine.servers:
+            machine.tool(server, "verify", "--strict")
+        machine.start()
+        compare_trees(machine, settled)
+    except AssertionError as error:
+        machine.fail(f"{stage}: {error}")
     finally:
         machine.close()
     if totals["acknowledged"] < options.cuts * CONNECTIONS:
         raise SystemExit(f"powercut: too few writes to show anything: {totals}")
     print(
         f"powercut: {options.cuts} cuts, {totals['acknowledged']} acknowledged writes, "
-        f"{totals['survived']} survived, none of the acknowledged was lost; "
+        f"{totals['survived']} survived, {totals['lost']} were lost with forceSync=no and none otherwise; "
         f"exit codes {totals['exits']}, connections refused at the end {totals['refused']}"
     )
 

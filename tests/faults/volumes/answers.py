@@ -72,7 +72,8 @@ def export(scenario: Scenario, host: Host) -> None:
 
 def log(scenario: Scenario, host: Host) -> None:
     last_zxid = scenario.model.latest.zxid
-    result = beside_writes(scenario, host, "log", "--json")
+    first_zxid = scenario.random.choice([0, scenario.random.choice(scenario.model.states).zxid])
+    result = beside_writes(scenario, host, "log", "--json", *(["--from", hex(first_zxid)] if first_zxid else []))
     if result.stdout and (purged := re.search(r"cannot read (\S+): the server has purged this file", result.stderr)):
         assert Path(purged[1]).name not in {file.name for file in host.files("log-*")}, describe(result)
         return
@@ -80,7 +81,7 @@ def log(scenario: Scenario, host: Host) -> None:
     assert result.returncode == 0 or host.is_damaged or len(scenario.hosts) > 1, describe(result)
     if result.returncode == 0:
         listed = [int(json.loads(line)["zxid"], 16) for line in result.stdout.splitlines()]
-        check_listing(scenario, result, listed, range(min(listed, default=last_zxid), last_zxid + 1))
+        check_listing(scenario, result, listed, range(first_zxid or min(listed, default=last_zxid), last_zxid + 1))
 
 
 def history(scenario: Scenario, host: Host) -> None:

@@ -9,21 +9,26 @@ from recovery import make_room, start_damaged, start_restored_ensemble
 from scenario import Scenario, read_tree, wait_for_writes
 
 
-def copy_directory(scenario: Scenario, host: Host, target: Path) -> int:
+def copy_of(host: Host, path: Path) -> Path:
+    return host.home / "copy" / path.relative_to(host.home)
+
+
+def copy_directories(scenario: Scenario, host: Host) -> int:
     """Copies files as tar does, with writes in the middle of each. Returns a zxid that the copy must reach."""
     initial_zxid = scenario.model.latest.zxid
     writes_per_file = scenario.random.choice([0, 1, 8])
     files = [file for file in host.files("*") if not file.is_dir()]
     scenario.random.shuffle(files)
     scenario.note(f"copy {host.name}, {writes_per_file} writes per file: {' '.join(file.name for file in files)}")
-    target.mkdir()
+    for directory in host.directories:
+        copy_of(host, directory).mkdir(parents=True)
     for file in files:
         try:
             size = file.stat().st_size
             source = file.open("rb", buffering=0)
         except FileNotFoundError:
             continue
-        with source, (target / file.name).open("wb") as copy:
+        with source, copy_of(host, file).open("wb") as copy:
             copy.write(source.read(int(scenario.random.random() * size) // 4096 * 4096))
             if writes_per_file:
                 scenario.write(host, scenario.mixed_sizes(writes_per_file))
@@ -31,17 +36,18 @@ def copy_directory(scenario: Scenario, host: Host, target: Path) -> int:
     if all(file.exists() for file in files):
         return initial_zxid
     # The server purged files during the copy.
-    return 0 if host.is_damaged else min(initial_zxid, newest_snapshot(target))
+    return 0 if host.is_damaged else min(initial_zxid, newest_snapshot(copy_of(host, host.storage)))
 
 
 def copy_and_restore(scenario: Scenario, hosts: list[Host]) -> int:
     """Stops the servers and replaces their files with hot copies. Returns a zxid that every copy must reach."""
-    intact_zxid = min(copy_directory(scenario, host, host.home / "copy") for host in hosts)
+    intact_zxid = min(copy_directories(scenario, host) for host in hosts)
     for host in hosts:
         host.stop(SIGKILL)
     for host in hosts:
-        shutil.rmtree(host.storage)
-        shutil.move(host.home / "copy", host.storage)
+        for directory in host.directories:
+            shutil.rmtree(directory)
+            shutil.move(copy_of(host, directory), directory)
         host.is_damaged = True
     return intact_zxid
 
@@ -60,7 +66,7 @@ def restore_all(scenario: Scenario) -> None:
         start_damaged(scenario, scenario.victim, intact_zxid)
     for host in scenario.hosts:
         wait_for_writes(host)
-        make_room(host)
+        make_room(scenario, host)
     tree, zxid = read_tree(scenario.victim)
     scenario.model.check("the restored server", tree, intact_zxid)
     scenario.model.roll_back(zxid)

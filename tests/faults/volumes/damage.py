@@ -57,8 +57,9 @@ def damage_files(scenario: Scenario) -> None:
     """Deletes, truncates or corrupts files of one kind while the server is stopped."""
     host = scenario.victim
     # Damage to a write that immediately precedes a crash is indistinguishable from an incomplete write.
+    # With forceSync=no, that applies to every write in the current segment.
     time.sleep(0.5)
-    host.stop(scenario.random.choice([SIGTERM, SIGKILL]))
+    host.stop(scenario.random.choice([SIGTERM, SIGKILL]) if scenario.settings.syncs else SIGTERM)
     patterns = scenario.random.choice([["log-*"], ["log-*"], ["snapshot-*"], SMALL_FILES])
     if not host.files(*patterns):
         patterns = SMALL_FILES

@@ -15,11 +15,13 @@ from signal import SIGKILL
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import zk
+from drawn_settings import Settings
 from host import Host, create_hosts, enter_namespaces
 from scenario import LARGEST_WRITE, wait_for_writes
 
 GIGABYTE = 10**9
 VOLUME_MIB = 256
+SETTINGS = Settings({"initLimit": "10", "syncLimit": "5"})
 
 
 def start_and_connect(hosts: list[Host]) -> dict[str, zk.Client]:
@@ -70,7 +72,7 @@ def main() -> None:
     enter_namespaces()
     with (
         tempfile.TemporaryDirectory(prefix="zk-volumes-") as directory,
-        create_hosts(Path(directory), 3, VOLUME_MIB, settings=[], environment={}) as hosts,
+        create_hosts(Path(directory), 3, VOLUME_MIB, SETTINGS, environment={}) as hosts,
     ):
         try:
             clients = start_and_connect(hosts)

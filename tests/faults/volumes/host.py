@@ -1,4 +1,4 @@
-"""Real servers, each on a tmpfs volume of its own."""
+"""Real servers, each on tmpfs volumes of its own."""
 
 import contextlib
 import errno
@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import zk
+from drawn_settings import Settings
 
 MIB = 1 << 20
 ToolResult = subprocess.CompletedProcess[str]
@@ -34,9 +35,10 @@ def newest_snapshot(directory: Path) -> int:
 
 
 class Host:
-    """One server. Its configuration and output are in `home`, outside the volume."""
+    """One server. Its configuration and output are in `home`, outside the volumes."""
 
-    def __init__(self, home: Path, environment: dict[str, str]) -> None:
+    def __init__(self, home: Path, environment: dict[str, str], has_separate_log: bool, is_observer: bool) -> None:
+        self.is_observer = is_observer
         self.home = home
         self.name = home.name
         self.environment = os.environ | environment | {"HOME": str(home)}
@@ -45,12 +47,16 @@ class Host:
         self.volume = home / "volume"
         self.data_dir = self.volume / "data"
         self.storage = self.data_dir / "zk-agent"
+        self.volumes = [self.volume, home / "log-volume"] if has_separate_log else [self.volume]
+        # The directories of the snapshots and, if it is separate, of the log.
+        self.directories = [volume / "data" / "zk-agent" for volume in self.volumes]
         self.port = zk.free_ports(1)[0]
         self.process: subprocess.Popen[bytes] | None = None
         self.log_offset = 0
         # Whether the test has damaged or removed files, which the tools may report from then on.
         self.is_damaged = False
-        self.volume.mkdir(parents=True)
+        for volume in self.volumes:
+            volume.mkdir(parents=True)
         self.log.touch()
 
     def start(self) -> None:
@@ -98,40 +104,60 @@ class Host:
         return self.run(os.environ["ZK_AGENT_BIN"], subcommand, "--config", self.config, *arguments)
 
     def files(self, *patterns: str) -> list[Path]:
-        return sorted(file for pattern in patterns for file in self.storage.glob(pattern))
+        return sorted(file for each in self.directories for pattern in patterns for file in each.glob(pattern))
 
-    @contextlib.contextmanager
-    def full_volume(self, free_bytes: int) -> Iterator[None]:
-        """Takes the volume's free space, except for `free_bytes`, as another program might."""
-        filler = self.volume / "filler"
-        with filler.open("wb") as file:
-            while (excess := shutil.disk_usage(self.volume).free - free_bytes) > 0:
-                try:
-                    os.posix_fallocate(file.fileno(), filler.stat().st_size, excess)
-                except OSError as error:
-                    # The server may have taken some of the space in the meantime.
-                    if error.errno != errno.ENOSPC:
-                        raise
-        yield
-        filler.unlink()
+    def grow_volumes(self, free_bytes: int) -> None:
+        """Enlarges each volume that has less free space than this."""
+        for volume in self.volumes:
+            usage = shutil.disk_usage(volume)
+            if usage.free < free_bytes:
+                size = usage.used + free_bytes + 32 * MIB
+                subprocess.run(["mount", "-o", f"remount,size={size}", volume], check=True)
+
+
+@contextlib.contextmanager
+def full_volume(volume: Path, free_bytes: int) -> Iterator[None]:
+    """Takes the volume's free space, except for `free_bytes`, as another program might."""
+    filler = volume / "filler"
+    with filler.open("wb") as file:
+        while (excess := shutil.disk_usage(volume).free - free_bytes) > 0:
+            try:
+                os.posix_fallocate(file.fileno(), filler.stat().st_size, excess)
+            except OSError as error:
+                # The server may have taken some of the space in the meantime.
+                if error.errno != errno.ENOSPC:
+                    raise
+    yield
+    filler.unlink()
 
 
 @contextlib.contextmanager
 def create_hosts(
-    directory: Path, count: int, volume_mib: int, settings: list[str], environment: dict[str, str]
+    directory: Path, voters: int, volume_mib: int, settings: Settings, environment: dict[str, str]
 ) -> Iterator[list[Host]]:
     """Configures a standalone server or an ensemble, without starting it."""
-    hosts = [Host(directory / f"server{number}", environment) for number in range(1, count + 1)]
-    members = ["server.{}=127.0.0.1:{}:{}".format(n + 1, *zk.free_ports(2)) for n in range(count) if count > 1]
+    count = voters + settings.number("observers") if voters > 1 else 1
+    hosts = [
+        Host(directory / f"server{number}", environment, settings.has_separate_log, is_observer=number > voters)
+        for number in range(1, count + 1)
+    ]
+    members = [
+        "server.{}=127.0.0.1:{}:{}".format(number, *zk.free_ports(2)) + (":observer" if host.is_observer else "")
+        for number, host in enumerate(hosts, 1)
+    ]
     with contextlib.ExitStack() as cleanup:
         for number, host in enumerate(hosts, 1):
-            subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={volume_mib}m", "none", host.volume], check=True)
-            cleanup.callback(subprocess.check_call, ["umount", "--lazy", str(host.volume)])
+            for volume in host.volumes:
+                subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={volume_mib}m", "none", volume], check=True)
+                cleanup.callback(subprocess.check_call, ["umount", "--lazy", str(volume)])
+                (volume / "data").mkdir()
             cleanup.callback(host.kill)
-            host.data_dir.mkdir()
-            lines = [f"dataDir={host.data_dir}", f"clientPort={host.port}", "clientPortAddress=127.0.0.1", *settings]
-            if members:
+            lines = [f"dataDir={host.data_dir}", f"clientPort={host.port}", "clientPortAddress=127.0.0.1"]
+            lines += settings.lines()
+            if settings.has_separate_log:
+                lines.append(f"dataLogDir={host.directories[-1].parent}")
+            if count > 1:
                 (host.data_dir / "myid").write_text(f"{number}\n")
-                lines += ["initLimit=10", "syncLimit=5", *members]
+                lines += members
             host.config.write_text("\n".join(lines) + "\n")
         yield hosts

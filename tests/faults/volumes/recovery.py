@@ -7,20 +7,21 @@ import shutil
 
 import zk
 from host import MIB, Host, describe
-from scenario import SUFFICIENT_MIB, Scenario
+from scenario import Scenario, sufficient_mib
 
 REFUSED = 78
 ADVICE = re.compile(r"zk-agent recover --config \S+ --from ([\w/.-]*\w)")
 REMOVAL_ADVICE = re.compile(r"(\S+/(?:identity|epochs|members|provenance)): .*(move it away|remove it|remove the file)")
 LOST_HEADER = re.compile("too few for a header|header checksum|first eight bytes")
+DIVERGED = "history: diverged"
 MEMBER_ADVICE = "zkctl cluster recover"
 
 
-def make_room(host: Host) -> None:
+def make_room(scenario: Scenario, host: Host) -> None:
     """Deletes the directories that were set aside, but only if they leave less space than a server needs."""
     directories = host.files("aside-*", "damaged-*")
     used = sum(file.stat().st_size for directory in directories for file in directory.rglob("*"))
-    if shutil.disk_usage(host.volume).total - used < SUFFICIENT_MIB * MIB:
+    if shutil.disk_usage(host.volume).total - used < sufficient_mib(scenario.settings) * MIB:
         for directory in directories:
             shutil.rmtree(directory)
 
@@ -39,7 +40,7 @@ def set_aside(scenario: Scenario, host: Host) -> None:
     scenario.note(f"set-aside on {host.name}")
     result = host.tool("set-aside")
     assert result.returncode == 0, describe(result)
-    make_room(host)
+    make_room(scenario, host)
     host.is_damaged = False
 
 
@@ -63,7 +64,7 @@ def recover(scenario: Scenario, host: Host, source: str, intact_zxid: int) -> No
     destroyed = old_files - {file.name for file in host.files("aside-*/*")}
     assert not destroyed, f"recover kept no copy of {sorted(destroyed)}"
     accept_loss(scenario, int(json.loads(result.stdout)["zxid"], 16), intact_zxid)
-    make_room(host)
+    make_room(scenario, host)
     host.is_damaged = False
 
 
@@ -75,7 +76,7 @@ def start_damaged(scenario: Scenario, host: Host, intact_zxid: int) -> None:
         if "repair: begun" in host.output():
             scenario.note(f"{host.name} repairs itself")
             zk.wait(f"the repair of {host.name}", lambda: "repair: done" in host.output())
-            make_room(host)
+            make_room(scenario, host)
         return
     assert verified.returncode, f"{host.name} refuses files that verify accepted"
     refusal = host.output().splitlines()[-1]
@@ -98,24 +99,35 @@ def start_damaged(scenario: Scenario, host: Host, intact_zxid: int) -> None:
     host.start()
 
 
+def join_restored_ensemble(scenario: Scenario, host: Host, intact_zxid: int) -> None:
+    """Waits for a restored member to join. If its copy is newer than the leader's, its data has to be set aside."""
+    zk.wait(f"{host.name} to join", lambda: has_refused(host) or host.is_serving() or DIVERGED in host.output())
+    if has_refused(host):
+        start_damaged(scenario, host, intact_zxid)
+    elif DIVERGED in host.output():
+        host.kill()
+        set_aside(scenario, host)
+        host.start()
+
+
 def start_restored_ensemble(scenario: Scenario, intact_zxid: int) -> None:
     """Starts members that were all restored from copies. They must form a quorum or ask for a recovery."""
     hosts = scenario.hosts
+    voters = [host for host in hosts if not host.is_observer]
 
     def needs_recovery() -> bool:
-        return sum(has_refused(host) or MEMBER_ADVICE in host.output() for host in hosts) > len(hosts) // 2
+        return sum(has_refused(host) or MEMBER_ADVICE in host.output() for host in voters) > len(voters) // 2
 
     for host in hosts:
         host.start()
     zk.wait("a quorum or the advice to recover", lambda: needs_recovery() or any(map(Host.is_serving, hosts)))
     if not needs_recovery():
         for host in hosts:
-            if not comes_up(host):
-                start_damaged(scenario, host, intact_zxid)
+            join_restored_ensemble(scenario, host, intact_zxid)
         return
     for host in hosts:
         host.kill()
-    newest = max(hosts, key=recoverable_zxid)
+    newest = max(voters, key=recoverable_zxid)
     for host in hosts:
         if host is newest and recoverable_zxid(host):
             recover(scenario, host, str(host.data_dir), intact_zxid)

@@ -6,7 +6,8 @@ from random import Random
 
 import zk
 from clock import Clock
-from host import Host
+from drawn_settings import Settings
+from host import MIB, Host
 from model import ROOT, Model, Tree, fingerprint
 
 LARGE_PATHS = [f"{ROOT}/large{number}" for number in range(2)]
@@ -15,6 +16,16 @@ LARGEST_WRITE = 1_000_000
 LARGEST_SMALL_WRITE = 20_000
 # A server needs 64 MiB plus four times the snapshot size, and the znodes above take less than 2.5 MiB.
 SUFFICIENT_MIB = 74
+# The smallest volume that the manual supports. Smaller ones get a warning, and must still work under this load.
+SUPPORTED_MIB = 256
+# The size of a snapshot and the shortest log between two snapshots, rounded up to whole segments.
+RETAINED_SNAPSHOT_MIB = 5
+
+
+def sufficient_mib(settings: Settings) -> int:
+    """Returns the disk space that a server needs with these settings, provided that it purges."""
+    retained = settings.number("autopurge.snapRetainCount")
+    return SUPPORTED_MIB + retained * RETAINED_SNAPSHOT_MIB if retained else SUFFICIENT_MIB
 
 
 def read_tree(host: Host) -> tuple[Tree, int]:
@@ -44,8 +55,9 @@ def wait_for_writes(host: Host) -> None:
 
 
 class Scenario:
-    def __init__(self, hosts: list[Host], clock: Clock, random: Random) -> None:
+    def __init__(self, hosts: list[Host], settings: Settings, clock: Clock, random: Random) -> None:
         self.hosts = hosts
+        self.settings = settings
         self.clock = clock
         self.random = random
         self.model = Model()
@@ -55,6 +67,12 @@ class Scenario:
 
     def note(self, detail: str) -> None:
         self.journal.append(f"     {detail}")
+
+    def provide_space(self) -> None:
+        """Enlarges the volumes if purging is off, as the operator of such a server has to."""
+        if not self.settings.purges:
+            for host in self.hosts:
+                host.grow_volumes(SUPPORTED_MIB * MIB)
 
     def mixed_sizes(self, count: int) -> list[int | None]:
         """Draws the sizes of writes from all orders of magnitude. None stands for a deletion."""
@@ -80,11 +98,13 @@ class Scenario:
         return None
 
     def write(self, host: Host, sizes: Iterable[int | None]) -> None:
+        self.provide_space()
         failure = self.try_writes(host, sizes, zk.DEADLINE_S)
         assert not failure, f"write {self.model.write_count} failed on {host.name} despite enough space: {failure}"
 
     def settle(self) -> None:
         """Waits until every server accepts writes, and asserts that each has all acknowledged writes."""
+        self.provide_space()
         for host in self.hosts:
             wait_for_writes(host)
         for host in self.hosts:

@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 """Searches for storage bugs by running $ZK_AGENT_BIN and $ZKCTL_BIN on small volumes.
 
-Each seed combines writes of all sizes with full disks, deleted or damaged files, hot copies, clock jumps, repairs and
-restarts. Acknowledged writes must survive unless their loss is reported, a tool that exits with code 0 must give the
-complete answer, and writes must resume when there is space. A seed repeats the steps, but not their timing.
+Each seed draws its settings from ../settings.txt. It combines writes of all sizes with full disks, deleted or damaged
+files, hot copies, clock jumps, repairs and restarts, and ends with a strict check of the files.
+
+Acknowledged writes must survive unless their loss is reported, a tool that exits with code 0 must give the complete
+answer, and writes must resume when there is space. A seed repeats the steps, but not their timing.
 Needs root and gcc.
 """
 
@@ -20,8 +22,9 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import steps
 import zk
 from clock import Clock, build_library
+from drawn_settings import Settings
 from host import create_hosts, enter_namespaces
-from scenario import SUFFICIENT_MIB, Scenario
+from scenario import SUFFICIENT_MIB, SUPPORTED_MIB, Scenario, sufficient_mib
 
 STEPS_PER_SEED = 4
 
@@ -32,10 +35,17 @@ def play(scenario: Scenario, seed: int, plan: list[steps.Step]) -> None:
     steps.use_servers(scenario)
     for number, step in enumerate(plan, 1):
         scenario.journal.append(f"  {number}. {step.__name__}")
+        snapshots = steps.snapshot_names(scenario.victim)
         for action in (step, steps.use_servers):
             # With a generator for each action, the files that one finds do not affect the choices of the next.
             scenario.random = Random(f"{seed} {number} {action.__name__}")
             action(scenario)
+        # A member also gives up its snapshots when it receives one from the leader.
+        if step not in steps.DAMAGING and len(scenario.hosts) == 1 and not scenario.victim.is_damaged:
+            scenario.settings.check_retention(snapshots, steps.snapshot_names(scenario.victim))
+    scenario.journal.append("  final checks")
+    steps.check_settings(scenario)
+    steps.stop_verify_and_restart(scenario)
 
 
 def run_seed(seed: int, clock_library: Path) -> tuple[bool, str]:
@@ -43,14 +53,14 @@ def run_seed(seed: int, clock_library: Path) -> tuple[bool, str]:
     started = time.monotonic()
     random = Random(seed)
     count = 3 if random.random() < 0.2 else 1
-    volume_mib = random.choice([SUFFICIENT_MIB, SUFFICIENT_MIB, 100, 160])
-    settings = [f"snapCount={random.choice([20, 100])}"] if random.random() < 0.35 else []
+    settings = Settings.draw(random)
+    volume_mib = max(random.choice([SUFFICIENT_MIB, SUFFICIENT_MIB, 160, SUPPORTED_MIB]), sufficient_mib(settings))
     plan = [*random.choices(steps.ENSEMBLE if count > 1 else steps.STANDALONE, k=STEPS_PER_SEED), steps.restart]
-    title = f"seed {seed} ({count} x {volume_mib} MiB, {' '.join(settings) or 'default settings'})"
+    title = f"seed {seed} ({count} x {volume_mib} MiB, {settings})"
     with tempfile.TemporaryDirectory(prefix="zk-volumes-") as directory:
         clock = Clock(clock_library, Path(directory))
         with create_hosts(Path(directory), count, volume_mib, settings, clock.environment) as hosts:
-            scenario = Scenario(hosts, clock, random)
+            scenario = Scenario(hosts, settings, clock, random)
             try:
                 play(scenario, seed, plan)
             except Exception as error:
