@@ -11,6 +11,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use zk_tests::fixture::RawSession;
+use zk_tests::program::{agent_binary, run, zkctl_binary};
 use zk_tests::scratch::ScratchDir;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::{record, tools, wait};
@@ -40,6 +41,12 @@ fn btrfs(scratch: &ScratchDir) -> Mounted {
         Command::new(tools::tool("mount")).args(["-o", "loop"]).args([&image, &folder]).status();
     assert!(mounted.expect("mount runs").success(), "mounting takes root and a loop device");
     Mounted(folder)
+}
+
+fn tmpfs(scratch: &ScratchDir, size_mib: u64) -> Mounted {
+    let words = ["-t", "tmpfs", "-o", &format!("size={size_mib}m"), "tmpfs"];
+    run(Command::new(tools::tool("mount")).args(words).arg(scratch.path()));
+    Mounted(scratch.path().to_owned())
 }
 
 /// Takes all space that is left.
@@ -115,9 +122,7 @@ fn a_full_btrfs_is_written_in_place_and_read_after_a_start() {
 #[test]
 fn the_history_is_given_up_before_a_write_is_refused() {
     let scratch = ScratchDir::new("history-room");
-    let words = ["-t", "tmpfs", "-o", "size=512m", "tmpfs"];
-    zk_tests::program::run(Command::new(tools::tool("mount")).args(words).arg(scratch.path()));
-    let mounted = Mounted(scratch.path().to_owned());
+    let mounted = tmpfs(&scratch, 512);
     let data = format!("dataDir={}/data", mounted.0.display());
     let mut server =
         TestServer::start(TestServerOptions::new(ServerKind::Ours).lines(&[&data, "snapCount=10"]));
@@ -148,4 +153,45 @@ fn the_history_is_given_up_before_a_write_is_refused() {
     server.kill();
     server.restart();
     assert_eq!(RawSession::open(server.address()).stat("/a").version, 2600);
+}
+
+/// Goal: the server's optional files make way for a restore, and `recover` warns if the files that
+/// it sets aside leave too little space.
+/// Method: back up a large tree, delete it, and write until the backup exceeds the free space.
+#[test]
+fn a_restore_takes_the_space_of_the_history() {
+    const ZNODES: u64 = 40;
+    let scratch = ScratchDir::new("restore-space");
+    let mounted = tmpfs(&scratch, 200);
+    let socket = format!("{}/socket", mounted.0.display());
+    let options = TestServerOptions::new(ServerKind::Ours)
+        .line(&format!("dataDir={}/data", mounted.0.display()))
+        .line(&format!("agent.adminSocket={socket}"));
+    let server = TestServer::start(options);
+    assert!(server.output().contains("below the minimum of 256 MiB"), "{}", server.output());
+    let tool = |binary, line: &str| {
+        run(Command::new(binary).args(line.split(' ')).current_dir(server.home()))
+    };
+
+    let mut conn = RawSession::open(server.address());
+    let data = vec![7; 1_000_000];
+    for number in 0..ZNODES {
+        conn.ok(Op::CREATE, &record::create(&format!("/n{number}"), &data, 0));
+    }
+    tool(zkctl_binary(), &format!("backup saved --admin {socket}"));
+    for number in 1..ZNODES {
+        conn.ok(Op::DELETE, &record::path_int(&format!("/n{number}"), -1));
+    }
+    let snapshots = || server.output().matches("snapshot: taken").count();
+    let earlier_snapshots = snapshots();
+    wait::until("the history fills the volume", || {
+        conn.ok(Op::SET_DATA, &record::set_data("/n0", Some(&data), -1));
+        let (free_bytes, _) = zk_agent::sys::file::space(&mounted.0).unwrap();
+        snapshots() > earlier_snapshots + 1 && free_bytes < (ZNODES + 4) * data.len() as u64
+    });
+
+    let plan = tool(agent_binary(), "recover --config zoo.cfg --from saved --dry-run --json");
+    assert!(plan.contains("of disk space left"), "{plan}");
+    tool(zkctl_binary(), &format!("restore saved --yes --admin {socket}"));
+    assert_eq!(RawSession::open(server.address()).children("/").len() as u64, ZNODES + 1);
 }

@@ -1,8 +1,9 @@
 //! The `snapshot` and `restore` admin commands.
 //!
 //! Both use ZooKeeper's snapshot format, so a backup can be restored to either zk-agent or
-//! ZooKeeper. The data is staged in an unlinked temporary file in the data directory, so a slow
-//! caller ties up only that file.
+//! ZooKeeper. A download is staged in an unlinked temporary file in the data directory, so a slow
+//! caller ties up only that file. An upload is loaded as it arrives, and takes no disk space until
+//! it has proved to be valid.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Seek};
@@ -12,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use zk_core::replica::{ServerRole, ZabPhase};
 use zk_core::tree::transfer::END_BYTES;
+use zk_core::{Config, LoadedState};
 use zk_wire::Zxid;
 
 use super::access::{AdminCaller, HttpRefusal};
@@ -24,15 +26,20 @@ use crate::admin::view::AdminAction;
 use crate::disk::apache::export::ZooKeeperSnapshotWriter;
 use crate::disk::directory::layout::temporary_path;
 use crate::disk::recovery::restore;
+use crate::disk::snapshots::volumes::StorageVolumes;
 use crate::metrics::table::Metric;
-use crate::sys::file::{random_u64, space};
+use crate::sys::file::{is_full, random_u64};
 
 /// The number of bytes that a lightly loaded event loop encodes per turn, as for any snapshot.
 const SLICE_BYTES: usize = 32 << 10;
-/// How often to check whether a snapshot has finished.
+/// How often to check whether a snapshot or a purge has finished.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait for a snapshot, including any snapshot that is already in progress.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long a restore waits for purges to free disk space.
+const PURGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The disk space that a restored snapshot leaves free for the metadata files and the new log.
+const HEADROOM_BYTES_MAX: u64 = 4 << 20;
 const INVALID_SNAPSHOT: &str = "nothing was restored because the body is not a complete snapshot";
 const NOT_STANDALONE: &str = "cannot restore a single member of an ensemble, because it would \
     diverge from the others; stop the other members, then run \
@@ -298,33 +305,31 @@ fn replace_state(
     shared: &AdminState,
     body: &mut RequestBody<'_, HttpConnection>,
 ) -> Result<Zxid, RestoreError> {
-    let location = shared
-        .queries
-        .ask(|view| (view.disk.dir().data().to_owned(), view.disk.dir().identity().directory_id));
-    let (dir, cluster) = location.map_err(service_unavailable)?;
-    let write_error = |error: io::Error| -> HttpRefusal {
-        (500, format!("cannot write to {}: {error}", dir.display()))
-    };
+    let storage = shared.queries.ask(|view| {
+        let dir = view.disk.dir();
+        (dir.paths().clone(), dir.identity().directory_id, view.disk.retention().clone())
+    });
+    let (paths, directory_id, mut retention) = storage.map_err(service_unavailable)?;
+    let bytes_max = retention.obtainable_bytes().map_err(|error| (500, error.to_string()))?;
+    let headroom_bytes = HEADROOM_BYTES_MAX.min(bytes_max / 2);
+    let (mut state, bytes) = load_upload(&shared.config, body, bytes_max - headroom_bytes)?;
 
-    // Leave equal amounts of disk space for the upload, the converted snapshot and the log.
-    let mut file = scratch_file(&dir).map_err(write_error)?;
-    let bytes_max = space(&dir).map_err(write_error)?.0 / 3;
-    body.copy_to(&mut file, bytes_max).map_err(|error| match error.kind() {
-        ErrorKind::FileTooLarge => {
-            (413, format!("the body exceeds {bytes_max} bytes, a third of the free disk space"))
+    // Each purge frees more of the files that the restore would delete anyway.
+    let started = Instant::now();
+    loop {
+        let written =
+            if StorageVolumes::measure(&paths).snapshots().free_bytes >= bytes + headroom_bytes {
+                restore::write_received(&mut state, &paths.data, directory_id)
+            } else {
+                Err(io::Error::from_raw_os_error(libc::ENOSPC))
+            };
+        let Err(error) = written else { break };
+        if !is_full(&error) || started.elapsed() > PURGE_TIMEOUT {
+            return Err((500, format!("cannot write to {}: {error}", paths.data.display())).into());
         }
-        ErrorKind::InvalidData
-        | ErrorKind::UnexpectedEof
-        | ErrorKind::TimedOut
-        | ErrorKind::ConnectionReset => (400, format!("cannot read the request body: {error}")),
-        _ => write_error(error),
-    })?;
-
-    file.rewind().map_err(write_error)?;
-    let loaded = restore::load(file, &shared.config);
-    let mut state =
-        loaded.map_err(|error| RestoreError::InvalidSnapshot { detail: error.to_string() })?;
-    restore::write_received(&mut state, &dir, cluster).map_err(write_error)?;
+        shared.queries.ask(|view| view.disk.request_space()).map_err(service_unavailable)?;
+        std::thread::sleep(POLL_INTERVAL);
+    }
 
     let zxid = state.tree.last_zxid();
     let action = AdminAction::Restore(Box::new(state));
@@ -335,6 +340,41 @@ fn replace_state(
     // The event loop runs this second query only after the new state is installed on disk.
     shared.queries.ask_without_timeout(|_| ()).map_err(service_unavailable)?;
     Ok(zxid)
+}
+
+/// Loads the snapshot in `body` into memory, and returns it along with its size.
+fn load_upload(
+    config: &Config,
+    body: &mut RequestBody<'_, HttpConnection>,
+    bytes_max: u64,
+) -> Result<(LoadedState, u64), RestoreError> {
+    let (copied, loaded) = std::thread::scope(|scope| {
+        let (mut reader, mut writer) = io::pipe()?;
+        let builder = std::thread::Builder::new().name("zk-restore".into());
+        let loader = builder.spawn_scoped(scope, move || {
+            let loaded = restore::load(&mut reader, config);
+            // The caller may not read the response until it has sent the entire body.
+            io::copy(&mut reader, &mut io::sink()).map(|_| loaded)
+        })?;
+        let copied = body.copy_to(&mut writer, bytes_max);
+        drop(writer);
+        Ok((copied, loader.join().expect("a panic aborts the process")?))
+    })
+    .map_err(|error: io::Error| (500, format!("cannot load the request body: {error}")))?;
+
+    let bytes = copied.map_err(|error| match error.kind() {
+        ErrorKind::FileTooLarge => (
+            413,
+            format!(
+                "the body exceeds {bytes_max} bytes, the disk space that is available beside the \
+                 current data; free or add space in dataDir"
+            ),
+        ),
+        _ => (400, format!("cannot read the request body: {error}")),
+    })?;
+    let state =
+        loaded.map_err(|error| RestoreError::InvalidSnapshot { detail: error.to_string() })?;
+    Ok((state, bytes))
 }
 
 #[cfg(test)]

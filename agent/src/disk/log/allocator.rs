@@ -232,7 +232,7 @@ impl SegmentAllocator {
         flag.load(Ordering::Relaxed) && flag.swap(false, Ordering::Relaxed)
     }
 
-    /// Requests a purge because a log write ran out of disk space.
+    /// Requests a purge because a write ran out of disk space.
     pub fn request_space(&self) {
         self.flags.needs_space.store(true, Ordering::Relaxed);
     }

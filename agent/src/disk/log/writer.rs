@@ -281,6 +281,11 @@ impl LogWriter {
         Zxid(self.shared.lost_through.load(Ordering::Acquire))
     }
 
+    /// See [`SegmentAllocator::request_space`].
+    pub fn request_space(&self) {
+        self.allocator.request_space();
+    }
+
     /// Returns whether the log needs a purge to free disk space, and clears the request.
     pub fn take_space_request(&self) -> bool {
         self.allocator.take_space_request()

@@ -14,6 +14,7 @@ use crate::disk::directory::provenance;
 use crate::disk::error::{DiskError, IoErrorContext};
 use crate::disk::log::allocator::DISK_FULL_RETRY;
 use crate::disk::log::discarded_tail;
+use crate::disk::log::writer::LogCloseError;
 use crate::disk::recovery::load::{load, without_data};
 use crate::disk::recovery::rewrite::{RewriteIntent, replace_and_set_aside, replace_data};
 
@@ -51,7 +52,8 @@ impl DiskService {
     pub fn restore(&mut self, zxid: Zxid) -> bool {
         let standalone_after = Some(first_zxid(zxid.epoch()));
         self.save_provenance(&Provenance { standalone_after, ..Provenance::default() }, true);
-        if let Err(error) = self.close_log() {
+        // Transactions that are still waiting for space belong to the data that is being replaced.
+        if let Err(LogCloseError::Write(error)) = self.close_log() {
             self.fail(error.to_string());
             return false;
         }

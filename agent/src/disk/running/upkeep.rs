@@ -3,6 +3,7 @@
 use super::{DiskService, LogState};
 use crate::disk::log::writer::LogWriter;
 use crate::disk::log::zero_fill::ACTIVE_AFTER_WRITE;
+use crate::disk::snapshots::purge::RetentionPolicy;
 use crate::settings::HistoryLimits;
 
 impl DiskService {
@@ -10,6 +11,17 @@ impl DiskService {
     pub fn limit_history(&mut self, limits: HistoryLimits) {
         self.options.housekeeping.retention.history = limits;
         self.snapshots.request_purge(limits);
+    }
+
+    pub fn retention(&self) -> &RetentionPolicy {
+        &self.options.housekeeping.retention
+    }
+
+    /// Requests a purge that frees space as if the disk were full.
+    pub fn request_space(&self) {
+        if let Some(log) = self.log.writer() {
+            log.request_space();
+        }
     }
 
     /// Starts a purge if one is due, and restores any metadata files that were found missing.

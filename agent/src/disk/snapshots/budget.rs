@@ -65,12 +65,13 @@ pub struct SpaceBudget {
 }
 
 impl SpaceBudget {
-    fn on_log_volume(&self, snapshot_bytes: u64) -> u64 {
-        if self.data_volume.is_some() { 0 } else { snapshot_bytes }
+    /// Returns `bytes` if the log and the snapshots are on the same volume, and 0 otherwise.
+    fn if_shared(&self, bytes: u64) -> u64 {
+        if self.data_volume.is_some() { 0 } else { bytes }
     }
 
     fn log_capacity(&self) -> u64 {
-        let own_bytes = self.used.log_bytes + self.on_log_volume(self.used.snapshot_bytes);
+        let own_bytes = self.used.log_bytes + self.if_shared(self.used.snapshot_bytes);
         self.log_volume.free_bytes.saturating_add(own_bytes)
     }
 
@@ -86,7 +87,7 @@ impl SpaceBudget {
     pub fn is_retention_unreachable(&self) -> bool {
         let Some(required) = self.snapshots_required else { return false };
         // On average, the schedule takes a snapshot after three quarters of the interval.
-        let log_bytes = self.on_log_volume(self.interval_bytes_min() / 4 * 3);
+        let log_bytes = self.if_shared(self.interval_bytes_min() / 4 * 3);
         let retained_bytes = (self.snapshot_bytes + log_bytes).saturating_mul(required as u64);
         self.snapshot_count < required
             && retained_bytes.saturating_add(self.snapshot_bytes) > self.snapshot_capacity()
@@ -102,7 +103,7 @@ impl SpaceBudget {
         };
         let snapshots = retained as u64 + 1;
         let snapshots_bytes = self.snapshot_bytes.saturating_mul(snapshots);
-        self.log_capacity().saturating_sub(self.on_log_volume(snapshots_bytes))
+        self.log_capacity().saturating_sub(self.if_shared(snapshots_bytes))
     }
 
     /// Returns the maximum size of a new segment. It is a power of two, so that spares stay
@@ -124,7 +125,7 @@ impl SpaceBudget {
     }
 
     fn interval_bytes_min(&self) -> u64 {
-        SEGMENT_BYTES_MIN.max(self.on_log_volume(self.snapshot_bytes) / AMPLIFICATION_MAX)
+        SEGMENT_BYTES_MIN.max(self.if_shared(self.snapshot_bytes) / AMPLIFICATION_MAX)
     }
 
     /// Estimates the size of the next snapshot, allowing for growth of the tree.
@@ -139,7 +140,13 @@ impl SpaceBudget {
 
     /// Returns the space that new segments must leave free for an upcoming snapshot.
     pub fn snapshot_reserve_bytes(&self) -> u64 {
-        self.on_log_volume(self.next_snapshot_bytes())
+        self.if_shared(self.next_snapshot_bytes())
+    }
+
+    /// Returns the free space that the snapshot volume would have if only `kept` were retained.
+    pub fn free_snapshot_bytes(&self, kept: DiskUsage) -> u64 {
+        let kept_bytes = kept.snapshot_bytes + self.if_shared(kept.log_bytes);
+        self.snapshot_capacity().saturating_sub(kept_bytes)
     }
 
     /// Returns the margin that must stay free for a history of this size to be kept.
@@ -166,7 +173,7 @@ impl SpaceBudget {
                 .checked_sub(kept.snapshot_bytes + free_min(volume, self.next_snapshot_bytes()))?;
         }
         let reserve = self.snapshot_reserve_bytes() + SEGMENTS_RESERVED * self.segment_bytes();
-        let kept_bytes = kept.log_bytes + self.on_log_volume(kept.snapshot_bytes);
+        let kept_bytes = kept.log_bytes + self.if_shared(kept.snapshot_bytes);
         self.log_capacity().checked_sub(kept_bytes + free_min(self.log_volume, reserve))
     }
 }

@@ -189,6 +189,18 @@ impl RetentionPolicy {
         })
     }
 
+    /// Returns the space that an additional snapshot could use if all optional files were purged.
+    ///
+    /// # Errors
+    /// Fails if a directory cannot be read.
+    pub fn obtainable_bytes(&mut self) -> Result<u64> {
+        self.inventory.refresh(&self.paths)?;
+        let budget = self.budget(FreeSpaceAssumption::Reported);
+        // The time affects only the history, which is optional.
+        let (wanted, _, required_from) = self.wanted_states(&budget, i64::MAX);
+        Ok(budget.free_snapshot_bytes(self.usage(&wanted[required_from..])))
+    }
+
     fn budget(&self, free_space: FreeSpaceAssumption) -> SpaceBudget {
         let volumes = StorageVolumes::measure(&self.paths);
         let assumed = |volume: VolumeSpace| match free_space {

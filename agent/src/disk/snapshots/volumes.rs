@@ -48,6 +48,11 @@ impl StorageVolumes {
         volumes
     }
 
+    /// Returns the volume that holds the snapshots.
+    pub fn snapshots(&self) -> VolumeSpace {
+        self.data.unwrap_or(self.log)
+    }
+
     /// Returns a warning if a volume is below the supported minimum.
     pub fn size_warning(&self) -> Option<String> {
         let (setting, volume, _) =
