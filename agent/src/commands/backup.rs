@@ -10,7 +10,7 @@ use nix::unistd::{fsync, getegid};
 use zk_wire::Zxid;
 
 use crate::commands::history::state_before;
-use crate::commands::server_query::{committed_log, is_log_blocked, report_backup};
+use crate::commands::server_query::{committed_log, report_backup, storage_problem};
 use crate::commands::tools::backup_writer::{
     BackupOptions, BackupSummary, stream_backup, write_backup,
 };
@@ -104,13 +104,12 @@ fn staleness_warning(
              to {zxid} may not be committed"
         ));
     }
-    // Such a member stops applying transactions, while the other members continue.
-    is_log_blocked(settings).then(|| {
-        format!(
-            "server {member} cannot write to its log, so the backup may lack committed \
-             transactions after {zxid}; check whether its disk is full, and back up another member"
-        )
-    })
+    // A member that cannot write its log stops applying transactions, while the others continue.
+    let problem = storage_problem(settings)?;
+    Some(format!(
+        "server {member} is unhealthy ({problem}), so the backup may lack committed transactions \
+         after {zxid}; back up another member"
+    ))
 }
 
 /// Syncs standard output if it is redirected to a file.

@@ -40,10 +40,11 @@ pub fn committed_log(settings: &OfflineToolSettings) -> Option<CommittedLog> {
     Some(CommittedLog::wait_for(&paths, applied))
 }
 
-/// Returns whether the server reports that it cannot write to its log. Call this only after
+/// Returns the problem that the server reports with its disk or data, if any. Call this only after
 /// [`committed_log`] has confirmed the server's identity.
-pub fn is_log_blocked(settings: &OfflineToolSettings) -> bool {
-    query(settings, b"srvr").is_some_and(|response| ServerStatus::parse(&response).is_disk_full)
+pub fn storage_problem(settings: &OfflineToolSettings) -> Option<String> {
+    let status = ServerStatus::parse(&query(settings, b"srvr")?);
+    if status.is_disk_full { Some("its disk is full".to_owned()) } else { status.data_problem }
 }
 
 /// Notifies the server of a successful backup, so that it can update its backup metric. Call this

@@ -9,8 +9,8 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use zk_wire::Zxid;
@@ -23,13 +23,15 @@ use super::segment::{
 use super::zero_fill::{LogActivity, create_zeroed};
 use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
 use crate::disk::error::IoErrorContext;
-use crate::disk::files::remove;
+use crate::disk::files::{is_purged, remove};
 use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED};
 use crate::sys::file::{is_full, random_u64, space, sync_dir};
 use crate::worker::{WakeFn, WorkerTask, WorkerThread};
 
 /// The delay between attempts to write to a full disk.
 pub const DISK_FULL_RETRY: Duration = Duration::from_secs(1);
+pub(super) const DIRECTORY_REMOVED: &str =
+    "the log directory was removed; recreate it so that the server can save its state there";
 
 /// A segment that is durable under its final name but has no records yet.
 #[derive(Debug)]
@@ -169,10 +171,18 @@ pub struct SegmentAllocator {
 
 #[derive(Default)]
 struct SegmentAllocatorFlags {
-    full: AtomicBool,
+    is_failing: AtomicBool,
     needs_space: AtomicBool,
     waits_for_snapshot: AtomicBool,
     pace: LogActivity,
+    /// The reason why the next segment cannot be created, unless that is a lack of space.
+    fault: Mutex<Option<String>>,
+}
+
+impl SegmentAllocatorFlags {
+    fn fault(&self) -> MutexGuard<'_, Option<String>> {
+        self.fault.lock().expect("no thread panics while it holds this lock")
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -217,8 +227,13 @@ impl SegmentAllocator {
     }
 
     /// Returns whether the last attempt to create the next segment failed.
-    pub fn is_full(&self) -> bool {
-        self.flags.full.load(Ordering::Acquire)
+    pub fn is_failing(&self) -> bool {
+        self.flags.is_failing.load(Ordering::Acquire)
+    }
+
+    /// Returns the cause and remedy if that attempt failed for a reason other than a full disk.
+    pub fn fault(&self) -> Option<String> {
+        self.flags.fault().clone()
     }
 
     /// Returns whether the next segment has to wait until a snapshot has freed disk space.
@@ -413,7 +428,8 @@ impl SegmentAllocatorTask {
         };
         let waits_for_snapshot = created.is_none() && self.expects_snapshot;
         self.flags.waits_for_snapshot.store(waits_for_snapshot, Ordering::Relaxed);
-        if created.is_some() && self.flags.full.swap(false, Ordering::AcqRel) {
+        if created.is_some() && self.flags.is_failing.swap(false, Ordering::AcqRel) {
+            *self.flags.fault() = None;
             log::info!("{DISK_HAS_SPACE} for the next log segment again");
         }
         if created.is_none() && !self.closing {
@@ -449,10 +465,21 @@ impl SegmentAllocatorTask {
                 return self.make(serial, smallest, smallest);
             }
         }
-        if !self.flags.full.swap(true, Ordering::AcqRel) {
-            log::error!("{DISK_FULL} for the next log segment error=\"{error}\"");
-        }
+        self.report_failure(&error);
         None
+    }
+
+    /// Records that no segment can be created, and logs the cause if it is new.
+    fn report_failure(&self, error: &io::Error) {
+        let fault = describe_fault(&self.segment_dir.dir, error);
+        let previous = std::mem::replace(&mut *self.flags.fault(), fault.clone());
+        if self.flags.is_failing.swap(true, Ordering::AcqRel) && previous == fault {
+            return;
+        }
+        match fault {
+            Some(fault) => log::error!("disk: segment_not_created ({fault})"),
+            None => log::error!("{DISK_FULL} for the next log segment error=\"{error}\""),
+        }
     }
 
     /// Reuses an existing file of at least `size` bytes, which needs no additional disk space.
@@ -478,6 +505,19 @@ impl SegmentAllocatorTask {
             }
         }
         None
+    }
+}
+
+/// Returns the cause and remedy of a failure to create a segment, unless the disk is full.
+fn describe_fault(dir: &Path, error: &io::Error) -> Option<String> {
+    if is_full(error) {
+        None
+    } else if is_purged(dir) {
+        Some(DIRECTORY_REMOVED.to_owned())
+    } else {
+        Some(format!(
+            "cannot create the next log segment: {error}; check the log directory and its disk"
+        ))
     }
 }
 

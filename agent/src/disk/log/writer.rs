@@ -14,7 +14,9 @@ use std::time::Duration;
 
 use zk_wire::Zxid;
 
-use super::allocator::{EmptySegment, LogSpaceAllowance, SegmentAllocator, SegmentDir};
+use super::allocator::{
+    DIRECTORY_REMOVED, EmptySegment, LogSpaceAllowance, SegmentAllocator, SegmentDir,
+};
 use super::log_file::LogFile;
 use super::record::{self, RecordKind};
 use super::segment::{ActiveSegment, SEGMENT_BYTES_MIN, SegmentHeader, SegmentInfo};
@@ -63,12 +65,17 @@ pub enum LogCloseError {
     Write(DiskError),
     /// The disk had no space for the transactions after `durable`.
     DiskFull { durable: Zxid },
+    /// A [fault](LogWriter::fault) kept the transactions after `durable` from being written.
+    Blocked { durable: Zxid, fault: String },
 }
 
 impl fmt::Display for LogCloseError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Write(error) => write!(f, "{error}"),
+            Self::Blocked { durable, fault } => {
+                write!(f, "the transactions after {durable} were not written: {fault}")
+            }
             Self::DiskFull { durable } => {
                 write!(f, "no free space on the disk for the transactions after {durable}")
             }
@@ -215,16 +222,25 @@ impl LogWriter {
     /// Returns whether the log can accept more transactions. It cannot if the disk is full and the
     /// current segment is nearly full. The check is cheap and includes this turn's batch.
     pub fn has_space(&self) -> bool {
-        if self.shared.is_out_of_space.load(Ordering::Acquire) {
+        if self.shared.is_blocked.load(Ordering::Acquire) {
             return false;
         }
-        if !self.allocator.is_full() {
+        if !self.allocator.is_failing() {
             return true;
         }
         let free = self.shared.free_bytes.load(Ordering::Acquire);
         let reserve = self.shared.reserve_bytes.load(Ordering::Acquire);
         // Once the log has reported that it is full, it stays full until the next segment is ready.
         self.space && free.saturating_sub(self.queued_bytes()) >= reserve
+    }
+
+    /// Returns the cause and remedy if something other than a full disk keeps the log from growing.
+    pub fn fault(&self) -> Option<String> {
+        if self.shared.is_blocked.load(Ordering::Acquire) {
+            let lacks_directory = self.shared.lacks_directory.load(Ordering::Acquire);
+            return lacks_directory.then(|| DIRECTORY_REMOVED.to_owned());
+        }
+        self.allocator.fault()
     }
 
     /// Appends all new reports to `reports`, oldest first.
@@ -319,7 +335,10 @@ impl LogWriter {
         let durable = Zxid(self.shared.durable.load(Ordering::Acquire));
         match self.shared.lock().error.take() {
             Some(error) => Err(LogCloseError::Write(error)),
-            None if durable < self.appended => Err(LogCloseError::DiskFull { durable }),
+            None if durable < self.appended => Err(match self.fault() {
+                Some(fault) => LogCloseError::Blocked { durable, fault },
+                None => LogCloseError::DiskFull { durable },
+            }),
             None => Ok(()),
         }
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use zk_wire::Zxid;
 
-use super::allocator::{DISK_FULL_RETRY, EmptySegment, SegmentAllocator};
+use super::allocator::{DIRECTORY_REMOVED, DISK_FULL_RETRY, EmptySegment, SegmentAllocator};
 use super::busy_timer::BusyTimer;
 use super::log_file::LogFile;
 use super::record::{self, RecordKind};
@@ -36,8 +36,10 @@ pub(super) struct SharedLogState {
     pub work: Condvar,
     pub durable: AtomicI64,
     pub failed: AtomicBool,
-    /// Whether a write to the current segment is waiting for disk space.
-    pub is_out_of_space: AtomicBool,
+    /// Whether a write to the current segment is waiting for disk space or for its directory.
+    pub is_blocked: AtomicBool,
+    /// Whether the latest such wait was for the directory.
+    pub lacks_directory: AtomicBool,
     /// Whether the thread has been asked to check that its files still exist.
     pub should_check_files: AtomicBool,
     /// The last zxid whose record another program has destroyed, or 0.
@@ -66,7 +68,8 @@ impl SharedLogState {
             work: Condvar::new(),
             durable: AtomicI64::new(last.0),
             failed: AtomicBool::new(false),
-            is_out_of_space: AtomicBool::new(false),
+            is_blocked: AtomicBool::new(false),
+            lacks_directory: AtomicBool::new(false),
             should_check_files: AtomicBool::new(false),
             lost_through: AtomicI64::new(0),
             queued_bytes: AtomicU64::new(0),
@@ -256,11 +259,11 @@ impl LogThread {
             if !is_full(&error) {
                 return Err(failed("write", &self.segment.path, error));
             }
-            self.wait_for_space(&error)?;
+            self.wait_to_retry(&error)?;
         }
         self.restore_while(LogFile::was_removed)?;
-        if self.shared.is_out_of_space.load(Ordering::Relaxed) {
-            self.shared.is_out_of_space.store(false, Ordering::Release);
+        if self.shared.is_blocked.load(Ordering::Relaxed) {
+            self.shared.is_blocked.store(false, Ordering::Release);
             log::info!("{DISK_HAS_SPACE} for the log again");
             (self.wake)();
         }
@@ -271,7 +274,7 @@ impl LogThread {
         self.restore_while(LogFile::was_replaced)?;
         while self.segment.file.was_truncated(&self.segment.path, self.segment.header.size) {
             match self.segment.restore_size() {
-                Err(error) if is_full(&error) => self.wait_for_space(&error)?,
+                Err(error) if is_full(&error) => self.wait_to_retry(&error)?,
                 Err(error) => return Err(failed("restore", &self.segment.path, error)),
                 Ok(()) => {
                     log::error!(
@@ -303,11 +306,8 @@ impl LogThread {
                      directory from cleanup jobs)",
                     self.segment.path.display()
                 ),
-                Err(error) if is_full(&error) => self.wait_for_space(&error)?,
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                    let cause = "the log directory was removed; recreate it so that the \
-                                 server can save its state there";
-                    self.wait_for_space(&std::io::Error::other(cause))?;
+                Err(error) if is_full(&error) || error.kind() == std::io::ErrorKind::NotFound => {
+                    self.wait_to_retry(&error)?;
                 }
                 Err(error) => return Err(failed("restore", &self.segment.path, error)),
             }
@@ -315,13 +315,20 @@ impl LogThread {
         Ok(())
     }
 
-    fn wait_for_space(&mut self, error: &std::io::Error) -> Result<(), LogThreadExit> {
-        if is_full(error) {
+    /// Pauses before the next attempt, after the disk was found full or the directory missing.
+    fn wait_to_retry(&mut self, error: &std::io::Error) -> Result<(), LogThreadExit> {
+        let lacks_directory = !is_full(error);
+        if !lacks_directory {
             self.allocator.request_space();
         }
-        if !self.shared.is_out_of_space.swap(true, Ordering::AcqRel) {
+        self.shared.lacks_directory.store(lacks_directory, Ordering::Release);
+        if !self.shared.is_blocked.swap(true, Ordering::AcqRel) {
             let path = self.segment.path.display();
-            log::error!("{DISK_FULL} to write the log file={path} error=\"{error}\"");
+            if lacks_directory {
+                log::error!("{FILES_REMOVED} file={path} ({DIRECTORY_REMOVED})");
+            } else {
+                log::error!("{DISK_FULL} to write the log file={path} error=\"{error}\"");
+            }
             (self.wake)();
         }
         // Waiting for free space does not count as a hung write.

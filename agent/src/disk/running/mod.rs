@@ -351,6 +351,12 @@ impl DiskService {
         self.log.writer().map_or(0, LogWriter::busy_ms)
     }
 
+    /// Returns the reason why writes are refused, if that is not a full disk.
+    pub fn log_fault(&self) -> Option<String> {
+        let fault = self.log.writer().filter(|log| !log.has_space())?.fault()?;
+        Some(format!("writes are refused: {fault}"))
+    }
+
     /// Returns the sizes of the snapshot directory and the log directory, in bytes.
     pub fn sizes(&self) -> (u64, u64) {
         (dir_bytes(self.dir.data()), dir_bytes(self.dir.logs()))

@@ -257,7 +257,7 @@ fn what_was_handed_over_waits_for_room() {
 }
 
 #[test]
-fn closing_without_room_says_what_is_not_written() {
+fn closing_without_a_segment_says_what_is_not_written() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut log = TestLog::start(recovery);
@@ -268,7 +268,7 @@ fn closing_without_room_says_what_is_not_written() {
     log.writer.submit();
     log.wait(|report| *report == LogWriterEvent::Space(false));
     let error = log.writer.close().unwrap_err().to_string();
-    assert!(error.contains("no free space"), "{error}");
+    assert!(error.contains("not written: cannot create the next log segment"), "{error}");
     fs::remove_dir(obstacle).unwrap();
     drop(dir);
     let (_dir, recovery, state) = recover_all(test.path()).unwrap();
