@@ -116,6 +116,7 @@ pub(super) fn answer_word(
         last_step_ms,
         directory_sizes,
         space_warning,
+        log_fault: disk.log_fault(),
         unreachable,
         checksums,
     };

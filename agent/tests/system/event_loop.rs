@@ -490,6 +490,7 @@ fn answer_within(running: &Running, word: Word, output_bytes: usize) -> String {
             last_step_ms: view.last_step_ms,
             directory_sizes: &|| (0, 0),
             space_warning: None,
+            log_fault: None,
         };
         answer(asked, view.core, view.clients, view.info)
     })

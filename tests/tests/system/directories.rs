@@ -161,3 +161,20 @@ fn an_ensemble_is_saved_without_writes_and_without_a_quorum() {
         sh(server, 0, "agent verify");
     }
 }
+
+#[test]
+fn a_removed_directory_is_not_reported_as_a_full_disk() {
+    let (server, admin, _) = crate::admin::http::standalone(&[]);
+    sh(&server, 0, "mv data/zk-agent removed");
+    let readiness = || admin.get("/health/ready?verbose").text();
+    zk_tests::wait::until("writes are refused", || readiness().contains("[-]disk failed"));
+    let health = sh(&server, 0, &format!("! \"$Z\" -s {} health", server.address()));
+    for report in [readiness(), health, server.output()] {
+        assert!(report.contains("the log directory was removed"), "{report}");
+        assert!(!report.contains("is full") && !report.contains("disk: no room"), "{report}");
+    }
+
+    sh(&server, 0, "mkdir data/zk-agent");
+    zk_tests::wait::until("writes resume", || !readiness().contains("[-]disk failed"));
+    RawSession::open(server.address()).create("/later", 0);
+}

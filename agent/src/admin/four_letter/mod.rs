@@ -56,6 +56,8 @@ pub struct FourLetterRequest<'a> {
     pub directory_sizes: &'a dyn Fn() -> (u64, u64),
     /// If disk space is low, a message that describes what the operator can remove.
     pub space_warning: Option<&'a str>,
+    /// The reason why writes are refused, if that is not a full disk.
+    pub log_fault: Option<String>,
     /// The voters that this server cannot connect to, with the cause. Only `self` reports them.
     pub unreachable: BTreeMap<i64, String>,
     /// The checksums of the users and trusted CAs. Only `self` reports them.
@@ -77,6 +79,7 @@ pub fn answer(
         last_step_ms,
         directory_sizes,
         space_warning,
+        log_fault,
         unreachable,
         ..
     } = request;
@@ -127,11 +130,11 @@ pub fn answer(
             clients.reset_counters();
             "Server stats reset.\n".to_owned()
         }
-        Word::Srvr => srvr(core, server_status(core, clients, info, space_warning, now)),
+        Word::Srvr => srvr(core, server_status(core, clients, info, space_warning, log_fault, now)),
         Word::Stat => {
             let mut list = String::new();
             connections(&mut list, core, clients, false);
-            server_status(core, clients, info, space_warning, now).to_stat(&list)
+            server_status(core, clients, info, space_warning, log_fault, now).to_stat(&list)
         }
         Word::Wchs => watch_counts(core, clients),
         Word::Wchc => watches_by_session(core),
@@ -262,8 +265,11 @@ fn conf(
 
 /// Formats the response to `srvr`. Unlike `stat`, it also reports problems with the server's data.
 fn srvr(core: &Replica, status: ServerStatus) -> String {
-    ServerStatus { data_problem: core.data_problem().map(|(_, reason)| reason), ..status }
-        .to_string()
+    ServerStatus {
+        data_problem: core.data_problem().map(|(_, reason)| reason).or(status.data_problem),
+        ..status
+    }
+    .to_string()
 }
 
 fn server_status(
@@ -271,6 +277,7 @@ fn server_status(
     clients: &ClientTable,
     info: &ServerInfo,
     space_warning: Option<&str>,
+    log_fault: Option<String>,
     now: Now,
 ) -> ServerStatus {
     let status = core.status();
@@ -300,10 +307,10 @@ fn server_status(
         znodes: Some(status.znodes as u64),
         proposal_bytes,
         memory_warning: crate::service::memory::tree_warning(core),
-        is_disk_full: !status.has_disk_space,
+        is_disk_full: !status.has_disk_space && log_fault.is_none(),
         space_warning: space_warning.map(str::to_owned),
         certificate_days: info.tls_metrics.certificate_days(now),
-        data_problem: None,
+        data_problem: log_fault,
     }
 }
 
@@ -449,6 +456,7 @@ mod tests {
             last_step_ms: 0,
             directory_sizes,
             space_warning: None,
+            log_fault: None,
             unreachable: BTreeMap::new(),
             checksums: AccessChecksums::default(),
         };

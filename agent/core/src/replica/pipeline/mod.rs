@@ -226,8 +226,8 @@ impl CommitPipeline {
             (true, false) => cx.log(
                 LogLevel::Error,
                 format!(
-                    "{LOG_FULL}: its disk is full, and writes and new sessions are refused \
-                 until space is freed"
+                    "{LOG_FULL}: writes and new sessions are refused until the preceding disk \
+                     error is resolved"
                 ),
             ),
             _ => {}
