@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use zk_wire::Zxid;
 
-use super::segment_set::SegmentSet;
+use super::segment_set::ListedSegment;
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::layout::list_snapshots;
 use crate::disk::directory::log_extent::{LogExtentRecord, RECORD_EVERY};
@@ -86,8 +86,7 @@ fn wait_until_written(paths: &DataPaths, applied: Zxid, timeout: Duration) -> Re
 /// Returns the last transaction in the log or the newest snapshot, whether or not it is synced.
 fn last_written(paths: &DataPaths) -> Result<Zxid> {
     let snapshot = list_snapshots(&paths.data)?.pop().map(|(zxid, _)| zxid);
-    let segments = SegmentSet::list(&paths.logs)?.segments;
-    let logged = match segments.iter().rfind(|segment| segment.first.is_some()) {
+    let logged = match ListedSegment::newest_used(&paths.logs)? {
         Some(current) => current.last_zxid()?,
         None => None,
     };

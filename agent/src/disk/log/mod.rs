@@ -6,6 +6,7 @@ pub mod log_file;
 pub mod segment;
 pub mod cursor;
 pub mod segment_set;
+pub mod barrier;
 pub mod committed;
 pub mod scan;
 pub mod reader;

@@ -116,6 +116,17 @@ impl ListedSegment {
         })
     }
 
+    /// Returns the newest segment in `dir` that has a record.
+    pub fn newest_used(dir: &Path) -> Result<Option<ListedSegment>> {
+        for (serial, path) in list_segments(dir)?.iter().rev() {
+            let segment = ListedSegment::read(path, Some(*serial))?;
+            if segment.first.is_some() {
+                return Ok(Some(segment));
+            }
+        }
+        Ok(None)
+    }
+
     /// Returns the header if it is intact, even if the file has the wrong size.
     pub fn intact_header(&self) -> Option<SegmentHeader> {
         match self.header {

@@ -24,6 +24,7 @@ use zk_wire::Zxid;
 use super::directory::layout::DataDir;
 use super::directory::provenance::{EncodedFile, encode_membership, encode_provenance};
 use super::error::{DiskError, IoErrorContext};
+use super::log::barrier::LogBarrier;
 use super::log::reader::{CatchUpReader, LogReadRequest, LogReadResult};
 use super::log::record::bytes_for;
 use super::log::writer::{LogCloseError, LogStats, LogWriter, RecoveredLogState};
@@ -172,6 +173,7 @@ impl DiskService {
         let options = SnapshotOptions {
             dir: dir.data().to_owned(),
             directory_id: dir.identity().directory_id,
+            barrier: LogBarrier::new(dir.logs(), settings.disk.sync),
             housekeeping: DirectoryHousekeeper::new(dir.paths(), retention),
         };
         let snapshots = SnapshotWriter::start(options.clone(), wake);

@@ -12,6 +12,8 @@ use zk_wire::Zxid;
 
 use super::housekeeping::DirectoryHousekeeper;
 use crate::disk::directory::layout::snapshot_path;
+use crate::disk::files::io_error;
+use crate::disk::log::barrier::LogBarrier;
 use crate::disk::log::writer::LogWriter;
 use crate::disk::recovery::rewrite::received_path;
 use crate::disk::snapshots::purge::{FreeSpaceAssumption, PurgeOutcome};
@@ -39,6 +41,7 @@ pub struct SnapshotOptions {
     pub dir: PathBuf,
     /// The data directory's ID, which is written to every snapshot header.
     pub directory_id: u128,
+    pub barrier: LogBarrier,
     pub housekeeping: DirectoryHousekeeper,
 }
 
@@ -346,6 +349,9 @@ impl SnapshotTask {
     }
 
     fn finish(&mut self) -> io::Result<Option<SnapshotOutcome>> {
+        if self.file.as_ref().is_some_and(|(.., received)| !received) {
+            self.options.barrier.sync().map_err(io_error)?;
+        }
         let Some((file, zxid, received)) = self.file.take() else { return Ok(None) };
         file.finish()?;
         if received {
@@ -397,7 +403,12 @@ mod tests {
         let retention =
             RetentionPolicy::new(&dir, SnapshotRetention::Default, HistoryLimits::default());
         let housekeeping = DirectoryHousekeeper::new(dir.paths(), retention);
-        let options = SnapshotOptions { dir: dir.data().to_owned(), directory_id: 1, housekeeping };
+        let options = SnapshotOptions {
+            dir: dir.data().to_owned(),
+            directory_id: 1,
+            barrier: LogBarrier::default(),
+            housekeeping,
+        };
         let mut writer = SnapshotWriter::start(options, &no_wake()).unwrap();
         writer.begin(Zxid(4), false);
         for number in 1..=100 {
