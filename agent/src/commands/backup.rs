@@ -101,7 +101,7 @@ fn staleness_warning(
     if committed.is_none() {
         return Some(format!(
             "server {member} is not serving or cannot be reached, so its latest transactions up \
-             to {zxid} may not be committed"
+             to {zxid} may not be committed, and it may lack committed transactions after {zxid}"
         ));
     }
     // A member that cannot write its log stops applying transactions, while the others continue.
