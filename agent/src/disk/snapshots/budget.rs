@@ -93,6 +93,13 @@ impl SpaceBudget {
             && retained_bytes.saturating_add(self.snapshot_bytes) > self.snapshot_capacity()
     }
 
+    /// Returns whether the log must leave space for the snapshot that the server will need once an
+    /// unreachable retention has been corrected.
+    pub fn protects_last_snapshot(&self) -> bool {
+        self.is_retention_unreachable()
+            && self.log_volume.free_bytes >= self.snapshot_reserve_bytes()
+    }
+
     /// Returns the capacity left for the log after subtracting the required snapshots and one
     /// snapshot in progress.
     fn log_share(&self) -> u64 {
@@ -132,8 +139,10 @@ impl SpaceBudget {
     fn next_snapshot_bytes(&self) -> u64 {
         let growth_max = self.snapshot_bytes.max(SEGMENT_BYTES_MAX);
         let growth = match self.data_volume {
-            None => self.snapshot_interval_bytes().min(growth_max),
-            Some(_) => self.snapshot_bytes / 2,
+            None if !self.is_retention_unreachable() => {
+                self.snapshot_interval_bytes().min(growth_max)
+            }
+            _ => self.snapshot_bytes / 2,
         };
         self.snapshot_bytes + growth
     }

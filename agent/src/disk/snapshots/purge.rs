@@ -27,7 +27,7 @@ use crate::sys::file::dir_bytes;
 const SPARES_MAX: u64 = 2;
 /// The name prefixes of files and directories that are kept for the operator even if space is low.
 const SET_ASIDE_PREFIXES: [&str; 4] = ["aside-", "damaged-", "cut-", "tail-"];
-const UNREACHABLE_RETENTION: &str = "the disk will fill up, because autopurge.snapRetainCount \
+const UNREACHABLE_RETENTION: &str = "the disk may fill up, because autopurge.snapRetainCount \
     keeps more snapshots than fit on it; lower or remove the setting, or add space";
 
 /// The number of snapshots to keep for recovery. The log is kept from the oldest of them onward.
@@ -120,7 +120,16 @@ impl RetentionPolicy {
     /// Fails if a directory cannot be read or synced, or if a file cannot be removed.
     pub fn purge(&mut self, free_space: FreeSpaceAssumption, now_ms: i64) -> Result<PurgeOutcome> {
         self.inventory.refresh(&self.paths)?;
-        self.purge_within(self.budget(free_space), free_space, now_ms)
+        let mut outcome = self.purge_within(self.budget(free_space), free_space, now_ms)?;
+        if free_space == FreeSpaceAssumption::Exhausted {
+            // The log also requests such a purge when it has stopped at the reserve.
+            let reported = self.budget(FreeSpaceAssumption::Reported);
+            if reported.protects_last_snapshot() {
+                outcome.log.stops_at_reserve = true;
+                outcome.log.snapshot_reserve_bytes = reported.snapshot_reserve_bytes();
+            }
+        }
+        Ok(outcome)
     }
 
     fn purge_within(
@@ -161,12 +170,10 @@ impl RetentionPolicy {
             // This must not keep the log from being purged. The next purge tries again.
             log::debug!("disk: tail_not_removed error=\"{error}\"");
         }
-        let is_unreachable = budget.is_retention_unreachable();
-        let has_reserve = budget.log_volume.free_bytes >= budget.snapshot_reserve_bytes();
         let obstacles = if is_short {
             self.obstacles()
         } else {
-            is_unreachable.then(|| UNREACHABLE_RETENTION.to_owned())
+            budget.is_retention_unreachable().then(|| UNREACHABLE_RETENTION.to_owned())
         };
         Ok(PurgeOutcome {
             log: LogSpaceAllowance {
@@ -176,7 +183,7 @@ impl RetentionPolicy {
                 segment_bytes_max: budget.segment_bytes(),
                 snapshot_reserve_bytes: budget.snapshot_reserve_bytes(),
                 stops_at_reserve: (!purges && current.states.len() <= 1)
-                    || (is_unreachable && has_reserve),
+                    || budget.protects_last_snapshot(),
             },
             begins_ms: kept.first().map(|oldest| oldest.time_ms),
             is_shortened: first > 0,
