@@ -57,7 +57,8 @@ pub fn run(
         log_dir: &settings.log_dir,
         through: committed.map(|log| log.through),
         to,
-        keep,
+        // A backup that is known to be incomplete must not displace others.
+        keep: keep.filter(|_| committed.is_none_or(|log| log.warning().is_none())),
         now_ms: clock::now().wall_ms,
     };
     let BackupSummary { path, zxid, znodes, removed, member_id } = if to_stdout {
