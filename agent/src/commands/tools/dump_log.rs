@@ -277,6 +277,14 @@ impl LogPrinter<'_> {
         let past_segments = logs.iter().flat_map(|(log, _)| &log.segments);
         self.total_bytes += past_segments.map(|segment| segment.size).sum::<u64>();
         logs.push((current, Zxid(i64::MAX)));
+        if let Some(HistoryMoment::Time(since_ms)) = self.options.filter.since {
+            for index in (1..logs.len()).rev() {
+                if first_time_ms(&logs[index].0)?.is_some_and(|time_ms| time_ms < since_ms) {
+                    logs.drain(..index);
+                    break;
+                }
+            }
+        }
 
         // A log without transactions begins at the newest snapshot, which may be in another
         // directory.
@@ -284,9 +292,7 @@ impl LogPrinter<'_> {
         let mut previous_end = None;
         for (log, end) in &logs {
             match (previous_end, log.base_zxid().or(snapshot)) {
-                (Some(after), Some(through)) => {
-                    self.check_gap(HistoryGap { after, through }, log)?
-                }
+                (Some(after), Some(through)) => self.check_gap(HistoryGap { after, through }),
                 (Some(after), None) => {
                     self.warning = Some(format!(
                         "the log ends at {after}, after which this server received a snapshot \
@@ -306,23 +312,18 @@ impl LogPrinter<'_> {
         Ok(())
     }
 
-    /// Records the gap that precedes `log`, if it may contain requested transactions.
-    fn check_gap(&mut self, gap: HistoryGap, log: &SegmentSet) -> Result<()> {
+    /// Records a gap between two logs, if it may contain requested transactions.
+    fn check_gap(&mut self, gap: HistoryGap) {
         let (base, last) = self.options.zxid_bounds();
-        let TxnFilter { since, before, .. } = self.options.filter;
         let mut is_requested = gap.after.max(base) < gap.through.min(last);
-        if let Some(HistoryMoment::Time(before_ms)) = before {
+        if let Some(HistoryMoment::Time(before_ms)) = self.options.filter.before {
             is_requested &= self.last_time_ms.is_none_or(|time_ms| time_ms < before_ms);
-        }
-        if let Some(HistoryMoment::Time(since_ms)) = since {
-            is_requested &= first_time_ms(log)?.is_none_or(|time_ms| time_ms >= since_ms);
         }
         if is_requested {
             let remedy = "the output omits them".into();
             self.first_gap
                 .get_or_insert(DiskError::Inconsistent { detail: gap.to_string(), remedy });
         }
-        Ok(())
     }
 
     fn show(&mut self, offset: u64, zxid: Zxid, txn: &[u8]) -> io::Result<()> {
