@@ -91,11 +91,15 @@ pub enum PlantedBug {
     CreateFailsUnsynced,
     CreateFailsOnPending,
     CreateOvertaken,
+    StaleListCounts,
+    MinorityReplacesVoters,
+    ForeignListServes,
+    LateReportCounts,
     /// A request can expand into a transaction of any size. This bug is not in [`ALL`], because the
     /// simulator only sends small requests.
     TxnUnbounded,
     /// A server started from a copy of a member's disk is mistaken for that member. This bug and
-    /// the next four are found by scripted schedules.
+    /// the next five are found by scripted schedules.
     CopyTrusted,
     /// A server leads with a membership whose reconfig transaction it does not have.
     ReconfigUnchecked,
@@ -103,6 +107,8 @@ pub enum PlantedBug {
     FileAddressesIgnored,
     /// Former members continue to serve clients after the ensemble has been recovered elsewhere.
     RecoveryIgnored,
+    /// Any recovered server at a member's address stops the ensemble.
+    AnyRecoveryStops,
     /// A server accepts votes and memberships from a different ensemble.
     ForeignListAdopted,
 }
@@ -348,6 +354,22 @@ pub const ALL: &[(PlantedBug, &str, &str)] = &[
         PlantedBug::CreateOvertaken,
         "create-overtaken",
         "a write overtakes a create that waits for a sync",
+    ),
+    (PlantedBug::StaleListCounts, "stale-list-counts", "a file that missed a reconfig undoes it"),
+    (
+        PlantedBug::MinorityReplacesVoters,
+        "minority-replaces-voters",
+        "the files of a minority replace the other voters",
+    ),
+    (
+        PlantedBug::ForeignListServes,
+        "foreign-list-serves",
+        "a server whose file describes another ensemble accepts clients",
+    ),
+    (
+        PlantedBug::LateReportCounts,
+        "late-report-counts",
+        "an edit that reaches the leader after a reconfig undoes it",
     ),
 ];
 

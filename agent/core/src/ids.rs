@@ -70,9 +70,10 @@ impl EnsembleId {
         EnsembleId { id: self.origin() << 64 | u128::from(random.max(1)), agreed: true }
     }
 
-    /// Returns whether it is certain that neither ensemble was recovered from the other.
-    pub(crate) fn is_unrelated_to(self, other: EnsembleId) -> bool {
-        self.origin() != 0 && other.origin() != 0 && self.origin() != other.origin()
+    /// Returns whether both IDs descend from the same ensemble, or `None` if either origin is
+    /// unknown.
+    pub(crate) fn shares_origin(self, other: EnsembleId) -> Option<bool> {
+        (self.origin() != 0 && other.origin() != 0).then(|| self.origin() == other.origin())
     }
 
     fn origin(self) -> u128 {
@@ -101,9 +102,10 @@ mod tests {
     fn a_recovery_is_unrelated_only_if_it_replaced_another_ensemble() {
         let [ours, other] = [1, 2].map(|origin| EnsembleId { id: origin << 64, agreed: true });
         let recovered_twice = ours.after_recovery(8).after_recovery(9);
-        assert!(recovered_twice.conflicts_with(ours) && !recovered_twice.is_unrelated_to(ours));
-        assert!(other.after_recovery(8).is_unrelated_to(ours));
-        assert!(!EnsembleId::default().after_recovery(8).is_unrelated_to(ours));
+        assert!(recovered_twice.conflicts_with(ours));
+        assert_eq!(recovered_twice.shares_origin(ours), Some(true));
+        assert_eq!(other.after_recovery(8).shares_origin(ours), Some(false));
+        assert_eq!(EnsembleId::default().after_recovery(8).shares_origin(ours), None);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! The liveness probe fails only if a restart could help. The readiness probe passes when clients
 //! can read and write through this server.
 
-use zk_core::replica::{DataProblem, ServerRole};
+use zk_core::replica::DataProblem;
 
 use crate::admin::queries::{QueryError, QueryHandle};
 use crate::admin::view::ServerView;
@@ -46,6 +46,7 @@ pub fn run_checks(view: &ServerView<'_>) -> Vec<HealthCheckResult> {
         check("history", false, trouble(DataProblem::Diverged)),
         check("repair", false, trouble(DataProblem::Repairing)),
         check("tree", false, trouble(DataProblem::WrongTree)),
+        check("membership", false, trouble(DataProblem::ForeignList)),
         check("quorum", false, quorum_failure(view)),
         check("disk", false, (!view.core.status().has_disk_space).then_some(disk_failure)),
         check("running", false, view.is_stopping.then(|| "the server is stopping".to_owned())),
@@ -53,7 +54,7 @@ pub fn run_checks(view: &ServerView<'_>) -> Vec<HealthCheckResult> {
 }
 
 fn quorum_failure(view: &ServerView<'_>) -> Option<String> {
-    if !matches!(view.core.role(), ServerRole::Looking | ServerRole::ReadOnly) {
+    if !view.lacks_quorum() {
         return None;
     }
 

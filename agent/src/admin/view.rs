@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use mio::net::TcpStream;
-use zk_core::replica::ServerRole;
+use zk_core::replica::{DataProblem, ServerRole};
 use zk_core::{LoadedState, Now, Replica};
 
 use crate::admin::info::ServerInfo;
@@ -69,6 +69,12 @@ impl ServerView<'_> {
         warnings.extend(crate::service::memory::tree_warning(self.core));
         warnings.extend(self.disk.snapshots.last_purge().obstacles.clone());
         warnings
+    }
+
+    /// Returns whether the server is a member that neither leads nor follows a quorum.
+    pub fn lacks_quorum(&self) -> bool {
+        matches!(self.core.role(), ServerRole::Looking | ServerRole::ReadOnly)
+            && !matches!(self.core.data_problem(), Some((DataProblem::ForeignList, _)))
     }
 
     /// Returns whether the server is serving clients, including in read-only mode.

@@ -147,9 +147,12 @@ pub(super) fn status_line(view: &ServerView<'_>, memory_percent: Option<u64>) ->
     let ServerView { core, clients, info, peers, now, .. } = view;
     let status = core.status();
     let role = core.role();
-    let lacks_quorum = matches!(role, ServerRole::Looking | ServerRole::ReadOnly);
+    let lacks_quorum = view.lacks_quorum();
     let role = match &info.ensemble {
         None => "Standalone".to_owned(),
+        Some(info) if role == ServerRole::Looking && !lacks_quorum => {
+            format!("Server {}", info.my_id)
+        }
         Some(info) => {
             let role = role_line(&role, info, now.mono_ms);
             format!("Server {} {role}", info.my_id)
@@ -178,6 +181,7 @@ pub(super) fn status_line(view: &ServerView<'_>, memory_percent: Option<u64>) ->
         None => tree_warning(core),
     };
     let trouble = core.data_problem().map(|(kind, reason)| match kind {
+        DataProblem::ForeignList => format!("REFUSING CLIENTS: {reason}"),
         DataProblem::Repairing => format!("REPAIRING: {reason}"),
         DataProblem::Diverged | DataProblem::WrongTree => format!("DIVERGED: {reason}"),
     });

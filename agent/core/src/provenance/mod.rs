@@ -84,8 +84,11 @@ pub struct StoredMembership {
     /// management may restore that file after reconfigs have changed every address, and this must
     /// not be mistaken for a move to other hosts.
     pub template: Option<EnsembleMembership>,
-    /// Whether the configuration file has a membership change that has not taken effect yet.
+    /// Whether the configuration file differs from the active membership and is not stale.
     pub edited: bool,
+    /// Whether an edit has left a quorum of the active voters out of the configuration file. A
+    /// server that starts with such a file refuses clients.
+    pub omits_quorum: bool,
     /// The voters that do not store a membership, because they run ZooKeeper or an earlier release.
     pub legacy_voters: BTreeSet<Sid>,
     /// The newest reconfig that another server has reported. This server may lead only if its

@@ -60,7 +60,8 @@ impl Replica {
         let ensemble = member.map(|member| {
             Box::new(EnsembleMember::new(&config, member, epochs, txn_cache, &mut pipeline, now))
         });
-        let clients = ClientManager::new(&config, now);
+        let is_refusing = ensemble.as_deref().is_some_and(EnsembleMember::refuses_clients);
+        let clients = ClientManager::new(&config, is_refusing, now);
         let metrics = CoreMetrics::default();
         Replica { config, pipeline, clients, ensemble, metrics }
     }

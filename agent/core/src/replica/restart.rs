@@ -137,6 +137,8 @@ impl Replica {
 
         if head.is_member != self.ensemble.is_some() {
             Err("the server has joined or left an ensemble".to_owned())
+        } else if self.ensemble.as_ref().is_some_and(|ensemble| ensemble.refuses_clients()) {
+            Err("the configuration file omits a quorum of the active voters".to_owned())
         } else if !is_same && !bugs::on(PlantedBug::AdoptedAbove) {
             Err(format!(
                 "the recovered data (zxid {loaded}) differs from the data served before the \

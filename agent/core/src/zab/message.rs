@@ -118,12 +118,32 @@ pub struct DigestComparison {
     pub difference: u64,
 }
 
+/// The meaning of the list in a learner's configuration file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ListStatus {
+    /// Whether the list differs from the learner's active membership and is not stale.
+    pub is_edit: bool,
+    /// The details of an edited or foreign list. Releases up to 0.1.1 neither send nor read them.
+    pub origin: Option<ListOrigin>,
+}
+
+/// The circumstances in which a server has loaded an edited or foreign list.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ListOrigin {
+    /// The version of the membership with which the server has compared the list.
+    pub version: i64,
+    /// Whether the voters were changed by a reload while the server accepted clients.
+    pub is_reloaded: bool,
+    /// Whether the server refuses clients because the list describes another ensemble.
+    pub is_foreign: bool,
+}
+
 /// A zk-agent extension message between a leader and a serving learner.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExtensionMessage {
     /// Tells the leader the membership in the learner's configuration file, and whether it is a
     /// pending edit.
-    ConfiguredMembership(String, bool),
+    ConfiguredMembership(String, ListStatus),
     /// Forwards a numbered operator command to the leader.
     Command(i64, LeaderCommand),
     /// Answers the operator command with the given number.
@@ -152,7 +172,12 @@ impl ExtensionMessage {
     /// sequence of numbers.
     pub fn encode(&self) -> Vec<u8> {
         let (kind, flag, text, numbers): (i32, bool, &str, Vec<i64>) = match self {
-            ExtensionMessage::ConfiguredMembership(text, edited) => (0, *edited, text, vec![]),
+            ExtensionMessage::ConfiguredMembership(text, status) => {
+                let numbers = status.origin.iter().flat_map(|origin| {
+                    [origin.version, origin.is_reloaded.into(), origin.is_foreign.into()]
+                });
+                (0, status.is_edit, text, numbers.collect())
+            }
             ExtensionMessage::Command(number, LeaderCommand::Status) => {
                 (1, false, "", vec![*number])
             }
@@ -208,7 +233,12 @@ impl ExtensionMessage {
         let numbers: Vec<i64> = std::iter::from_fn(|| reader.long("Message.number").ok()).collect();
 
         Ok(match (kind, &numbers[..]) {
-            (0, _) => ExtensionMessage::ConfiguredMembership(text, flag),
+            (0, numbers) => {
+                let origin = numbers.first_chunk().map(|&[version, reloaded, foreign]| {
+                    ListOrigin { version, is_reloaded: reloaded != 0, is_foreign: foreign != 0 }
+                });
+                ExtensionMessage::ConfiguredMembership(text, ListStatus { is_edit: flag, origin })
+            }
             (1, &[number]) => ExtensionMessage::Command(number, LeaderCommand::Status),
             (2, &[number, version]) => {
                 ExtensionMessage::Command(number, LeaderCommand::ChangeMembership { text, version })
@@ -238,4 +268,23 @@ impl ExtensionMessage {
 
 fn invalid(field: &'static str, value: i32) -> DecodeError {
     DecodeError::Value { field, value: value.into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::zab::packet::tests::hex;
+
+    #[test]
+    fn the_origin_of_a_list_follows_the_fields_that_earlier_releases_read() {
+        let origin = ListOrigin { version: 7, is_reloaded: false, is_foreign: true };
+        let numbers = "0000000000000007 0000000000000000 0000000000000001";
+        for (origin, suffix) in [(None, ""), (Some(origin), numbers)] {
+            let status = ListStatus { is_edit: true, origin };
+            let message = ExtensionMessage::ConfiguredMembership("a".to_owned(), status);
+            let bytes = hex(&format!("00000000 01 00000001 61 {suffix}"));
+            assert_eq!(message.encode(), bytes);
+            assert_eq!(ExtensionMessage::decode(&bytes).unwrap(), message);
+        }
+    }
 }

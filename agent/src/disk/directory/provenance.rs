@@ -11,6 +11,7 @@
 //! repaired_ms=1700000000000 optional        without_list=2 3
 //! dropped_epoch=6           optional        required=0x500000002  optional
 //!                                           template=LINES      optional
+//!                                           omits_quorum=1      optional
 //!
 //! LINES  = the lines of a membership, separated by tabs
 //! BRANCH = first zxid:previous zxid:parent epoch:ID, each a 64-bit hex number
@@ -153,6 +154,7 @@ pub fn encode_membership(list: &StoredMembership) -> EncodedFile {
         ("without_list", Some(without_list.join(" "))),
         ("required", (list.required != Zxid::ZERO).then(|| list.required.to_string())),
         ("template", list.template.as_ref().map(lines)),
+        ("omits_quorum", list.omits_quorum.then(|| "1".to_owned())),
     ];
     encode(MEMBERS, &fields)
 }
@@ -169,6 +171,7 @@ fn decode_membership(fields: &MetadataFields<'_>) -> Result<StoredMembership> {
         file: required("file")?,
         template: list("template")?,
         edited: fields.get("edited").is_some(),
+        omits_quorum: fields.get("omits_quorum").is_some(),
         legacy_voters: optional(fields, "without_list", sids)?.unwrap_or_default(),
         required: optional(fields, "required", parse_hex)?.map_or(Zxid::ZERO, Zxid),
     })
@@ -187,7 +190,7 @@ mod tests {
             standalone_after=0x500000017\nrepair=catching_up\nrepaired_ms=17\ndropped_epoch=6\n";
         let members = format!(
             "in_force={list}5\nfile={list}0\nproposed={list}9\nedited=1\nwithout_list=2 3\n\
-             required=0x5\ntemplate={list}0\n"
+             required=0x5\ntemplate={list}0\nomits_quorum=1\n"
         );
         let files = [(PROVENANCE, provenance), (MEMBERS, &members)].map(|(name, text)| {
             (name, append_checksum(format!("zk-agent {name}\nformat=1\n{text}")))

@@ -71,6 +71,8 @@ const OFF: ServiceMode = ServiceMode::Off { read_only_at_ms: None };
 #[derive(Debug)]
 pub struct ClientManager {
     service: ServiceMode,
+    /// Whether all clients are refused in every mode, because they expect another ensemble.
+    is_refusing: bool,
     /// The current hold. It exists only while the service is off.
     hold: Option<Box<hold::ClientHold>>,
     lease: lease::QuorumLease,
@@ -96,9 +98,10 @@ pub struct ClientManager {
 }
 
 impl ClientManager {
-    pub fn new(config: &Config, now: Now) -> ClientManager {
+    pub fn new(config: &Config, is_refusing: bool, now: Now) -> ClientManager {
         ClientManager {
             service: if config.ensemble.is_none() { ServiceMode::Full } else { OFF },
+            is_refusing,
             hold: None,
             lease: lease::QuorumLease::new(false, now.mono_ms),
             delayed: delayed_output::DelayedConnections::default(),
@@ -160,6 +163,16 @@ impl ClientManager {
         self.confirmed_syncs.clear();
         self.listings.clear();
         pipeline.forget_clients();
+    }
+
+    /// Starts or stops refusing all clients. When the refusal starts, all connections are closed.
+    pub fn set_refusing(&mut self, cx: &mut StepContext, is_refusing: bool) {
+        self.is_refusing = is_refusing;
+        if is_refusing {
+            for id in self.conns.ids() {
+                self.close(cx, id);
+            }
+        }
     }
 
     /// Starts the countdown to read-only mode, if that mode is enabled.

@@ -4,17 +4,21 @@
 //! In both cases, a server is trusted only after a [probe](super::probes) has reached it at its
 //! stored address.
 
+use std::net::IpAddr;
+
 use zk_wire::Zxid;
+use zk_wire::ensemble::is_wildcard;
 
 use super::context::{RoleContext, RoleResult, leave};
 use super::peers::PeerState;
 use super::probes::TAKEOVER_MS;
 use crate::bugs::{self, PlantedBug};
 use crate::effect::LogLevel;
-use crate::members::Sid;
+use crate::ids::PeerPort;
+use crate::members::{EnsembleMembership, Sid};
 use crate::provenance::ProcessIdentity;
 use crate::zab::election::ElectionState;
-use crate::zab::notification::NotificationTrailer;
+use crate::zab::notification::{self, NotificationTrailer};
 
 impl RoleContext<'_> {
     pub fn probe(&mut self, sid: Sid) {
@@ -120,13 +124,19 @@ impl RoleContext<'_> {
     /// recovery.
     pub fn check_for_recovery(&mut self) -> RoleResult {
         let before = self.peers.provenance.replaced_by();
-        let mut answers = self.peers.voting.probes.answers().iter();
-        let recovered = answers.find(|(sid, answer)| {
-            self.predates(answer.trailer.recovery)
-                && !answer.trailer.ensemble_id.is_unrelated_to(self.peers.id)
-                && (answer.state != ElectionState::Looking || before == Some(**sid))
-        });
-        let recovered = recovered.map(|(sid, _)| *sid);
+        let mut recovered = None;
+        for (sid, answer) in self.peers.voting.probes.answers() {
+            if !self.predates(answer.trailer.recovery) {
+                continue;
+            }
+            if !self.peers.is_successor(*sid, &answer.payload) {
+                if answer.at_ms == self.now_ms() {
+                    self.peers.provenance.on_unrelated_recovery(&mut self.cx, *sid);
+                }
+            } else if answer.state != ElectionState::Looking || before == Some(*sid) {
+                recovered.get_or_insert(*sid);
+            }
+        }
         if recovered == before || bugs::on(PlantedBug::RecoveryIgnored) {
             return Ok(());
         }
@@ -136,6 +146,74 @@ impl RoleContext<'_> {
         match recovered {
             Some(_) => leave("the ensemble was recovered without this server"),
             None => leave("the recovery was discarded"),
+        }
+    }
+}
+
+impl PeerState {
+    /// Returns whether the recovery in a notification from the address of member `sid` has replaced
+    /// this ensemble. The address may instead have been reused by an unrelated server.
+    pub fn is_successor(&self, sid: Sid, payload: &[u8]) -> bool {
+        let trailer = NotificationTrailer::decode(payload).unwrap_or_default();
+        let shares_origin = trailer.ensemble_id.shares_origin(self.id);
+        let is_successor = shares_origin.unwrap_or_else(|| {
+            // Releases without a process ID do not send their server ID either.
+            let sender = (trailer.process.id != 0).then_some(trailer.sid);
+            let addresses = self.known().addresses(sid, PeerPort::Election);
+            notification::config(payload)
+                .and_then(|text| EnsembleMembership::parse(text).ok())
+                .is_some_and(|theirs| claims_identity(&theirs, sender, sid, &addresses))
+        });
+        is_successor || bugs::on(PlantedBug::AnyRecoveryStops)
+    }
+}
+
+/// Returns whether the line of `sender` in its membership `theirs` describes member `sid`, which has
+/// the given election addresses. If the sender is unknown, any line may do so.
+///
+/// A host name is enough, because a recovery may renumber the hosts. An IP address can pass to an
+/// unrelated host and a wildcard fits every host, so both also need the same server ID.
+fn claims_identity(
+    theirs: &EnsembleMembership,
+    sender: Option<Sid>,
+    sid: Sid,
+    addresses: &[(String, u16)],
+) -> bool {
+    let is_claim = |line_sid: Sid, (host, port): &(String, u16)| {
+        let is_known = addresses.iter().any(|(known_host, known_port)| {
+            port == known_port && (host.eq_ignore_ascii_case(known_host) || is_wildcard(host))
+        });
+        is_known && (line_sid == sid || host.parse::<IpAddr>().is_err())
+    };
+    theirs.servers.iter().any(|(line_sid, line)| {
+        sender.is_none_or(|sender| sender == *line_sid)
+            && line.election.iter().any(|address| is_claim(*line_sid, address))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_identifies_a_member_but_an_ip_address_also_needs_its_id() {
+        let parse = |text: String| EnsembleMembership::parse(&text).unwrap();
+        for (stored_host, sender, address, expected) in [
+            ("zk3", 7, "ZK3:1:2", true),
+            ("zk3", 3, "other:1:2", false),
+            ("zk3", 3, "zk3:1:9", false),
+            ("zk3", 3, "0.0.0.0:1:2", true),
+            ("zk3", 7, "0.0.0.0:1:2", false),
+            ("10.0.0.3", 3, "10.0.0.3:1:2", true),
+            ("10.0.0.3", 7, "10.0.0.3:1:2", false),
+            ("[fd00::3]", 3, "[fd00::3]:1:2", true),
+            ("[fd00::3]", 7, "[fd00::3]:1:2", false),
+        ] {
+            let stored = parse(format!("server.3={stored_host}:1:2"));
+            let theirs = parse(format!("server.{sender}={address}"));
+            let claims = |sender| claims_identity(&theirs, sender, 3, &stored.servers[&3].election);
+            let actual = [Some(sender), None, Some(9)].map(claims);
+            assert_eq!(actual, [expected, expected, false], "server.{sender}={address}");
         }
     }
 }

@@ -92,7 +92,10 @@ impl EnsembleMember {
             &mut RoleContext { cx: cx.reborrow(), peers: &mut self.peers, pipeline, clients };
         let has_stopped = matches!(event, Event::Stopped | Event::HandingOver);
         replica.peers.members.save_if_changed(&mut replica.cx);
+        let list_status = replica.peers.members.list_status();
+        let is_reload = matches!(event, Event::MembershipReloaded { .. });
         let result = self.role.on_event(replica, event);
+        self.role.publish_list(replica, list_status, is_reload);
 
         if replica.clients.are_served() {
             // A commit floor beyond the durable log would look like data loss after a power
@@ -160,8 +163,14 @@ impl EnsembleMember {
         self.peers.epochs.saved.current
     }
 
+    /// Returns whether the configuration file describes another ensemble.
+    pub fn refuses_clients(&self) -> bool {
+        self.peers.members.refuses_clients()
+    }
+
     pub fn role(&self, clients: &ClientManager) -> ServerRole {
         match &self.role {
+            _ if self.refuses_clients() => ServerRole::Looking,
             _ if clients.are_read_only() => ServerRole::ReadOnly,
             _ if !clients.are_served() => ServerRole::Looking,
             MemberRole::Leading(leader) => ServerRole::Leading(leader.status(&self.peers)),
@@ -234,13 +243,22 @@ impl EnsembleMember {
                 "digest mismatch: this server's tree is not the leader's; unless it repairs \
                  itself, find out which is right, and run `zkctl cluster replace` on the other",
             ),
+            // Until the server has a leader, its stored membership may simply be out of date.
+            _ if self.refuses_clients() && self.phase() == ZabPhase::Broadcast => {
+                return Some((DataProblem::ForeignList, self.peers.members.warning()?));
+            }
             _ => return None,
         };
         Some((problem, text.to_owned()))
     }
 
     pub fn warnings(&self, now: Now) -> Vec<String> {
-        self.peers.provenance.warnings(now).chain(self.peers.members.warning()).collect()
+        let mut warnings = Vec::from_iter(self.peers.provenance.warnings(now));
+        warnings.extend(self.peers.members.warning());
+        if let MemberRole::Leading(leader) = &self.role {
+            warnings.extend(leader.edit_waits().iter().cloned());
+        }
+        warnings
     }
 
     pub fn command_result(&self, number: i64) -> Option<&LeaderCommandResult> {

@@ -82,6 +82,8 @@ pub struct JoinAttempts {
     /// The time at which this server left its role for a routine reason. It is cleared when the
     /// server serves again or logs a warning.
     pub left_ms: Option<i64>,
+    /// The time at which this server last passed on its leadership because it refuses clients.
+    pub yielded_ms: Option<i64>,
     /// The leader whose snapshot is being written to disk.
     pub snapshot_sender: Option<Sid>,
     /// Whether the next leader must send a snapshot because the log could not be truncated.

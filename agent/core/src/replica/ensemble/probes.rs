@@ -36,12 +36,14 @@ struct ServerIdClaimant {
     is_reported: bool,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct ProbeAnswer {
     pub state: ElectionState,
     /// The trailer of the answer, or the default value if the server sent none.
     pub trailer: NotificationTrailer,
-    at_ms: i64,
+    /// The complete notification.
+    pub payload: Vec<u8>,
+    pub at_ms: i64,
 }
 
 #[derive(Debug, Default)]
@@ -130,7 +132,9 @@ impl AddressProbes {
     pub fn on_answer(&mut self, sid: Sid, payload: &[u8], cluster: EnsembleId, at_ms: i64) {
         if let Some(received) = notification::decode(sid, payload) {
             let trailer = NotificationTrailer::decode(payload).unwrap_or_default();
-            self.answers.insert(sid, ProbeAnswer { state: received.state, trailer, at_ms });
+            let payload = payload.to_vec();
+            self.answers
+                .insert(sid, ProbeAnswer { state: received.state, trailer, payload, at_ms });
             // After a move, the old address may belong to another member or to another ensemble.
             if trailer.process.id != 0
                 && trailer.sid == sid

@@ -15,6 +15,8 @@ use crate::time::Now;
 const FLOOR_PAUSE_MS: i64 = 5_000;
 /// How long a warning about the data remains visible.
 const WARNING_MS: i64 = REPAIR_PAUSE_MS;
+/// How long the warning about an unrelated recovered server outlasts its latest answer.
+const UNRELATED_RECOVERY_MS: i64 = 60_000;
 
 #[derive(Debug)]
 pub struct ProvenanceState {
@@ -30,6 +32,8 @@ pub struct ProvenanceState {
     replaced_by: Option<Sid>,
     /// The latest warning and its expiry time.
     warning: Option<(String, i64)>,
+    /// The warning about an unrelated server at a member's address, and its expiry time.
+    unrelated_recovery: Option<(String, i64)>,
 }
 
 impl ProvenanceState {
@@ -42,6 +46,7 @@ impl ProvenanceState {
             diverged: None,
             replaced_by: None,
             warning: None,
+            unrelated_recovery: None,
         }
     }
 
@@ -130,33 +135,36 @@ impl ProvenanceState {
         self.set_diverged(cx, reason);
     }
 
-    /// Returns whether this server's history predates a recovery, and reports the problem if it
-    /// does.
+    /// Reports that the ensemble was recovered without this server.
     ///
     /// `last` is the server's last transaction, or the first zxid of its current epoch if that is
     /// later.
-    pub fn check_predates_recovery(
-        &mut self,
-        cx: &mut StepContext,
-        last: Zxid,
-        recovery: Zxid,
-    ) -> bool {
+    pub fn on_recovery_missed(&mut self, cx: &mut StepContext, last: Zxid) {
         let last = last.max(self.floor());
-        let predates = self.predates_recovery(last, recovery);
-        if predates {
-            let reason = format!(
-                "the ensemble was recovered without this server, whose history ends at {last}, so \
-                 it keeps its files and does not join; to set them aside, run `zkctl cluster init` \
-                 here with the new hosts, or `zkctl cluster join --set-aside` if this host is not \
-                 among them"
-            );
-            self.set_diverged(cx, reason);
-        }
-        predates
+        let reason = format!(
+            "the ensemble was recovered without this server, whose history ends at {last}, so it \
+             keeps its files and does not join; to set them aside, run `zkctl cluster init` here \
+             with the new hosts, or `zkctl cluster join --set-aside` if this host is not among them"
+        );
+        self.set_diverged(cx, reason);
     }
 
-    /// Returns whether a history that ends at `last` predates a recovery, without reporting
-    /// anything.
+    /// Warns that a recovered server of another ensemble runs at the address of member `sid`.
+    pub fn on_unrelated_recovery(&mut self, cx: &mut StepContext, sid: Sid) {
+        let now_ms = cx.now.mono_ms;
+        let text = format!(
+            "a restored or recovered server answers at the address of server {sid}, but is ignored \
+             because it appears to belong to another ensemble; correct the address or remove \
+             server {sid}. If that ensemble replaces this one, stop this server, or run `zkctl \
+             cluster join --set-aside` here"
+        );
+        if self.unrelated_recovery.as_ref().is_none_or(|(_, until_ms)| now_ms >= *until_ms) {
+            cx.log(LogLevel::Warn, format!("election: recovery_ignored reason=\"{text}\""));
+        }
+        self.unrelated_recovery = Some((text, now_ms + UNRELATED_RECOVERY_MS));
+    }
+
+    /// Returns whether a history that ends at `last` predates a recovery.
     pub fn predates_recovery(&self, last: Zxid, recovery: Zxid) -> bool {
         let last = last.max(self.floor());
         Zxid::ZERO < last && last < recovery
@@ -220,10 +228,10 @@ impl ProvenanceState {
 
     pub fn warnings(&self, now: Now) -> impl Iterator<Item = String> {
         let mut warnings = Vec::new();
-        if let Some((text, until_ms)) = &self.warning
-            && now.mono_ms < *until_ms
-        {
-            warnings.push(text.clone());
+        for (text, until_ms) in self.warning.iter().chain(&self.unrelated_recovery) {
+            if now.mono_ms < *until_ms {
+                warnings.push(text.clone());
+            }
         }
         if self.repair().is_none() && self.provenance.was_repaired_recently(now.wall_ms) {
             warnings.push(String::from(

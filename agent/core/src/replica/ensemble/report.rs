@@ -27,6 +27,8 @@ pub enum DataProblem {
     Repairing,
     /// The member's tree digest differs from the leader's.
     WrongTree,
+    /// The configuration file describes a different ensemble than the data belongs to.
+    ForeignList,
 }
 
 /// The status of a learner, as seen by its leader.

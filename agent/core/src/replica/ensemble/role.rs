@@ -22,7 +22,7 @@ use crate::replica::clients::LeaderContact;
 use crate::replica::clients::forwarded::ForwardedWrites;
 use crate::replica::pipeline::CommitPipeline;
 use crate::zab::election::{ElectionCandidate, ElectionState};
-use crate::zab::message::ExtensionMessage;
+use crate::zab::message::{ExtensionMessage, ListStatus};
 use crate::zab::notification::{self, NotificationTrailer};
 
 /// The maximum number of quorum port connections that can wait for this server to become the
@@ -82,7 +82,7 @@ impl MemberRole {
                 Ok(())
             }
             Event::LeaderCommand { number, order } => self.on_order(replica, number, order),
-            Event::MembershipReloaded { members } => self.on_file_read(replica, members),
+            Event::MembershipReloaded { members } => MemberRole::on_file_read(replica, members),
             Event::Stopped => {
                 replica.clients.stop_serving(&mut replica.cx, replica.pipeline);
                 leave("this server is stopping")
@@ -117,19 +117,40 @@ impl MemberRole {
         }
     }
 
-    fn on_file_read(&mut self, replica: &mut RoleContext, file: &EnsembleMembership) -> RoleResult {
+    fn on_file_read(replica: &mut RoleContext, file: &EnsembleMembership) -> RoleResult {
         let before = replica.peers.known().committed.clone();
         replica.peers.members.on_file_read(&mut replica.cx, &mut replica.peers.voting, file);
         if before != replica.peers.known().committed {
             replica.update_config_znode();
         }
-        if let MemberRole::Learning(learner) = self {
-            learner.send_file(replica);
-        }
         if !before.same_roles(&replica.peers.known().committed) {
             return leave("the membership was edited while the ensemble was still forming");
         }
         Ok(())
+    }
+
+    /// Informs the client layer and the leader if an event has changed the meaning of this server's
+    /// list, whose status was `before`.
+    pub fn publish_list(&self, replica: &mut RoleContext, before: ListStatus, is_reload: bool) {
+        let status = replica.peers.members.list_status();
+        if status == before && !is_reload {
+            return;
+        }
+
+        let was_refusing = before.origin.is_some_and(|origin| origin.is_foreign);
+        let is_refusing = replica.peers.members.refuses_clients();
+        if is_refusing != was_refusing {
+            replica.clients.set_refusing(&mut replica.cx, is_refusing);
+            if let Some(warning) = replica.peers.members.warning().filter(|_| is_refusing) {
+                replica.cx.log(LogLevel::Warn, format!("ensemble: note {warning}"));
+            }
+        }
+        // The end of an edit needs no report, because the leader ignores edits of older versions.
+        if (is_reload || was_refusing || status.origin.is_some())
+            && let MemberRole::Learning(learner) = self
+        {
+            learner.send_file(replica);
+        }
     }
 
     /// Handles a timer tick or the completion of a disk or network operation.
@@ -329,7 +350,12 @@ impl MemberRole {
         // A looking server ignores votes and memberships from a different history. A server that
         // has a leader still replies, so that the sender learns why it cannot join.
         if matches!(self, MemberRole::Looking) {
-            if peers.provenance.check_predates_recovery(cx, history_end, origin.recovery) {
+            if peers.provenance.predates_recovery(history_end, origin.recovery) {
+                if peers.is_successor(from, payload) {
+                    peers.provenance.on_recovery_missed(cx, history_end);
+                } else {
+                    peers.provenance.on_unrelated_recovery(cx, from);
+                }
                 return Ok(());
             }
             if is_foreign {

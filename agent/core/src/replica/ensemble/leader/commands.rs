@@ -1,12 +1,8 @@
 //! Carries out membership changes and leadership transfers for operators.
-//!
-//! An operator requests a membership change either with a command or by editing the members'
-//! configuration files.
 
 use zk_wire::ensemble::{Ensemble, MembershipRules};
 
 use super::admission::is_active;
-use super::learner_handler::LearnerStage;
 use super::{Leader, LeaderHandle, LearnerHandler};
 use crate::effect::LogLevel;
 use crate::leader_command::{LeaderCommand, LeaderCommandResult};
@@ -20,33 +16,9 @@ use crate::zab::message::ExtensionMessage;
 /// that is merely behind keeps storing proposals, so a backlog alone never exceeds this limit.
 const DISK_STALL_MS_MAX: i64 = 2_000;
 
-/// The membership in a learner's configuration file, as reported by that learner.
-#[derive(Debug, Default)]
-pub(super) struct ReportedMembership {
-    members: Option<EnsembleMembership>,
-    /// Whether the file contains an edit that is waiting for a reconfig.
-    has_edit: bool,
-}
-
-impl ReportedMembership {
-    pub fn new(members: EnsembleMembership, has_edit: bool) -> ReportedMembership {
-        ReportedMembership { members: Some(members), has_edit }
-    }
-
-    /// Returns the membership, which a learner only reports once it is serving and is not repairing
-    /// itself.
-    pub fn members(&self) -> Option<&EnsembleMembership> {
-        self.members.as_ref()
-    }
-
-    pub fn clear_edit(&mut self) {
-        self.has_edit = false;
-    }
-}
-
 /// Returns whether a learner is up to date, responsive, storing proposals and free of digest
 /// mismatches.
-fn is_healthy(replica: &RoleContext, learner: &LearnerHandler) -> bool {
+pub(super) fn is_healthy(replica: &RoleContext, learner: &LearnerHandler) -> bool {
     let waiting_since_ms = learner.awaited_ack.map(|awaited| awaited.progress_ms);
     learner.is_settled()
         && !learner.digest.has_mismatch()
@@ -119,7 +91,11 @@ impl Leader {
         self.change_members(replica, next)
     }
 
-    fn change_members(&mut self, replica: &mut RoleContext, next: Ensemble) -> Result<(), String> {
+    pub(super) fn change_members(
+        &mut self,
+        replica: &mut RoleContext,
+        next: Ensemble,
+    ) -> Result<(), String> {
         self.check_idle(replica)?;
         if let Some(sid) = replica.peers.members.legacy_voter() {
             return Err(format!(
@@ -146,70 +122,6 @@ impl Leader {
         Ok(())
     }
 
-    /// Returns the membership that a voter's edited configuration file asks for.
-    ///
-    /// Removed voters are not asked for their agreement, so an edit that removes voters is only
-    /// accepted from the process at the voter's stored address.
-    fn pending_edit<'a>(
-        replica: &mut RoleContext,
-        learner: &'a LearnerHandler,
-    ) -> Option<&'a EnsembleMembership> {
-        let active = &replica.peers.known().committed;
-        if !learner.file.has_edit || !active.is_voter(learner.sid) {
-            return None;
-        }
-        let edit = learner.file.members().filter(|file| !replica.peers.members.supersedes(file))?;
-        let keeps_voters = active.voters().all(|sid| edit.is_voter(sid));
-        (keeps_voters || replica.confirm_address(learner.sid, learner.process)).then_some(edit)
-    }
-
-    /// Starts the reconfig that a voter's edited file asks for, once the new voters are following
-    /// and their files agree with it.
-    pub(super) fn apply_file_edits(&mut self, replica: &mut RoleContext) {
-        let edits = Vec::from_iter(
-            self.learners.values().filter_map(|learner| Leader::pending_edit(replica, learner)),
-        );
-        let members = &replica.peers.members;
-        let known = members.known();
-        let is_agreed = |edit: &&EnsembleMembership| {
-            // A joining server does not have a file with the current version yet.
-            let file_agrees = |sid, file: &EnsembleMembership| {
-                file.same_quorums(edit)
-                    && !(known.committed.is_voter(sid) && members.supersedes(file))
-            };
-            let agrees = |learner: &LearnerHandler| match learner.file.members() {
-                _ if learner.stage == LearnerStage::Connected || !edit.is_voter(learner.sid) => {
-                    true
-                }
-                Some(file) => file_agrees(learner.sid, file),
-                None => learner.is_settled(),
-            };
-            let leader_agrees = !edit.is_voter(self.me) || file_agrees(self.me, members.file());
-            let follows = |sid| {
-                self.learners
-                    .values()
-                    .any(|learner| learner.sid == sid && is_healthy(replica, learner))
-            };
-            // Every added voter must be running. If two of five voters had never started, the
-            // ensemble could not tolerate a failure.
-            edit.voters().all(|sid| known.committed.is_voter(sid) || follows(sid))
-                && !edit.same_roles(&known.committed)
-                && leader_agrees
-                && self.learners.values().all(agrees)
-        };
-
-        let agreed = known.edited.iter().chain(edits).filter(is_agreed);
-        let agreed: Vec<_> =
-            agreed.flat_map(|edit| Ensemble::parse(&edit.text, &LENIENT_RULES)).collect();
-        // A rejected change is retried later. Until then, the server with the edited file shows a
-        // warning.
-        for next in agreed {
-            if self.change_members(replica, next).is_ok() {
-                break;
-            }
-        }
-    }
-
     /// Raises the version of the active membership above a learner's stale `version`.
     ///
     /// If this leader's history is already past that zxid, the learner's membership dates from
@@ -226,7 +138,7 @@ impl Leader {
         }
     }
 
-    fn check_successor(&self, replica: &RoleContext, sid: Sid) -> Result<(), String> {
+    pub(super) fn check_successor(&self, replica: &RoleContext, sid: Sid) -> Result<(), String> {
         self.check_idle(replica)?;
         let electorate = replica.peers.electorate();
         let successor = self.learners.values().find(|learner| learner.sid == sid);

@@ -18,6 +18,7 @@ mod sync_progress;
 mod snapshot_rotation;
 mod reconfig;
 mod commands;
+mod file_edits;
 mod digests;
 mod requests;
 mod session_resumption;
@@ -78,6 +79,8 @@ pub struct Leader {
     rollover: Option<rollover::EpochRollover>,
     empty_disks: lineage::EmptyDiskTracker,
     repairs: digests::RepairPacing,
+    /// The reasons why edited configuration files have not been applied yet.
+    edit_waits: BTreeSet<String>,
     resumes: session_resumption::SessionResumeTracker,
 }
 
@@ -114,7 +117,7 @@ pub struct LearnerHandler {
     traffic: learner_handler::LearnerTraffic,
     pings: pings::PingState,
     ensemble_id: admission::EnsembleIdState,
-    file: commands::ReportedMembership,
+    file: file_edits::ReportedMembership,
     digest: digests::DigestCheck,
     resumes: session_resumption::SessionResumeState,
 }
@@ -140,7 +143,7 @@ impl LearnerHandler {
             traffic: learner_handler::LearnerTraffic::default(),
             pings: pings::PingState::new(deadline_tick, now_ms),
             ensemble_id: admission::EnsembleIdState::new(None),
-            file: commands::ReportedMembership::default(),
+            file: file_edits::ReportedMembership::default(),
             digest: digests::DigestCheck::default(),
             resumes: session_resumption::SessionResumeState::default(),
         }
@@ -187,6 +190,7 @@ impl Leader {
             commits: broadcast::CommitState::new(),
             log_failures: sync_from_log::LogReadFailures::NONE,
             rollover: None,
+            edit_waits: BTreeSet::new(),
             empty_disks: lineage::EmptyDiskTracker::default(),
             repairs: digests::RepairPacing::new(now_ms),
             resumes: session_resumption::SessionResumeTracker::new(
@@ -421,9 +425,11 @@ impl Leader {
         message: ExtensionMessage,
     ) -> PacketResult {
         match message {
-            ExtensionMessage::ConfiguredMembership(text, has_edit) => {
+            ExtensionMessage::ConfiguredMembership(text, status) => {
+                let version = replica.peers.known().committed.version;
                 let members = membership::parse(text.as_bytes())?;
-                self.learner_mut(peer).file = commands::ReportedMembership::new(members, has_edit);
+                self.learner_mut(peer).file =
+                    file_edits::ReportedMembership::new(members, status, version);
             }
             ExtensionMessage::Command(number, order) => {
                 self.on_command(replica, &order, |replica, answer| {

@@ -216,6 +216,7 @@ impl Leader {
                 self.agree_on_id(replica);
                 self.warn_of_empty_quorum(replica);
                 self.apply_file_edits(replica);
+                self.yield_to_serving_voter(replica)?;
                 self.probe_missing_voters(replica);
                 self.compare_trees(replica)?;
             }

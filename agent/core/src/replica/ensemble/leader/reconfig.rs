@@ -65,9 +65,8 @@ impl Leader {
         self.apply(replica);
 
         let roles_change = !next.same_roles(&replica.peers.known().committed);
-        for learner in self.learners.values_mut() {
-            learner.file.clear_edit();
-            if roles_change {
+        if roles_change {
+            for learner in self.learners.values_mut() {
                 learner.on_roles_changed(&next, !replica.cx.config.reconfig_enabled);
             }
         }

@@ -32,11 +32,8 @@ impl Learner {
     pub fn send_file(&self, replica: &mut RoleContext) {
         if replica.peers.provenance.repair().is_none() {
             let text = replica.peers.members.file().text.clone();
-            let known = replica.peers.known();
-            self.send_message(
-                replica,
-                &ExtensionMessage::ConfiguredMembership(text, known.edited.is_some()),
-            );
+            let status = replica.peers.members.list_status();
+            self.send_message(replica, &ExtensionMessage::ConfiguredMembership(text, status));
         }
     }
 

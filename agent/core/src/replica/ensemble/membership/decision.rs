@@ -29,7 +29,7 @@ pub enum ConfigVersionComparison {
     /// A later reconfig wrote the file.
     Newer,
     Current,
-    /// `reconfigEnabled` is set, and a reconfig has replaced the membership in the file.
+    /// `reconfigEnabled` is set, and the file is an old dynamic file or a stale template.
     Superseded,
 }
 
@@ -71,8 +71,6 @@ pub struct MembershipComparison {
 pub enum MemberRolesSource {
     File,
     Stored,
-    /// The stored roles apply until the leader has carried out a reconfig to the roles in the file.
-    StoredUntilReconfig,
 }
 
 /// The source from which the members' addresses are taken.
@@ -108,8 +106,7 @@ pub fn decide(facts: MembershipComparison) -> MembershipDecision {
         (Startup, _, Newer, _) => MemberRolesSource::File,
         (Startup, Outdated, _, _) => MemberRolesSource::File,
         (Startup, Mixed, _, Edited | Wider) => MemberRolesSource::File,
-        (_, _, _, Edited) => MemberRolesSource::StoredUntilReconfig,
-        (_, _, _, Same | Wider | Narrower) => MemberRolesSource::Stored,
+        (_, _, _, _) => MemberRolesSource::Stored,
     };
     let addresses = match (roles, facts.read_at, facts.hosts, facts.age) {
         (MemberRolesSource::File, _, _, _) => MemberAddressSource::FileOnly,
@@ -183,10 +180,7 @@ mod tests {
                 Startup => facts.stored == Binding && facts.age == Current,
                 Reload => facts.stored != Absent && facts.age != Superseded,
             },
-            |facts, decision| match facts.roles {
-                Edited => decision.roles == MemberRolesSource::StoredUntilReconfig,
-                _ => decision.roles == MemberRolesSource::Stored,
-            },
+            |_, decision| decision.roles == MemberRolesSource::Stored,
         );
     }
 

@@ -1,13 +1,10 @@
 //! Compares the configuration file with the stored membership, and applies the decision table.
 
-use std::collections::BTreeMap;
-
-use zk_wire::Zxid;
-
 use super::decision::{
     ConfigReadTrigger, ConfigVersionComparison, MemberAddressSource, MemberHostsComparison,
     MemberRolesComparison, MemberRolesSource, MembershipComparison, StoredMembershipTrust, decide,
 };
+use super::list::ListEvent;
 use super::{MembershipSource, MembershipState};
 use crate::bugs::{self, PlantedBug};
 use crate::members::{EnsembleMembership, MemberEntry, Sid};
@@ -22,7 +19,13 @@ impl MembershipState {
     ) -> EnsembleMembership {
         let facts = self.facts(&file, read_at);
         let decision = decide(facts);
-        let previous = std::mem::replace(&mut self.file, file);
+        self.track_voter_edit(&file, read_at);
+        self.track_staleness(ListEvent::Read(&file));
+        // A regenerated template differs from a dynamic file even if nobody has edited it.
+        let template =
+            self.template.clone().filter(|_| file.version == 0 && self.is_reconfigured());
+        let previous = template.unwrap_or_else(|| self.file.clone());
+        self.file = file;
         self.remember_template();
 
         let file = &self.file;
@@ -36,19 +39,6 @@ impl MembershipState {
         };
 
         self.may_be_copy |= decision.may_be_copy && file.is_voter(self.me);
-        self.is_file_ignored = facts.age == ConfigVersionComparison::Superseded
-            && file.version == 0
-            && !file.same_servers(&known.committed);
-        known.edited =
-            (decision.roles == MemberRolesSource::StoredUntilReconfig).then(|| file.clone());
-        // A superseded file may name a host that is still running although a reconfig has replaced
-        // it.
-        known.configured = match facts.age {
-            ConfigVersionComparison::Superseded => BTreeMap::new(),
-            ConfigVersionComparison::Current | ConfigVersionComparison::Newer => {
-                file.servers.clone()
-            }
-        };
         if decision.roles != MemberRolesSource::File || facts.hosts == MemberHostsComparison::Other
         {
             known.proposed = known.proposed.as_ref().map(readdress);
@@ -58,9 +48,7 @@ impl MembershipState {
             // The version must not decrease, or a stale member's membership would appear to be
             // newer.
             MemberRolesSource::File => file.with_version(file.version.max(known.committed.version)),
-            MemberRolesSource::Stored | MemberRolesSource::StoredUntilReconfig => {
-                readdress(&known.committed)
-            }
+            MemberRolesSource::Stored => readdress(&known.committed),
         }
     }
 
@@ -68,15 +56,6 @@ impl MembershipState {
         if self.is_dynamic && self.file.version == 0 {
             self.template = Some(self.file.clone());
         }
-    }
-
-    /// Returns whether `reconfigEnabled` is set and a reconfig has replaced the membership in
-    /// `file`.
-    pub fn supersedes(&self, file: &EnsembleMembership) -> bool {
-        let active = &self.known.committed;
-        self.is_dynamic
-            && file.version < active.version
-            && (file.version > 0 || active.reconfig_zxid() != Zxid::ZERO)
     }
 
     pub(super) fn facts(
@@ -159,6 +138,8 @@ impl MembershipState {
 
 #[cfg(test)]
 mod tests {
+    use zk_wire::Zxid;
+
     use super::*;
     use crate::config::EnsembleConfig;
     use crate::ids::{PeerPort, StoredEpochs};
@@ -179,6 +160,7 @@ mod tests {
             file: on_hosts(stored).with_version(i64::from(is_dynamic) * 0x1_0000_0005),
             template: is_dynamic.then(|| on_hosts("old1 old2 old3")),
             edited: false,
+            omits_quorum: false,
             legacy_voters: Default::default(),
             required: Zxid::ZERO,
         };

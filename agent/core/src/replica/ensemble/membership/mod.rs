@@ -6,8 +6,10 @@
 //! fails, when the next leader that has it is established.
 
 mod decision;
+mod list;
 mod file;
 mod stored;
+mod warning;
 
 use std::collections::BTreeSet;
 
@@ -23,6 +25,8 @@ use crate::replica::pipeline::CommitPipeline;
 use crate::request::prepare::CONFIG_PATH;
 use crate::time::Now;
 use crate::zab::notification::{self, NotificationTrailer};
+
+use list::{ListEvent, QuorumOmission};
 
 /// The origin of the active membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,9 +74,13 @@ pub struct MembershipState {
     /// Whether this server may be running on a copy of a member's data. It is cleared once the
     /// server has a leader.
     may_be_copy: bool,
-    /// Whether the file is ignored because it has no version and differs from the result of a
-    /// reconfig.
-    is_file_ignored: bool,
+    /// Whether the server has written the active membership to a dynamic file since it read `file`.
+    is_file_rewritten: bool,
+    /// Whether the latest edit of the voters arrived by a reload while clients were not refused.
+    is_reloaded: bool,
+    omission: QuorumOmission,
+    /// Whether the list describes another ensemble.
+    refuses_clients: bool,
     /// The newest reconfig that another server has reported. This server can only lead if its
     /// history reaches this zxid.
     required: Zxid,
@@ -192,16 +200,7 @@ impl MembershipState {
         let members = self.localized(members);
         let was_observer = self.is_observer();
         cx.log(LogLevel::Info, format!("{CONFIGURATION_IN_FORCE} version={:x}", members.version));
-        // An older edit must not undo this change.
-        if self.is_dynamic && members.reconfig_zxid() != Zxid::ZERO {
-            // The server is about to rewrite its dynamic configuration file.
-            self.known.edited = None;
-            self.known.configured.clear();
-            self.is_file_ignored = false;
-        } else if !members.same_roles(&self.known.committed) {
-            self.known.edited = None;
-        }
-
+        self.track_staleness(ListEvent::Activated(&members));
         let before = self.replace(cx, voting, members);
         if before.same_servers(&self.known.committed) {
             return false;
@@ -261,11 +260,7 @@ impl MembershipState {
             return false;
         }
 
-        // If a server starts without data, a differing file does not count as an edit.
-        let is_edit = self.source == MembershipSource::Data
-            && !self.file.same_roles(&members)
-            && !self.supersedes(&self.file);
-        self.known.edited = is_edit.then(|| self.file.clone());
+        self.track_staleness(ListEvent::Corrected);
         self.replace(cx, voting, self.localized(members));
         true
     }
@@ -280,15 +275,26 @@ impl MembershipState {
         let before = std::mem::replace(&mut self.known.committed, members);
         let members = &self.known.committed;
         self.known.proposed.take_if(|next| next.version <= members.version);
+
+        let is_newer = members.version > before.version;
+        let is_member = members.servers.contains_key(&self.me);
+        self.was_member |= is_newer && is_member;
+        if is_newer && is_member && !before.servers.contains_key(&self.me) {
+            self.omission = QuorumOmission::None;
+        }
+        let writes_file = self.was_member && is_newer && self.is_dynamic;
+        // A foreign list stays in the file, so that the server still refuses after a restart.
+        self.is_file_rewritten |= writes_file && !self.refuses_clients;
+        self.compare_list();
+        let kept = writes_file && !self.refuses_clients;
+        self.is_file_rewritten |= kept;
+
         self.save(cx);
         self.announce(voting);
+        let members = &self.known.committed;
         if *members == before {
             return before;
         }
-
-        let is_newer = members.version > before.version;
-        self.was_member |= is_newer && members.servers.contains_key(&self.me);
-        let kept = self.was_member && is_newer && self.is_dynamic;
         cx.push(Effect::MembershipActivated { members: Box::new(members.clone()), kept });
 
         voting.with_links(cx, &self.known, |links, actions| {
@@ -378,12 +384,21 @@ impl MembershipState {
         !before.same_servers(&self.known.committed)
     }
 
-    /// Returns `members` with this server's address taken from its own file, unless a reconfig
-    /// created `members`. The other members also take a moved server's address from their files.
+    /// Returns `members` with this server's address taken from its own file, unless a reconfig may
+    /// have changed that address. The other members also take a moved server's address from their
+    /// files.
     fn with_own_address(&self, members: EnsembleMembership) -> EnsembleMembership {
         let has_moved = !members.shares_address(&self.file, self.me)
             && self.file.servers.get(&self.me).is_some_and(|own| !own.has_wildcard());
-        if has_moved && members.reconfig_zxid() == Zxid::ZERO {
+        let host =
+            |list: &EnsembleMembership| Some(list.servers.get(&self.me)?.quorum.first()?.0.clone());
+        // A reconfig can move a server's ports, but cannot move it to another machine.
+        let replaces_host = self.is_dynamic
+            && self.source == MembershipSource::File
+            && self.file.version == 0
+            && self.file.same_roles(&members)
+            && host(&self.file) != host(&members);
+        if has_moved && (members.reconfig_zxid() == Zxid::ZERO || replaces_host) {
             return members.with_addresses(&self.file, |sid| sid == self.me);
         }
         members

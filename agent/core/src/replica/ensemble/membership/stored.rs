@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use zk_wire::Zxid;
 
 use super::decision::{ConfigReadTrigger, MemberRolesSource, decide};
+use super::list::QuorumOmission;
 use super::{MembershipSource, MembershipState};
 use crate::bugs::{self, PlantedBug};
 use crate::config::EnsembleConfig;
@@ -45,7 +46,10 @@ impl MembershipState {
             must_move_ports: false,
             is_outdated: false,
             may_be_copy: false,
-            is_file_ignored: false,
+            is_file_rewritten: false,
+            is_reloaded: false,
+            omission: QuorumOmission::None,
+            refuses_clients: false,
             required: Zxid::ZERO,
         };
 
@@ -61,10 +65,13 @@ impl MembershipState {
         }
 
         let active = membership.reconcile(file.clone(), ConfigReadTrigger::Startup);
+        let predates_active =
+            membership.supersedes(file) || (file.version == 0 && membership.is_reconfigured());
         membership.must_move_ports =
-            membership.supersedes(file) && active.line(membership.me) != file.line(membership.me);
+            predates_active && active.line(membership.me) != file.line(membership.me);
         membership.known.proposed.take_if(|next| next.version <= active.version);
         membership.known.committed = active;
+        membership.compare_list();
         membership.is_unsaved = membership.stored() != config.stored_membership;
         membership
     }
@@ -74,6 +81,10 @@ impl MembershipState {
         self.known.committed = stored.committed;
         self.known.proposed = stored.proposed;
         self.known.edited = stored.edited.then(|| stored.file.clone());
+        // Release 0.1.1 stores only `edited`. The omission is cleared if the list has none.
+        if stored.omits_quorum || stored.edited {
+            self.omission = QuorumOmission::Started;
+        }
         self.file = stored.file;
         self.template = stored.template;
         self.remember_template();
@@ -88,7 +99,10 @@ impl MembershipState {
         voting: &mut ElectionDriver,
         file: &EnsembleMembership,
     ) {
-        if *file != self.file {
+        self.is_file_rewritten = false;
+        if *file == self.file {
+            self.compare_list();
+        } else {
             let members = self.reconcile(file.clone(), ConfigReadTrigger::Reload);
             self.replace(cx, voting, members);
         }
@@ -96,56 +110,6 @@ impl MembershipState {
 
     pub fn file(&self) -> &EnsembleMembership {
         &self.file
-    }
-
-    /// Returns a warning with a suggested fix if the configuration file differs from the active
-    /// membership.
-    pub fn warning(&self) -> Option<String> {
-        let KnownMemberships { committed, edited, .. } = &self.known;
-        let listed = Vec::from_iter(self.file.voters());
-        let voters = Vec::from_iter(committed.voters());
-        let remedy = match edited {
-            _ if committed.servers.values().any(MemberEntry::lacks_address) => {
-                "the data comes from an ensemble on other hosts, which this server does not \
-                 contact; list every member in the configuration file. To use a copy of the data \
-                 on its own, run `zk-agent recover`"
-            }
-            _ if self.may_be_copy && !(self.is_file_ignored && self.file.servers.len() > 1) => {
-                "the configuration file names no other member, so the other members admit this \
-                 server only after they have reached it at its stored address. If they are \
-                 permanently lost, run `zkctl cluster recover`. To use a copy of the data on its \
-                 own, run `zk-agent recover`"
-            }
-            _ if self.is_file_ignored => {
-                "with reconfigEnabled, server lines without a version do not override a reconfig; \
-                 change members and addresses with `zkctl reconfig` or `zkctl cluster`"
-            }
-            Some(_) if !self.is_binding() => {
-                "a voter runs ZooKeeper or an earlier release of zk-agent, so restart this server \
-                 to apply the change"
-            }
-            Some(_) => {
-                "the change waits until the added voters are running, all running voters of the \
-                 new membership have the change in their configuration files, and quorums of both \
-                 memberships follow the same leader. To remove voters, the leader must also reach \
-                 this server's election port. If the old quorum is permanently lost, run `zkctl \
-                 cluster recover`"
-            }
-            None if self.is_dynamic || self.file.same_quorums(committed) => return None,
-            None if !committed.servers.contains_key(&self.me) => {
-                "this server is not a member: if it was removed or replaced, stop and disable it. \
-                 If it is new, add it to the members' configuration files or run `zkctl cluster \
-                 join` here"
-            }
-            None => {
-                "run `zkctl cluster save-list` to write the active membership to the file, or use \
-                 `zkctl cluster join` and `remove` to change the members"
-            }
-        };
-        Some(format!(
-            "the configuration file lists the voters {listed:?}, but the active voters are \
-             {voters:?}; {remedy}"
-        ))
     }
 
     fn stored(&self) -> Option<StoredMembership> {
@@ -156,6 +120,7 @@ impl MembershipState {
             file: self.file.clone(),
             template: self.template.clone(),
             edited: edited.is_some(),
+            omits_quorum: self.omission != QuorumOmission::None,
             legacy_voters: self.legacy_voters.clone(),
             required: self.required,
         };
