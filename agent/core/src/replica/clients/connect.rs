@@ -26,6 +26,11 @@ use crate::session::table::ENDING_TIMEOUT_MS;
 impl ClientManager {
     pub(super) fn on_connect(&mut self, server: &mut ClientEventContext, id: ConnId, bytes: &[u8]) {
         server.cx.metrics.counts.connects += 1;
+        if self.is_refusing {
+            let reason = "this server's configuration file describes another ensemble";
+            self.reject(server.cx, id, RefusalCause::Unavailable, reason);
+            return;
+        }
         if self.is_off() {
             server.cx.metrics.counts.connects_unserved += 1;
             self.reject(server.cx, id, RefusalCause::Unavailable, "this server has no quorum");
