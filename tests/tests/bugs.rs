@@ -76,6 +76,10 @@ const FOUND: &[(&str, &str)] = &[
     ("watch-not-kept", "i26_client_promises"),
     ("observer-keeps-leader", "i29_every_request_ends"),
     ("standalone-unmarked", "i40_moved_clients_are_not_released"),
+    ("stale-list-counts", "i47_files_undo_no_request"),
+    ("late-report-counts", "i47_files_undo_no_request"),
+    ("minority-replaces-voters", "i46_a_minority_replaces_no_voter"),
+    ("foreign-list-serves", "i48_foreign_lists_refuse_clients"),
 ];
 
 /// The bugs that [`SimWorld::client_moves_unseen`] finds, with its argument and the invariant.
@@ -246,6 +250,8 @@ fn each_rule_of_membership_is_needed() {
         "it does not join",
         SimWorld::member_joins_from_behind_nat,
     );
+    fails(PlantedBug::AnyRecoveryStops, "i51_", SimWorld::i51_only_a_successor_stops_members);
+    fails(PlantedBug::RecoveryIgnored, "i51_", SimWorld::i51_only_a_successor_stops_members);
     for variant in [false, true] {
         fails(PlantedBug::ReconfigUnchecked, "it leads without", || {
             SimWorld::only_voter_lacks_the_reconfig(variant)

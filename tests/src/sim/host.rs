@@ -187,6 +187,7 @@ impl SimWorld {
                 }
                 Effect::Send { conn, frames } => {
                     self.require(self.i37_held_clients_get_nothing(server, &effects.list[index..]));
+                    self.require(self.i48_foreign_lists_refuse_clients(server));
                     let bytes = planted::in_replies(&effects.bytes[frames.clone()]);
                     self.observe_output(server, *conn, &bytes, &effects.list[index..]);
                     self.send_to_client(server, *conn, |client| {

@@ -287,6 +287,8 @@ pub struct SimPlan {
     /// Whether servers use quorum TLS with host name verification.
     pub uses_quorum_tls: bool,
     pub operator_activity: OperatorActivity,
+    /// The number of episodes with edited configuration files that follow the fault phase.
+    pub file_episodes: usize,
     /// The value of `agent.holdMs`.
     pub hold_ms: i64,
     /// Whether transactions record their author. Regression seeds disable this, because longer
@@ -308,6 +310,15 @@ const KINDS_WITHOUT_HOLDS: usize = 37;
 impl SimPlan {
     /// Derives a plan from a seed.
     pub fn from_seed(seed: u64) -> SimPlan {
+        let mut plan = SimPlan::with_all_faults(seed);
+        if plan.operator_activity != OperatorActivity::None {
+            plan.file_episodes = *Rng::new(seed ^ 0xf11e).pick(&[0, 0, 1, 2]);
+        }
+        plan
+    }
+
+    /// Returns a plan that may have any fault, but none of the options that `from_seed` adds.
+    pub fn with_all_faults(seed: u64) -> SimPlan {
         let mut plan = if Rng::new(seed ^ 0x4e1d).one_in(8) {
             SimPlan::held_clients(seed)
         } else {
@@ -483,6 +494,7 @@ impl SimPlan {
             operator_activity: OperatorActivity::None,
             hold_ms: 0,
             logs_authors: false,
+            file_episodes: 0,
             never_hold: Vec::new(),
         }
     }
@@ -539,6 +551,7 @@ impl SimPlan {
             operator_activity: OperatorActivity::None,
             hold_ms: 3_000,
             logs_authors: false,
+            file_episodes: 0,
             never_hold: Vec::new(),
         }
     }

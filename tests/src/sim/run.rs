@@ -65,6 +65,13 @@ impl SimWorld {
         if self.plan.operator_activity != OperatorActivity::None {
             self.i35_a_list_comes_into_force();
         }
+        if self.plan.file_episodes > 0 {
+            self.disturb(|world| {
+                for _ in 0..world.plan.file_episodes {
+                    world.run_file_episode();
+                }
+            });
+        }
 
         self.quiesce();
         let result = self.i24_nothing_waits();
@@ -80,6 +87,15 @@ impl SimWorld {
         self.require(result);
         let result = self.i26_client_promises();
         self.require(result)
+    }
+
+    /// Injects further faults into a healed ensemble, which must then recover again.
+    pub(super) fn disturb(&mut self, faults: impl FnOnce(&mut SimWorld)) {
+        self.healed = false;
+        faults(self);
+        self.heal();
+        let result = self.i27_everything_comes_together();
+        self.require(result);
     }
 
     /// Invariant 24: no connected learner is still waiting for its leader to answer a request.
@@ -145,7 +161,7 @@ impl SimWorld {
         for client in &mut self.clients {
             client.next_ms = client.next_ms.min(self.now_ms + 2_000);
         }
-        let has_recovered = self.run_until(RECOVERY_MS, |world| {
+        let has_recovered = |world: &SimWorld| {
             let served = world.all_serve_one_epoch();
             let mut clients = world.clients.iter().zip(&before);
             // A client that only watches sends no requests.
@@ -153,8 +169,13 @@ impl SimWorld {
                 && clients.all(|(client, before)| {
                     client.mirror.is_some() || client.answered > before + ANSWERS
                 })
-        });
-        if has_recovered {
+        };
+        let until_ms = self.now_ms + RECOVERY_MS;
+        while !has_recovered(self) && self.now_ms < until_ms {
+            self.correct_foreign_files();
+            self.advance(until_ms);
+        }
+        if has_recovered(self) {
             return Ok(());
         }
 

@@ -12,6 +12,12 @@ fn passes(seed: u64) {
     assert_eq!(failure.map(|failure| failure.text), None);
 }
 
+/// Runs a seed that has once failed with [`SimPlan::with_all_faults`].
+fn passes_with_all_faults(seed: u64) {
+    let failure = trial::run_plan(SimPlan::with_all_faults(seed), seed, false).result.err();
+    assert_eq!(failure.map(|failure| failure.text), None);
+}
+
 /// Goal: what was acknowledged is never lost, servers never disagree, clients get correct replies,
 /// and an ensemble that is healthy again recovers, whatever happened.
 /// Method: ensembles of 1 to 7 voters and up to 2 observers, with clients that move, sleep and watch;
@@ -130,7 +136,7 @@ fn a_tail_from_a_backup_is_not_truncated() {
 
 #[test]
 fn an_old_member_that_returns_during_a_rollover_keeps_its_txns() {
-    assert_eq!(trial::run(3_700_079_694, false).result.err().map(|failure| failure.text), None);
+    passes_with_all_faults(3_700_079_694);
 }
 
 #[test]
@@ -179,24 +185,24 @@ fn who_has_nothing_to_do_sleeps() {
 #[test]
 fn the_only_voter_of_a_proposed_list_keeps_its_disk() {
     for seed in [4_100_242_977, 4_100_393_414] {
-        assert_eq!(trial::run(seed, false).result.err().map(|failure| failure.text), None);
+        passes_with_all_faults(seed);
     }
 }
 
 /// A client that has been silent for its whole timeout sends a request while its expiry is proposed.
 #[test]
 fn an_expiring_session_gets_no_watch_event() {
-    assert_eq!(trial::run(700_948, false).result.err().map(|failure| failure.text), None);
+    passes_with_all_faults(700_948);
 }
 
 /// A client falls silent just after the upgrade of its local session, and gets a watch event much later.
 #[test]
 fn a_late_watch_event_does_not_renew_an_upgraded_session() {
-    assert_eq!(trial::run(5_046_394, false).result.err().map(|failure| failure.text), None);
+    passes_with_all_faults(5_046_394);
 }
 
 /// The leader extends all sessions while its connection to its only follower is half-open.
 #[test]
 fn a_leader_that_cannot_hear_its_only_follower_has_no_quorum() {
-    assert_eq!(trial::run(7_301_658, false).result.err().map(|failure| failure.text), None);
+    passes_with_all_faults(7_301_658);
 }

@@ -9,7 +9,7 @@ use crate::sim::{SimWorld, server_line};
 #[derive(Default)]
 pub(super) struct HostNames {
     /// The number of times that each server has moved. Its previous names no longer resolve.
-    moves: BTreeMap<usize, usize>,
+    pub moves: BTreeMap<usize, usize>,
     /// The servers that can reach their peers only by external names.
     pub behind_nat: BTreeSet<usize>,
 }

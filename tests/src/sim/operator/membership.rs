@@ -2,18 +2,17 @@
 //! changes.
 
 use zk_core::leader_command::LeaderCommand;
-use zk_core::replica::ServerRole;
 use zk_core::{EnsembleMembership, Event};
 
 use crate::sim::invariants::broken;
 use crate::sim::{SimWorld, server_line};
 
 /// How long a healthy ensemble may take to change its membership.
-const CHANGE_MS: i64 = 60_000;
+pub(super) const CHANGE_MS: i64 = 60_000;
 
 impl SimWorld {
     /// Returns a random membership in which `anchor` is a voter.
-    fn random_membership(&mut self, anchor: usize) -> EnsembleMembership {
+    pub(super) fn random_membership(&mut self, anchor: usize) -> EnsembleMembership {
         let count = *self.rng.pick(&[0, 1, 2, 2, 2, 3, 4, 4]);
         let others =
             self.shuffled_servers().into_iter().filter(|server| *server != anchor).take(count);
@@ -23,7 +22,7 @@ impl SimWorld {
         EnsembleMembership::parse(&lines.join("\n")).expect("the server lines are valid")
     }
 
-    fn draw_voter(&mut self, list: &EnsembleMembership) -> usize {
+    pub(super) fn draw_voter(&mut self, list: &EnsembleMembership) -> usize {
         *self.rng.pick(&Vec::from_iter(list.voters())) as usize - 1
     }
 
@@ -137,65 +136,68 @@ impl SimWorld {
         self.step(server, Event::LeaderCommand { number: self.operator.orders, order });
     }
 
-    /// Invariant 35: a healthy ensemble adopts any membership, whether it comes from edited files
-    /// or from an operator's request.
-    pub(in crate::sim) fn i35_a_list_comes_into_force(&mut self) {
+    fn is_ensemble_healthy(&self) -> bool {
         // A leader that the others have replaced looks healthy during its pause, and briefly after
         // it.
-        let runs =
-            |world: &SimWorld, server: usize| world.servers[server].paused_until_ms <= world.now_ms;
-        let all_healthy = |world: &SimWorld| {
-            let leaders =
-                world.servers.iter().filter_map(|server| server.replica.as_ref()?.leading_epoch());
-            leaders.count() == 1
-                && (0..world.servers.len())
-                    .all(|server| world.is_healthy(server) && runs(world, server))
-        };
+        let runs = |server: usize| self.servers[server].paused_until_ms <= self.now_ms;
+        let leaders =
+            self.servers.iter().filter_map(|server| server.replica.as_ref()?.leading_epoch());
+        leaders.count() == 1
+            && (0..self.servers.len()).all(|server| self.is_healthy(server) && runs(server))
+    }
+
+    /// Waits until all servers are healthy and agree on the membership, and returns it.
+    pub(super) fn await_agreement(&mut self) -> EnsembleMembership {
+        let has_agreed = self.run_until(CHANGE_MS, |world| {
+            world.is_ensemble_healthy() && world.agreed_membership().is_some()
+        });
+        self.agreed_membership().filter(|_| has_agreed).unwrap_or_else(|| {
+            let text = "the servers are unhealthy or disagree on the membership".to_owned();
+            self.fail(broken("i35_a_list_comes_into_force", text))
+        })
+    }
+
+    /// Invariant 35: a healthy ensemble adopts any requested membership, and any edit that the rules
+    /// for configuration files allow.
+    pub(in crate::sim) fn i35_a_list_comes_into_force(&mut self) {
         // Let earlier edits take effect first.
         self.run_for(1_000);
-        self.run_until(CHANGE_MS, |world| {
-            all_healthy(world) && world.agreed_membership().is_some()
-        });
-        let Some(before) = self.agreed_membership() else {
-            self.fail(broken(
-                "i35_a_list_comes_into_force",
-                "the servers disagree on the membership".to_owned(),
-            ))
-        };
-
+        let before = self.await_agreement();
         let anchor = self.draw_voter(&before);
         let list = self.random_membership(anchor);
         let has_no_edit = |server: &crate::sim::SimServer| {
             let stored = server.disk.stored.membership.as_ref();
             stored.is_some_and(|stored| !stored.edited && !stored.file.same_roles(&list))
         };
-        let by_files = self.servers.iter().all(has_no_edit) && self.rng.one_in(2);
-        let observes = |sid: i64| {
-            let replica = self.servers[sid as usize - 1].replica.as_ref();
-            replica.is_some_and(|replica| replica.role() == ServerRole::Observing)
-        };
-        if !by_files && !list.is_quorum(&list.voters().filter(|sid| !observes(*sid)).collect()) {
+        if self.servers.iter().all(has_no_edit) && self.rng.one_in(2) {
+            self.disturb(|world| {
+                let active = world.save_lists();
+                if list.voters().any(|sid| active.is_voter(sid)) {
+                    world.roll_out(&active, &list);
+                }
+            });
+            return;
+        }
+
+        let leader = self
+            .newest_leader()
+            .and_then(|leader| self.servers[leader].replica.as_ref()?.overview());
+        let learners = leader.expect("the ensemble is healthy").learners;
+        let observes = |sid| learners.iter().any(|learner| learner.sid == sid && learner.observer);
+        if !list.is_quorum(&list.voters().filter(|sid| !observes(*sid)).collect()) {
             // The request would be rejected, because observers cannot acknowledge the reconfig.
             return;
         }
 
-        if by_files {
-            for sid in list.servers.keys() {
-                self.edit_file(*sid as usize - 1, &list);
-            }
-        }
-
         let is_done = |world: &SimWorld| {
-            all_healthy(world)
+            world.is_ensemble_healthy()
                 && world.agreed_membership().is_some_and(|active| active.same_roles(&list))
         };
         for _ in 0..CHANGE_MS / 2_000 {
-            if !by_files {
-                self.order(
-                    anchor,
-                    &LeaderCommand::ChangeMembership { text: list.text.clone(), version: -1 },
-                );
-            }
+            self.order(
+                anchor,
+                &LeaderCommand::ChangeMembership { text: list.text.clone(), version: -1 },
+            );
             if self.run_until(2_000, is_done) {
                 return;
             }
@@ -204,8 +206,7 @@ impl SimWorld {
                 .replica
                 .as_ref()
                 .and_then(|replica| replica.command_result(self.operator.orders));
-            if !by_files
-                && answer.is_some_and(Result::is_ok)
+            if answer.is_some_and(Result::is_ok)
                 && self.agreed_membership().as_ref() == Some(&before)
             {
                 break;

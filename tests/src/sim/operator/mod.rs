@@ -7,14 +7,16 @@ mod witness;
 mod wrong_leader;
 mod boot;
 mod membership;
+mod file_rules;
 mod damage;
 mod restores;
 mod addresses;
 mod copies;
 mod schedules;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
+use zk_core::replica::DataProblem;
 use zk_core::{EnsembleMembership, Event};
 
 use super::SimWorld;
@@ -30,6 +32,8 @@ pub(super) struct SimOperator {
     edits: VecDeque<(usize, EnsembleMembership)>,
     edits_at_ms: i64,
     orders: i64,
+    /// The servers to which the operator has given the list of another ensemble.
+    must_refuse: BTreeSet<usize>,
     names: addresses::HostNames,
     copy_links: copies::CopyLinks,
     image: Option<restores::EnsembleImage>,
@@ -72,11 +76,14 @@ impl SimWorld {
         self.servers[server].restart_at_ms = Some(self.now_ms + 1 + self.rng.below(ms) as i64);
     }
 
-    /// Returns whether a server is serving and reports no problem with its data.
+    /// Returns whether a server is in a quorum and reports no problem with its data. It may still
+    /// refuse clients because of its configuration file.
     pub(super) fn is_healthy(&self, server: usize) -> bool {
         let state = &self.servers[server];
         state.serving
-            && state.replica.as_ref().is_some_and(|replica| replica.data_problem().is_none())
+            && state.replica.as_ref().is_some_and(|replica| {
+                matches!(replica.data_problem(), None | Some((DataProblem::ForeignList, _)))
+            })
     }
 
     /// Returns the committed membership if all servers agree on it and no change is pending.

@@ -7,8 +7,11 @@ use zk_core::leader_command::LeaderCommand;
 use zk_core::replica::DataProblem;
 use zk_core::{EnsembleId, EnsembleMembership};
 
+use super::addresses::with_hosts;
 use super::copies::CopyKind;
+use super::file_rules::with_new_observer;
 use crate::sim::disk::SimDisk;
+use crate::sim::invariants::broken;
 use crate::sim::{OperatorActivity, SimPlan, SimWorld, server_line};
 
 fn voters(servers: &[usize]) -> EnsembleMembership {
@@ -115,12 +118,14 @@ impl SimWorld {
     }
 
     /// Grows the ensemble to five voters and then restores the original configuration files of the
-    /// first three. Returns whether this removed the other two voters.
-    pub fn first_files_return(reconfigs: bool) -> bool {
+    /// first three, which may have listed all five in between. Returns whether this removed the
+    /// other two voters.
+    pub fn first_files_return(reconfigs: bool, have_matched: bool) -> bool {
         let mut world = SimWorld::operated(2, reconfigs);
         let five = [0, 1, 2, 3, 4];
         world.order_voters(&five);
-        for file in [&five[..], &five[..3]] {
+        let interim = if have_matched { &five[..] } else { &five[..4] };
+        for file in [interim, &five[..3]] {
             for server in 0..3 {
                 world.shut_down(server);
                 world.servers[server].member().members = voters(file);
@@ -130,6 +135,53 @@ impl SimWorld {
         }
         world.run_for(5_000);
         !world.has_voters(0, &five)
+    }
+
+    /// Grows the ensemble while one voter is down, and then rolls the files back. The stale list of
+    /// that voter must not block the rollback, nor may those of the removed servers block a regrowth.
+    pub fn voter_misses_a_resize(reconfigs: bool) {
+        let mut world = SimWorld::operated(2, reconfigs);
+        let five = [0, 1, 2, 3, 4];
+        world.shut_down(2);
+        for (edited, list) in
+            [(&[3, 4, 0, 1][..], &five[..]), (&[2, 0, 1], &five[..3]), (&[0, 1, 2], &five)]
+        {
+            for &server in edited {
+                world.load_file(server, &voters(list), false);
+                world.await_serving();
+            }
+            assert!(world.run_until(10_000, |world| world.has_voters(0, list)), "{list:?} waits");
+            world.run_for(1_000);
+        }
+    }
+
+    /// Adds an observer to one file and then another, and finally shrinks the ensemble through a
+    /// file that has missed both observers.
+    pub fn files_miss_only_observers() {
+        let mut world = SimWorld::operated(0, false);
+        let first = with_new_observer(&voters(&[0, 1, 2]));
+        for (server, list) in [(0, &first), (0, &with_new_observer(&first)), (1, &voters(&[1]))] {
+            world.load_file(server, list, true);
+            assert!(world.run_until(10_000, |world| world.has_active_roles(list)), "{}", list.text);
+        }
+    }
+
+    /// Resizes an ensemble with `reconfigEnabled` through its templates, and then replaces a host.
+    pub fn templates_replace_a_host_after_a_resize() {
+        let mut world = SimWorld::operated(1, true);
+        let four = voters(&[0, 1, 2, 3]);
+        let active = world.save_lists();
+        world.roll_out(&active, &four);
+        world.save_lists();
+        world.shut_down(0);
+        world.empty_disk(0, &four);
+        world.operator.names.moves.insert(0, 1);
+        for server in 0..4 {
+            let file = world.update_addresses(server);
+            world.load_file(server, &file, false);
+            world.await_serving();
+        }
+        assert!(world.await_agreement().text.contains("host1-1"));
     }
 
     /// Checks that a new voter in a mixed ensemble prefers its configuration file to an outdated
@@ -151,20 +203,42 @@ impl SimWorld {
         assert!(world.has_voters(3, &[0, 1, 2, 3]), "the new voter ignored its configuration file");
     }
 
-    /// Runs a recovered server from an unrelated ensemble at the address of a stopped voter. Both
-    /// ensembles must keep serving.
-    pub fn unrelated_recovery_takes_an_address() {
-        let mut world = SimWorld::operated(0, false);
-        for server in 0..3 {
-            world.shut_down(server);
-            world.servers[server].member().ensemble_id = EnsembleId { id: 1 << 64, agreed: true };
+    /// Invariant 51: a recovered server at a voter's address stops the other members exactly if it
+    /// serves, and has their origin or else an unknown origin and that voter's host name.
+    pub fn i51_only_a_successor_stops_members() {
+        for (origin, host, listed, must_stop) in [
+            (1, "other", &[0][..], true),
+            (1, "other", &[0, 7], false),
+            (2, "host", &[0], false),
+            (0, "host", &[0], true),
+            (0, "other", &[0], false),
+        ] {
+            let mut world = SimWorld::operated(0, false);
+            for server in 0..3 {
+                world.shut_down(server);
+                world.servers[server].member().ensemble_id =
+                    EnsembleId { id: 1 << 64, agreed: true };
+            }
+            let (disk, _) = world.recovered_disk(1_000);
+            let file = with_hosts(&voters(listed), |server| format!("{host}{}", server + 1));
+            world.put_image(0, &file, (disk, EnsembleId { id: origin << 64 | 7, agreed: true }));
+            for server in 0..3 {
+                world.restart(server);
+            }
+            world.run_for(20_000);
+
+            let case = format!("origin {origin} with {:?}", file.text);
+            let is_correct =
+                |server| if must_stop { world.stays_out(server) } else { world.is_healthy(server) };
+            if !(1..3).all(is_correct) {
+                world.fail(broken("i51_only_a_successor_stops_members", case));
+            }
+            if listed.len() == 1 {
+                assert!(world.serves(0), "{case}: the recovered server has stopped");
+                let has_warned = world.trace.iter().any(|line| line.contains("recovery_ignored"));
+                assert_eq!(has_warned, !must_stop, "{case}");
+            }
         }
-        world.put_image(0, &voters(&[0]), world.recovered_disk(1_000));
-        for server in 0..3 {
-            world.restart(server);
-        }
-        world.run_for(20_000);
-        assert!((0..3).all(|server| world.serves(server)), "one ensemble has stopped the other");
     }
 
     /// Restarts two old members after a disaster recovery, optionally partitioned from the

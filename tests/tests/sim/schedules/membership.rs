@@ -24,9 +24,27 @@ fn no_server_leads_without_the_reconfig_of_its_membership() {
 }
 
 #[test]
-fn reverted_files_are_an_edit_only_without_reconfig_enabled() {
-    assert!(SimWorld::first_files_return(false));
-    assert!(!SimWorld::first_files_return(true));
+fn reverted_files_are_an_edit_only_if_they_have_matched_the_membership() {
+    for reconfigs in [false, true] {
+        assert!(SimWorld::first_files_return(reconfigs, true));
+        assert!(!SimWorld::first_files_return(reconfigs, false));
+    }
+}
+
+#[test]
+fn a_voter_that_missed_a_resize_does_not_block_the_rollback() {
+    SimWorld::voter_misses_a_resize(false);
+    SimWorld::voter_misses_a_resize(true);
+}
+
+#[test]
+fn a_file_that_missed_only_observers_still_counts() {
+    SimWorld::files_miss_only_observers();
+}
+
+#[test]
+fn templates_control_the_addresses_after_a_resize() {
+    SimWorld::templates_replace_a_host_after_a_resize();
 }
 
 #[test]
@@ -42,7 +60,7 @@ fn old_members_stop_when_they_reach_the_recovered_ensemble() {
 
 #[test]
 fn the_recovery_of_another_ensemble_stops_nobody() {
-    SimWorld::unrelated_recovery_takes_an_address();
+    SimWorld::i51_only_a_successor_stops_members();
 }
 
 #[test]
