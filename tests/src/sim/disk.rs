@@ -228,6 +228,15 @@ impl SimDisk {
         self.writing = Some((SavedSnapshot { zxid, pieces: Vec::new(), log_from }, replaces));
     }
 
+    /// Returns whether a snapshot has begun and its result has not been reported yet.
+    pub fn is_writing_snapshot(&self) -> bool {
+        self.writing.is_some()
+            || self
+                .work
+                .iter()
+                .any(|(_, work)| matches!(work, DiskJob::Publish(..) | DiskJob::Refuse(..)))
+    }
+
     /// Discards any unpublished snapshot without reporting a result.
     pub fn abandon_snapshot(&mut self) {
         self.writing = None;

@@ -8,6 +8,7 @@ use zk_wire::Zxid;
 use super::disk::{CrashKind, DiskCompletion, DiskJob, IoFaultOutcome};
 use super::invariants::{InvariantResult, broken};
 use super::net::{SimEndpoint, SimPacket};
+use super::snapshots::ScheduledSnapshots;
 use super::{SimFault, SimServer, SimWorld, joiner_membership, planted};
 
 /// The number of snapshot bytes requested from the core at a time.
@@ -54,6 +55,10 @@ impl SimWorld {
         self.note(|| format!("S{} starts {epochs:?} {last}", server + 1));
         let state = &mut self.servers[server];
         state.serving = state.is_standalone;
+        state.snapshots = self
+            .plan
+            .schedules_snapshots
+            .then(|| ScheduledSnapshots::new(self.plan.snapshot_txns, self.rng.next_u64()));
         planted::at_start(&mut config, &mut now);
         state.replica = Some(Replica::new(config, recovered, now));
         self.adopt(server);
@@ -71,6 +76,7 @@ impl SimWorld {
         self.note(|| format!("S{} exits, {loss:?}", server + 1));
         let state = &mut self.servers[server];
         state.serving = false;
+        state.snapshots = None;
         state.due_ms = i64::MAX;
         state.effects_until_crash = None;
         state.disk_full_until_ms = 0;
@@ -228,7 +234,9 @@ impl SimWorld {
                 | Effect::Audit(_) => {}
             }
         }
-        self.flush(server);
+        if !self.is_log_waiting(server) {
+            self.flush(server);
+        }
         true
     }
 
@@ -310,7 +318,12 @@ impl SimWorld {
                 if !replaces {
                     self.require(self.i42_files_stay_behind_the_log(server, "a snapshot", *zxid));
                 }
-                self.flush(server);
+                if *replaces || !self.is_log_waiting(server) {
+                    self.flush(server);
+                }
+                if let Some(snapshots) = &mut self.servers[server].snapshots {
+                    snapshots.schedule.on_begun(self.now_ms, 0);
+                }
                 self.servers[server].disk.begin_snapshot(*zxid, *replaces);
                 self.refuse_begun_snapshot(server);
             }
@@ -335,10 +348,13 @@ impl SimWorld {
         }
         let result = self.monitor.on_append(server, leads, zxid, txn, &state.disk, self.now_ms);
         let txn = self.require(result);
+        if let Some(snapshots) = &mut self.servers[server].snapshots {
+            snapshots.on_logged(txn.len());
+        }
         self.servers[server].disk.append(zxid, txn);
     }
 
-    fn flush(&mut self, server: usize) {
+    pub(super) fn flush(&mut self, server: usize) {
         if self.servers[server].disk.wants_sync() {
             let done_ms = self.disk_ms(server);
             self.servers[server].disk.sync(done_ms);
@@ -494,6 +510,9 @@ impl SimWorld {
         if matches!(done, DiskCompletion::Read(..)) {
             self.counts.count("log read for a learner");
         }
+        if let Some(snapshots) = &mut self.servers[server].snapshots {
+            snapshots.on_disk_done(&done, self.now_ms);
+        }
         done.deliver(|event| self.step(server, event));
     }
 
@@ -503,6 +522,7 @@ impl SimWorld {
             self.step(server, Event::Tick);
         }
         self.continue_restart(server);
+        self.begin_snapshot_if_due(server);
         let Some(replica) = &self.servers[server].replica else { return };
         if replica.has_snapshot_slices() {
             self.step(server, Event::SnapshotSlice { bytes_max: SLICE_BYTES });

@@ -188,6 +188,8 @@ impl SimWorld {
             ];
             server.replica.is_none() || ends_ms.iter().any(|end_ms| *end_ms > self.now_ms)
         };
-        !self.net.cut.is_empty() || self.servers.iter().any(is_slow)
+        !self.net.cut.is_empty()
+            || self.servers.iter().any(is_slow)
+            || (0..self.servers.len()).any(|server| self.is_log_waiting(server))
     }
 }

@@ -19,6 +19,7 @@ mod holds;
 mod leases;
 mod restarts;
 mod peer_links;
+mod snapshots;
 mod host;
 mod client_driver;
 mod faults;
@@ -87,6 +88,8 @@ struct SimServer {
     config: Config,
     replica: Option<Replica>,
     disk: SimDisk,
+    /// The snapshot schedule of the running process, if the plan uses one.
+    snapshots: Option<snapshots::ScheduledSnapshots>,
     serving: bool,
     conns: BTreeMap<u32, usize>,
     next_conn: u32,
@@ -221,7 +224,7 @@ fn config(plan: &SimPlan, server: usize, seed: u64) -> Config {
         tick_ms: 1000,
         session_timeout_min_ms: 2_000,
         session_timeout_max_ms: SESSION_MS_MAX,
-        snapshot_txns: plan.snapshot_txns,
+        snapshot_txns: if plan.schedules_snapshots { u32::MAX } else { plan.snapshot_txns },
         container_check_ms: 7_000,
         container_never_used_ms: 9_000,
         local_sessions: plan.local_sessions,
@@ -286,6 +289,7 @@ impl SimWorld {
             config: config(&plan, number, seed),
             replica: None,
             disk: SimDisk::new(seed ^ (number as u64) << 32),
+            snapshots: None,
             serving: false,
             conns: BTreeMap::new(),
             next_conn: 0,

@@ -271,6 +271,8 @@ pub struct SimPlan {
     pub late_one_in: usize,
     /// The number of transactions between snapshots.
     pub snapshot_txns: u32,
+    /// Whether the shell's snapshot schedule runs, as it does unless `snapCount` is set.
+    pub schedules_snapshots: bool,
     /// Whether members may lose their disks. If so, an empty server consults its peers before it
     /// votes.
     pub wipes: bool,
@@ -311,6 +313,7 @@ impl SimPlan {
     /// Derives a plan from a seed.
     pub fn from_seed(seed: u64) -> SimPlan {
         let mut plan = SimPlan::with_all_faults(seed);
+        plan.schedules_snapshots = Rng::new(seed ^ 0x5c4e).one_in(2);
         if plan.operator_activity != OperatorActivity::None {
             plan.file_episodes = *Rng::new(seed ^ 0xf11e).pick(&[0, 0, 1, 2]);
         }
@@ -495,6 +498,7 @@ impl SimPlan {
             hold_ms: 0,
             logs_authors: false,
             file_episodes: 0,
+            schedules_snapshots: false,
             never_hold: Vec::new(),
         }
     }
@@ -552,6 +556,7 @@ impl SimPlan {
             hold_ms: 3_000,
             logs_authors: false,
             file_episodes: 0,
+            schedules_snapshots: false,
             never_hold: Vec::new(),
         }
     }

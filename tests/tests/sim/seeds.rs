@@ -59,6 +59,9 @@ fn random_ensembles_keep_their_promises() {
         assert!(came >= occurrences_min, "{} hardly came: {:?}", fault.name(), counts.0);
     }
     assert!(HOLD_EVENTS.iter().all(|event| counts.0[event] >= occurrences_min), "{:?}", counts.0);
+    for event in ["scheduled snapshot", "replaced snapshot", "log waited for a snapshot"] {
+        assert!(counts.0.contains_key(event), "{event}: {:?}", counts.0);
+    }
     assert!(reads > 2_500 * scale && watches > 250 * scale && unknown > 25 * scale);
     assert!(unlogged_creates > 25 * scale, "{unlogged_creates} creates failed without a zxid");
 }
