@@ -22,7 +22,7 @@ pub(super) struct ScheduledSnapshots {
     pub schedule: SnapshotSchedule,
     last_purge: PurgeOutcome,
     /// Whether the volume has no space for the log while a snapshot is expected.
-    is_volume_tight: bool,
+    pub is_volume_tight: bool,
     is_log_waiting: bool,
     rng: Rng,
 }

@@ -19,19 +19,7 @@ impl SimWorld {
     /// Panics if the transfer continues, a write is lost or an invariant is violated.
     pub fn snapshot_interrupts_a_transfer(seed: u64) -> SimWorld {
         let plan = SimPlan { snapshot_txns: 4, ..SimPlan::quiet(3, 0) };
-        let mut world = SimWorld::scripted_from(plan, seed);
-        let leader = world.leader();
-        let behind = world.followers()[0];
-        world.stop(behind, CrashKind::Power);
-        world.attach(0, leader);
-        world.create_large_znodes("before", 10);
-        world.purge_other_logs(behind, CrashKind::Process);
-
-        let leader = world.leader();
-        world.attach(0, leader);
-        world.net.drain_delay_ms = 2_000;
-        world.restart(behind);
-        assert!(world.run_until(5_000, |world| world.databases_sent_to(behind) == 1));
+        let (mut world, leader) = SimWorld::with_slow_transfer(plan, seed);
         world.create_large_znodes("during", 6);
         world.step(leader, Event::SnapshotRequested);
         world.step(leader, Event::SnapshotOverdue);
@@ -49,6 +37,48 @@ impl SimWorld {
             |world: &SimWorld| (0..3).all(|server| world.has_znode(server, "/during5"));
         assert!(world.run_until(30_000, is_complete), "seed {seed}: a write is lost");
         world
+    }
+
+    /// Makes the leader's log wait for a scheduled snapshot that a slow transfer has postponed.
+    ///
+    /// # Panics
+    /// Panics if the snapshot never becomes overdue, or if writes do not resume afterward.
+    pub fn log_waits_during_a_transfer(seed: u64) -> SimWorld {
+        let plan = SimPlan { snapshot_txns: 4, schedules_snapshots: true, ..SimPlan::quiet(3, 0) };
+        let (mut world, leader) = SimWorld::with_slow_transfer(plan, seed);
+        let snapshots = world.servers[leader].snapshots.as_mut();
+        snapshots.expect("the plan has a schedule").is_volume_tight = true;
+        for number in 0..10 {
+            world.create(0, &format!("/during{number}"), 0);
+            world.run_for(20);
+        }
+        let is_overdue =
+            |world: &SimWorld| world.counts.0.contains_key("turn with an overdue snapshot");
+        assert!(world.run_until(3_000, is_overdue), "seed {seed}: the snapshot is not overdue");
+
+        world.net.drain_delay_ms = 1;
+        let is_complete =
+            |world: &SimWorld| (0..3).all(|server| world.has_znode(server, "/during9"));
+        assert!(world.run_until(30_000, is_complete), "seed {seed}: writes do not resume");
+        world
+    }
+
+    /// Returns an ensemble and its leader, which has just begun a slow transfer to a follower.
+    fn with_slow_transfer(plan: SimPlan, seed: u64) -> (SimWorld, usize) {
+        let mut world = SimWorld::scripted_from(plan, seed);
+        let leader = world.leader();
+        let behind = world.followers()[0];
+        world.stop(behind, CrashKind::Power);
+        world.attach(0, leader);
+        world.create_large_znodes("before", 10);
+        world.purge_other_logs(behind, CrashKind::Process);
+
+        let leader = world.leader();
+        world.attach(0, leader);
+        world.net.drain_delay_ms = 2_000;
+        world.restart(behind);
+        assert!(world.run_until(5_000, |world| world.databases_sent_to(behind) == 1));
+        (world, leader)
     }
 
     /// Pauses the only running follower for longer than a session's timeout, but for less than

@@ -203,3 +203,10 @@ fn j34_a_hung_observer_keeps_no_lock() {
     assert!(world.run_until(500, |world| world.has_znode(leader, "/lock")));
     assert!(world.run_until(16_000, |world| !world.has_znode(leader, "/lock")));
 }
+
+#[test]
+fn writes_resume_after_the_log_has_waited_for_a_postponed_snapshot() {
+    for seed in 1..=2 {
+        SimWorld::log_waits_during_a_transfer(seed).conclude();
+    }
+}
