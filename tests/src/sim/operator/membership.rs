@@ -157,8 +157,8 @@ impl SimWorld {
         })
     }
 
-    /// Invariant 35: a healthy ensemble adopts any requested membership, and any edit that the rules
-    /// for configuration files allow.
+    /// Invariant 35: a healthy ensemble adopts any requested membership, and any edit that the
+    /// rules for configuration files allow.
     pub(in crate::sim) fn i35_a_list_comes_into_force(&mut self) {
         // Let earlier edits take effect first.
         self.run_for(1_000);

@@ -138,7 +138,8 @@ impl SimWorld {
     }
 
     /// Grows the ensemble while one voter is down, and then rolls the files back. The stale list of
-    /// that voter must not block the rollback, nor may those of the removed servers block a regrowth.
+    /// that voter must not block the rollback, nor may those of the removed servers keep them from
+    /// returning.
     pub fn voter_misses_a_resize(reconfigs: bool) {
         let mut world = SimWorld::operated(2, reconfigs);
         let five = [0, 1, 2, 3, 4];

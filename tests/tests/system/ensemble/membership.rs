@@ -4,7 +4,7 @@ use std::fs;
 use std::net::TcpStream;
 use std::process::Command;
 
-use zk_tests::ensemble::{TestEnsemble, TestMember};
+use zk_tests::ensemble::{TestEnsemble, TestMember, try_create};
 use zk_tests::fixture::RawSession;
 use zk_tests::ports::free_address;
 use zk_tests::server::{ServerKind, TestServer};
@@ -93,6 +93,38 @@ fn three_shrink_to_a_follower_and_roll_back() {
         ensemble.wait_until("three voters", |all| (0..3).all(|at| voters(all, at) == Some(3)));
         write(&ensemble, &[0, 1, 2], &format!("/before/{restarts}/child"));
     }
+}
+
+/// Goal: one restarted voter cannot hand the ensemble to new servers, but the Ansible role can.
+/// Method: the same file reaches the voter first by a restart, and then by a reload.
+#[test]
+fn one_voter_replaces_the_others_only_by_a_reload() {
+    let (mut ensemble, _) = three(&[]);
+    ensemble.members.extend(members(5).split_off(3));
+    let all = ensemble.members.clone();
+    let (old, new) = (&all[..3], &all[2..]);
+    edit_list(&ensemble, 2, new);
+    ensemble.restart_keeping_config(2);
+    ensemble.servers.extend(new[1..].iter().map(|member| member.spawn(new, |options| options)));
+    wait::until("the reason", || ensemble.output().contains("the servers [1, 2] form a quorum"));
+    for at in 2..5 {
+        wait::until("the remedy", || {
+            let ran = zkctl(ensemble.address(at), &["health"]);
+            ran.exit != 0 && (ran.out + &ran.error).contains("`zkctl cluster reset`")
+        });
+        assert_eq!(ensemble.mode(at), None);
+        assert_eq!(try_create(ensemble.address(at), "/foreign", b""), None);
+    }
+    write(&ensemble, &[0, 1], "/kept");
+
+    reload(&ensemble, 2, old);
+    ensemble.first_write(&[2], "/kept/returned");
+    reload(&ensemble, 2, new);
+    ensemble.wait_until("the new voters", |all| (2..5).all(|at| all.mode(at).is_some()));
+    for removed in &mut ensemble.servers[..2] {
+        removed.kill();
+    }
+    write(&ensemble, &[2, 3, 4], "/kept/replaced");
 }
 
 #[test]

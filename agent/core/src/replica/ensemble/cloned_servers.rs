@@ -168,8 +168,8 @@ impl PeerState {
     }
 }
 
-/// Returns whether the line of `sender` in its membership `theirs` describes member `sid`, which has
-/// the given election addresses. If the sender is unknown, any line may do so.
+/// Returns whether the line of `sender` in its membership `theirs` describes member `sid`, which
+/// has the given election addresses. If the sender is unknown, any line may do so.
 ///
 /// A host name is enough, because a recovery may renumber the hosts. An IP address can pass to an
 /// unrelated host and a wildcard fits every host, so both also need the same server ID.

@@ -95,7 +95,6 @@ impl EnsembleMember {
         let list_status = replica.peers.members.list_status();
         let is_reload = matches!(event, Event::MembershipReloaded { .. });
         let result = self.role.on_event(replica, event);
-        self.role.publish_list(replica, list_status, is_reload);
 
         if replica.clients.are_served() {
             // A commit floor beyond the durable log would look like data loss after a power
@@ -109,6 +108,7 @@ impl EnsembleMember {
 
         role::warn_if_not_serving(replica);
         self.role.leave_if_asked(replica, result);
+        self.role.publish_list(replica, list_status, is_reload);
         replica.peers.provenance.save_floor_if_due(&mut replica.cx, has_stopped);
         if matches!(self.role, MemberRole::Looking) {
             role::end_election_early(replica);

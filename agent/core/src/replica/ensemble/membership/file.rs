@@ -164,6 +164,10 @@ mod tests {
             legacy_voters: Default::default(),
             required: Zxid::ZERO,
         };
+        resumed(list, file, is_dynamic)
+    }
+
+    fn resumed(list: StoredMembership, file: &str, is_dynamic: bool) -> MembershipState {
         let config = EnsembleConfig {
             me: 1,
             members: on_hosts(file),
@@ -178,6 +182,31 @@ mod tests {
             empty_disk: Default::default(),
         };
         MembershipState::new(&config, is_dynamic, StoredEpochs::default())
+    }
+
+    #[test]
+    fn the_warning_names_the_addresses_if_the_voters_are_equal() {
+        let warning = started("a b c", "a b z", true).warning().unwrap();
+        assert!(warning.contains("different addresses for the servers [3];"), "{warning}");
+    }
+
+    #[test]
+    fn a_list_from_an_earlier_release_is_stale_unless_it_was_stored_as_an_edit() {
+        for edited in [false, true] {
+            let list = StoredMembership {
+                committed: on_hosts("a b c d e").with_version(0x1_0000_0005),
+                proposed: None,
+                file: on_hosts("a b"),
+                template: None,
+                edited,
+                omits_quorum: false,
+                legacy_voters: Default::default(),
+                required: Zxid::ZERO,
+            };
+            let membership = resumed(list, "a b", false);
+            assert_eq!(membership.list_status().is_edit, edited);
+            assert_eq!(membership.refuses_clients(), edited);
+        }
     }
 
     #[test]

@@ -94,8 +94,8 @@ impl MembershipState {
                  join` here"
             }
             None => {
-                "the file has missed a change, so run `zkctl cluster save-list` to write the active \
-                 membership to the file before you edit it, or use `zkctl cluster join` and \
+                "the file has missed a change, so run `zkctl cluster save-list` to write the \
+                 active membership to the file before you edit it, or use `zkctl cluster join` and \
                  `remove` to change the members"
             }
         })
