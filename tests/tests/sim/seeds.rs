@@ -86,6 +86,11 @@ fn an_old_member_stays_out_of_a_recovery() {
     }
 }
 
+#[test]
+fn an_old_server_learns_of_a_recovery_from_a_server_that_is_not_a_member() {
+    assert_eq!(trial::run(92, false).result.err().map(|failure| failure.text), None);
+}
+
 /// Goal: the simulated operator gives no order to a replaced leader that has just woken up.
 #[test]
 fn an_order_waits_for_a_single_leader() {

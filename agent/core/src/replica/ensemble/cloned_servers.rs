@@ -179,6 +179,10 @@ fn claims_identity(
     sid: Sid,
     addresses: &[(String, u16)],
 ) -> bool {
+    // A server that follows without being a member has no line, so only its ID can be compared.
+    if sender == Some(sid) && !theirs.servers.contains_key(&sid) {
+        return true;
+    }
     let is_claim = |line_sid: Sid, (host, port): &(String, u16)| {
         let is_known = addresses.iter().any(|(known_host, known_port)| {
             port == known_port && (host.eq_ignore_ascii_case(known_host) || is_wildcard(host))
