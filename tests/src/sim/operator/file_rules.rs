@@ -110,6 +110,7 @@ impl SimWorld {
             self.await_agreement();
         }
 
+        let adds_voters = list.voters().any(|sid| !active.is_voter(sid));
         let mut restarted = BTreeSet::new();
         let mut has_voter_reloaded = false;
         for &server in &servers {
@@ -120,13 +121,15 @@ impl SimWorld {
             restarted.extend((!reloads).then_some(server));
             let pause_ms = *self.rng.pick(&[0, 20, 300, 1_000]);
             self.run_for(pause_ms);
+            if !adds_voters && list.is_voter(server as i64 + 1) {
+                self.require(self.i49_other_members_serve(server));
+            }
             if !may_reload && self.rng.one_in(4) {
                 let victim = self.rng.below(self.servers.len());
                 self.crash_and_start(victim);
             }
         }
 
-        let adds_voters = list.voters().any(|sid| !active.is_voter(sid));
         if omits_quorum(list, active) && adds_voters && !has_voter_reloaded {
             servers.retain(|server| restarted.contains(server) || !is_listed(active, *server));
             self.check_foreign_servers(active, &servers);

@@ -153,8 +153,9 @@ impl Leader {
         {
             let stale = Vec::from_iter(stale);
             return Err(format!(
-                "the files of the servers {stale:?} have missed a change; run `zkctl cluster \
-                 save-list` there and repeat the edit"
+                "the files of the servers {stale:?} have missed a change; load the active \
+                 membership there (`zkctl cluster save-list`, or by hand with reconfigEnabled), \
+                 and repeat the edit"
             ));
         }
 

@@ -145,9 +145,13 @@ mod tests {
     use crate::ids::{PeerPort, StoredEpochs};
     use crate::provenance::StoredMembership;
 
+    /// Numbers the hosts from 1. A `-` leaves out a number.
     fn on_hosts(hosts: &str) -> EnsembleMembership {
-        let lines =
-            hosts.split(' ').zip(1..).map(|(host, sid)| format!("server.{sid}={host}:1:2\n"));
+        let lines = hosts
+            .split(' ')
+            .zip(1..)
+            .filter(|(host, _)| *host != "-")
+            .map(|(host, sid)| format!("server.{sid}={host}:1:2\n"));
         EnsembleMembership::parse(&String::from_iter(lines)).unwrap()
     }
 
@@ -190,22 +194,35 @@ mod tests {
         assert!(warning.contains("different addresses for the servers [3];"), "{warning}");
     }
 
+    /// Returns what a server stores if a reconfig has left five voters.
+    fn five_voters_with(file: &str, edited: bool) -> StoredMembership {
+        StoredMembership {
+            committed: on_hosts("a b c d e").with_version(0x1_0000_0005),
+            proposed: None,
+            file: on_hosts(file),
+            template: None,
+            edited,
+            omits_quorum: false,
+            legacy_voters: Default::default(),
+            required: Zxid::ZERO,
+        }
+    }
+
     #[test]
     fn a_list_from_an_earlier_release_is_stale_unless_it_was_stored_as_an_edit() {
         for edited in [false, true] {
-            let list = StoredMembership {
-                committed: on_hosts("a b c d e").with_version(0x1_0000_0005),
-                proposed: None,
-                file: on_hosts("a b"),
-                template: None,
-                edited,
-                omits_quorum: false,
-                legacy_voters: Default::default(),
-                required: Zxid::ZERO,
-            };
-            let membership = resumed(list, "a b", false);
+            let membership = resumed(five_voters_with("a - - - - f", edited), "a - - - - f", false);
             assert_eq!(membership.list_status().is_edit, edited);
             assert_eq!(membership.refuses_clients(), edited);
+        }
+    }
+
+    #[test]
+    fn a_list_that_had_every_voter_can_shrink_the_ensemble_while_serving() {
+        for (previous, is_edit) in [("a b c d e", true), ("a b c d e f", true), ("a b c", false)] {
+            let membership = resumed(five_voters_with(previous, false), "a b", false);
+            assert_eq!(membership.list_status().is_edit, is_edit, "{previous}");
+            assert_eq!(membership.refuses_clients(), !is_edit, "{previous}");
         }
     }
 

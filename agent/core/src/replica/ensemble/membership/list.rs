@@ -45,10 +45,14 @@ impl MembershipState {
                 self.is_reconfigured() || was_edit || !file.same_roles(&self.file)
             }
             ListEvent::Read(file) => {
+                // A list that has missed only removals has seen every voter that it now drops.
+                let shrinks_knowingly =
+                    has_voters_of(&self.file, active) && has_voters_of(active, file);
                 // Only the list of a voter in a binding membership can cause a reconfig.
                 let drops_unseen_voter = self.is_binding()
                     && active.is_voter(self.me)
-                    && active.voters().any(|sid| !file.is_voter(sid))
+                    && !has_voters_of(file, active)
+                    && !shrinks_knowingly
                     && !self.file.same_quorums(active)
                     && !bugs::on(PlantedBug::StaleListCounts);
                 was_edit || (!file.same_roles(&self.file) && !drops_unseen_voter)
@@ -106,7 +110,12 @@ impl MembershipState {
             self.omission = QuorumOmission::None;
         }
         let is_outsider = !active.servers.contains_key(&self.me) && !self.is_file_rewritten;
+        // The leader will apply such an edit. Refusing until then would stall a rolling restart.
+        let is_shrinking = self.known.edited.is_some()
+            && self.file.is_voter(self.me)
+            && has_voters_of(active, &self.file);
         self.refuses_clients = omits_quorum
+            && !is_shrinking
             && (is_outsider || self.omission == QuorumOmission::Started)
             && !bugs::on(PlantedBug::ForeignListServes);
 
@@ -153,6 +162,11 @@ impl MembershipState {
             || bugs::on(PlantedBug::StaleListCounts);
         self.is_reconfigured() && (self.is_outdated || !is_template_current)
     }
+}
+
+/// Returns whether every voter of `other` is also a voter of `list`.
+fn has_voters_of(list: &EnsembleMembership, other: &EnsembleMembership) -> bool {
+    other.voters().all(|sid| list.is_voter(sid))
 }
 
 /// Returns whether `file` has the roles and the addresses of `members`.

@@ -65,8 +65,8 @@ impl MembershipState {
                  until the file or the membership changes. To stay in this ensemble, list the \
                  active voters in the file, and add new voters before you remove old ones. To use \
                  this host in another ensemble, run `zkctl cluster reset`. To start an ensemble \
-                 from this data, or if the old quorum is permanently lost, run `zkctl cluster \
-                 recover`"
+                 from this data, stop this server and run `zk-agent recover`. If the old quorum is \
+                 permanently lost, run `zkctl cluster recover`"
             }
             _ if is_superseded && file.version == 0 => {
                 "with reconfigEnabled, server lines without a version do not override a reconfig \
@@ -92,6 +92,10 @@ impl MembershipState {
                 "this server is not a member: if it was removed or replaced, stop and disable it. \
                  If it is new, add it to the members' configuration files or run `zkctl cluster \
                  join` here"
+            }
+            None if self.is_dynamic => {
+                "the file has missed a change, so make it match `zkctl members` and reload before \
+                 you edit it, or change the members with `zkctl reconfig` or `zkctl cluster`"
             }
             None => {
                 "the file has missed a change, so run `zkctl cluster save-list` to write the \
