@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! after the marker in LearnerInfo   membership version, claim
-//! after the marker in LEADERINFO    verdict, the leader's membership, lineage
+//! after the marker in LEADERINFO    verdict, the leader's membership, lineage, the leader's ID
 //! in a MESSAGE packet               message type, fields
 //! ```
 
@@ -66,6 +66,8 @@ pub struct JoinTerms {
     pub membership: Option<String>,
     /// The leader's lineage, including the epoch that it is offering.
     pub lineage: Lineage,
+    /// The leader's server ID. Releases up to 0.1.1 neither send nor read it.
+    pub leader: Option<Sid>,
 }
 
 impl JoinTerms {
@@ -78,6 +80,9 @@ impl JoinTerms {
             out.put_long(after.0);
             out.put_long(*parent_epoch);
             out.put_long(*id as i64);
+        }
+        if let Some(leader) = self.leader {
+            out.put_long(leader);
         }
     }
 
@@ -104,6 +109,7 @@ impl JoinTerms {
             verdict,
             membership,
             lineage: lineage.ok_or(invalid("Terms.branches", count))?,
+            leader: reader.long("Terms.leader").ok(),
         })
     }
 }

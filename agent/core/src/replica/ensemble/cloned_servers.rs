@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use zk_wire::Zxid;
 use zk_wire::ensemble::is_wildcard;
 
-use super::context::{RoleContext, RoleResult, leave};
+use super::context::{RoleContext, RoleResult, leave, wrong_address_message};
 use super::peers::PeerState;
 use super::probes::TAKEOVER_MS;
 use crate::bugs::{self, PlantedBug};
@@ -19,6 +19,9 @@ use crate::members::{EnsembleMembership, Sid};
 use crate::provenance::ProcessIdentity;
 use crate::zab::election::ElectionState;
 use crate::zab::notification::{self, NotificationTrailer};
+
+/// The minimum interval between warnings about a server at another member's address.
+const ADDRESS_WARNING_PAUSE_MS: i64 = 10_000;
 
 impl RoleContext<'_> {
     pub fn probe(&mut self, sid: Sid) {
@@ -74,11 +77,20 @@ impl RoleContext<'_> {
         self.peers.provenance.predates_recovery(self.log_end(), recovery)
     }
 
+    /// Returns whether another server of this ensemble has answered at the address of server
+    /// `dialed`. Its vote would otherwise be counted twice.
+    fn is_misaddressed(&self, dialed: Sid, sender: &NotificationTrailer) -> bool {
+        // Releases without a process ID do not send their server ID either.
+        sender.process.id != 0
+            && sender.sid != dialed
+            && !self.peers.id.conflicts_with(sender.ensemble_id)
+    }
+
     /// Returns whether a notification should be processed. Dropping one is safe, because the sender
     /// repeats it.
     pub fn admits_notification(&mut self, from: Sid, payload: &[u8], is_looking: bool) -> bool {
-        let NotificationTrailer { process, recovery, .. } =
-            NotificationTrailer::decode(payload).unwrap_or_default();
+        let trailer = NotificationTrailer::decode(payload).unwrap_or_default();
+        let NotificationTrailer { process, recovery, .. } = trailer;
         let reports_recovery = self.predates(recovery);
         if let Some(recovered) = self.peers.provenance.replaced_by() {
             if from == recovered && !reports_recovery {
@@ -88,6 +100,15 @@ impl RoleContext<'_> {
         }
         if reports_recovery {
             self.probe(from);
+        } else if self.is_misaddressed(from, &trailer) {
+            let PeerState { voting, members, address_warnings, .. } = self.peers;
+            if address_warnings.try_acquire(self.cx.now, ADDRESS_WARNING_PAUSE_MS) {
+                let line = format!("election: {}", wrong_address_message(from, trailer.sid));
+                self.cx.log(LogLevel::Warn, line);
+            }
+            // The next attempt resolves the name again.
+            voting.with_links(&mut self.cx, members.known(), |links, out| links.forget(from, out));
+            return false;
         }
 
         // A serving member still answers a duplicate, so that the leader can tell it what is wrong.

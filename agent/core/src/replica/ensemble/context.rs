@@ -140,3 +140,10 @@ pub fn duplicate_id_message(sid: Sid) -> String {
          server.N line for it on every member. If that server was started by mistake, stop it"
     )
 }
+
+pub fn wrong_address_message(expected: Sid, actual: Sid) -> String {
+    format!(
+        "server {actual} answers at the address of server {expected}; if this persists, check DNS \
+         and the server lines"
+    )
+}

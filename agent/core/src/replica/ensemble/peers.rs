@@ -129,6 +129,7 @@ pub struct PeerState {
     /// port uses the even ones.
     last_dialed: u64,
     clash_warnings: LogRateLimit,
+    pub address_warnings: LogRateLimit,
 }
 
 impl PeerState {
@@ -161,6 +162,7 @@ impl PeerState {
             inbox: BTreeMap::new(),
             command_results: BTreeMap::new(),
             last_dialed: 1,
+            address_warnings: LogRateLimit::default(),
             clash_warnings: LogRateLimit::default(),
         }
     }

@@ -21,5 +21,6 @@ mod returning;
 mod rollover;
 mod session_timeouts;
 mod stalled_disks;
+mod swapped_addresses;
 mod syncs;
 mod throttle;

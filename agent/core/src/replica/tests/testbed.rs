@@ -158,6 +158,8 @@ pub(super) struct TestEnsemble {
     pub delayed: BTreeSet<Sid>,
     /// Servers that get no `PeerDrained`.
     pub stuck: BTreeSet<Sid>,
+    /// A function that returns the server that really answers at the address of another.
+    pub route: fn(Sid, PeerPort) -> Sid,
     /// A function that edits the bytes that a server sends to its peers.
     pub edit_sent: fn(Sid, &mut Vec<u8>),
     waiting: Vec<(Sid, NetworkEvent)>,
@@ -196,6 +198,7 @@ impl TestEnsemble {
             full: BTreeSet::new(),
             delayed: BTreeSet::new(),
             stuck: BTreeSet::new(),
+            route: |sid, _| sid,
             edit_sent: |_, _| (),
             waiting: Vec::new(),
             change: Box::new(change),
@@ -432,7 +435,7 @@ impl TestEnsemble {
             let own = &node.config.ensemble.as_ref().unwrap().members.servers;
             // A server that was removed from the membership keeps its address.
             let own = own.get(&sid).is_none_or(|own| own.quorum[0].0 == *host);
-            own.then_some(sid)
+            own.then_some((self.route)(sid, port)).filter(|to| self.nodes[to].replica.is_some())
         };
         let Some(to) = addresses.iter().find_map(resolve) else {
             self.in_flight.push_back((from.0, NetworkEvent::Closed(from.1)));

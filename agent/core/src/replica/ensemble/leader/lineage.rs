@@ -119,7 +119,8 @@ impl Leader {
             extension::put_marker_with(flags, replica.peers.id, &mut data);
             let is_binding = replica.peers.members.legacy_voter().is_none();
             let membership = is_binding.then(|| replica.peers.known().committed.text.clone());
-            JoinTerms { verdict: learner.verdict, membership, lineage }.encode(&mut data);
+            JoinTerms { verdict: learner.verdict, membership, lineage, leader: Some(self.me) }
+                .encode(&mut data);
         }
         data
     }

@@ -9,6 +9,7 @@ use crate::members::Sid;
 use crate::provenance::{LearnerDataClaim, SyncVerdict};
 use crate::replica::ensemble::context::{
     PacketResult, RoleContext, RoleResult, duplicate_id_message, leave, leave_routinely, refuse,
+    wrong_address_message,
 };
 use crate::replica::ensemble::peers::PeerState;
 use crate::zab::epoch::first_zxid;
@@ -168,6 +169,13 @@ impl Learner {
         let peers = &mut *replica.peers;
         let now = replica.cx.now;
         let leader = self.leader;
+        self.terms = decode_terms(packet)?;
+        // Following under the wrong ID would make this server name the wrong leader to the others.
+        if let Some(actual) = self.terms.as_ref().and_then(|terms| terms.leader)
+            && actual != leader
+        {
+            return refuse(wrong_address_message(leader, actual));
+        }
         peers.attempts.hangups = 0;
         let marker = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
         if extension::supported(marker) & extension::DUPLICATE != 0 {
@@ -186,7 +194,6 @@ impl Learner {
             return refuse(reason);
         }
 
-        self.terms = decode_terms(packet)?;
         self.sets_aside = match self.terms.as_ref().map(|terms| terms.verdict) {
             Some(SyncVerdict::Diverged) => return self.leave_diverged(replica),
             Some(verdict) => verdict == SyncVerdict::SetsAside,
