@@ -17,6 +17,7 @@ pub const SERVER_STALLED: &str = "server: stalled";
 pub const SNAPSHOT_FAILED: &str = "server: snapshot_failed";
 pub const SLOW_SYNC: &str = "disk: slow_sync";
 pub const HISTORY_SHORTENED: &str = "disk: history_shortened";
+pub const SEGMENT_NOT_CREATED: &str = "disk: segment_not_created";
 pub const DISK_FULL: &str = "disk: no room";
 pub const DISK_HAS_SPACE: &str = "disk: there is room";
 pub const DISK_RECOVERED: &str = "disk: recovered";

@@ -24,7 +24,7 @@ use super::zero_fill::{LogActivity, create_zeroed};
 use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
 use crate::disk::error::IoErrorContext;
 use crate::disk::files::{is_purged, remove};
-use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED};
+use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED, SEGMENT_NOT_CREATED};
 use crate::sys::file::{is_full, random_u64, space, sync_dir};
 use crate::worker::{WakeFn, WorkerTask, WorkerThread};
 
@@ -477,7 +477,7 @@ impl SegmentAllocatorTask {
             return;
         }
         match fault {
-            Some(fault) => log::error!("disk: segment_not_created ({fault})"),
+            Some(fault) => log::error!("{SEGMENT_NOT_CREATED} ({fault})"),
             None => log::error!("{DISK_FULL} for the next log segment error=\"{error}\""),
         }
     }

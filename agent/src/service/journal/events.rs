@@ -22,6 +22,7 @@ pub const EVENTS: &[(u128, &str)] = &[
     (0xa98a1611_75295444_a61413c9_07199775, log_events::SLOW_SYNC),
     (0xeb6843be_a29940b4_872378de_c8b428e9, log_events::HISTORY_SHORTENED),
     (0x7590d178_3a3458a0_99b28073_5097c79c, log_events::DISK_FULL),
+    (0x3c61f0d2_8a7b4e19_b5d4207e_96c1a8f3, log_events::SEGMENT_NOT_CREATED),
     (0x1df95996_9d2f53c9_89e87d0e_635624b1, log_events::DISK_HAS_SPACE),
     (0xdea397f5_eb685837_a0493ce7_02be0052, log_events::LOG_FULL),
     (0xf197279a_ca8351f1_b1c56178_2729b710, log_events::LOG_HAS_SPACE),
