@@ -12,7 +12,9 @@ use super::net::BlockMode;
 use super::recipes::KazooRecipes;
 use crate::ensemble::load::{self, RecordedWorkload, ServerAccess, WorkloadPlan};
 use crate::ensemble::{committed_log, compare};
-use crate::history::{CheckSummary, CheckedGuarantees, remove_local_session_ends};
+use crate::history::{
+    CheckSummary, CheckedGuarantees, RecordedEvent, global_sessions, remove_local_closes,
+};
 use crate::rng::Rng;
 use crate::scratch::ScratchDir;
 use crate::wait;
@@ -394,7 +396,13 @@ impl ChaosRun {
             self.cluster.settings.check_effects(address);
         }
         if self.cluster.settings.has_local_sessions() {
-            remove_local_session_ends(&mut entries, &committed_log::committed(&log));
+            let global = global_sessions(&committed_log::committed(&log));
+            remove_local_closes(&mut entries, &global);
+            // Every other server reports a local session as expired.
+            entries.retain(|entry| match entry.event {
+                RecordedEvent::Expired { session } => global.contains(&session),
+                _ => true,
+            });
         }
         // Ignore the transactions of kazoo's clients, which use a separate part of the tree.
         log.retain(|_, txn| !kazoo_sessions.contains(&committed_log::session(txn)));

@@ -80,17 +80,20 @@ pub fn check(
     anomalies.finish().map(|()| summary)
 }
 
-/// Removes the closes and expirations of local sessions, which have no transaction.
-pub fn remove_local_session_ends(entries: &mut Vec<HistoryEntry>, txns: &[CommittedTxn]) {
+/// Returns the sessions that a transaction has created.
+pub fn global_sessions(txns: &[CommittedTxn]) -> BTreeSet<i64> {
     let begins = txns.iter().filter(|txn| matches!(txn.kind, CommittedKind::Begin));
-    let global_sessions: BTreeSet<i64> = begins.map(|txn| txn.session).collect();
+    begins.map(|txn| txn.session).collect()
+}
+
+/// Removes the close requests of local sessions, which have no transaction.
+pub fn remove_local_closes(entries: &mut Vec<HistoryEntry>, global_sessions: &BTreeSet<i64>) {
     let mut closes = BTreeSet::new();
     entries.retain(|entry| match &entry.event {
         RecordedEvent::Invoke { call, session, request: RecordedRequest::Close, .. } => {
             global_sessions.contains(session) || !closes.insert(*call)
         }
         RecordedEvent::Return { call, .. } => !closes.contains(call),
-        RecordedEvent::Expired { session } => global_sessions.contains(session),
         _ => true,
     });
 }

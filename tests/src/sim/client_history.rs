@@ -16,7 +16,7 @@ use crate::history::record::{AnomalyList, CallIndex};
 use crate::history::search::search;
 use crate::history::{
     CheckSummary, CheckedGuarantees, ClientHistory, CommittedKind, CommittedTxn, RecordedEvent,
-    RecordedReply, RecordedRequest, check, replay,
+    RecordedReply, check, global_sessions, remove_local_closes, replay,
 };
 
 /// One run in N is also checked by the linearizability search, which trusts no zxid.
@@ -27,16 +27,7 @@ const SEARCH_STEPS_MAX: usize = 20_000;
 /// Removes the close requests of local sessions, which have no transaction. Also normalizes error
 /// codes, because the leader does not know a local session and reports it as expired.
 fn normalize_local_sessions(history: &mut ClientHistory) {
-    let begins = history.txns.iter().filter(|txn| matches!(txn.kind, CommittedKind::Begin));
-    let global_sessions: BTreeSet<i64> = begins.map(|txn| txn.session).collect();
-    let mut closes = BTreeSet::new();
-    history.entries.retain(|entry| match &entry.event {
-        RecordedEvent::Invoke { call, session, request: RecordedRequest::Close, .. } => {
-            global_sessions.contains(session) || !closes.insert(*call)
-        }
-        RecordedEvent::Return { call, .. } => !closes.contains(call),
-        _ => true,
-    });
+    remove_local_closes(&mut history.entries, &global_sessions(&history.txns));
 
     let codes = [Code::EPHEMERAL_ON_LOCAL_SESSION, Code::SESSION_EXPIRED];
     for entry in &mut history.entries {
