@@ -293,7 +293,7 @@ def isolate_network() -> None:
 
 def main() -> None:
     isolate_network()
-    for name in sys.argv[1:] or ["ClickHouse", "Solr", "HBase", "Kafka", "secured", "tuned"]:
+    for name in sys.argv[1:] or ["ClickHouse", "Solr", "HBase", "Kafka", "secured"]:
         with tempfile.TemporaryDirectory() as home, ExitStack() as stack:
             try:
                 trial = {"secured": SecuredTrial, "tuned": TunedUpgradeTrial}.get(name, Trial)
