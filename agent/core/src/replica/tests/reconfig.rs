@@ -4,8 +4,9 @@
 use zk_wire::Code;
 
 use super::testbed::{TestEnsemble, line, voters};
+use crate::event::Event;
 use crate::hash::SeededRng;
-use crate::members::Sid;
+use crate::members::{EnsembleMembership, Sid};
 use crate::replica::ServerRole;
 
 fn participant(sid: Sid) -> String {
@@ -380,5 +381,29 @@ fn changes_by_chance_lose_nothing() {
             assert!(bed.nodes[&sid].serves, "{}", story());
             assert_eq!(bed.members(sid), bed.members(leader), "{}", story());
         }
+    }
+}
+
+#[test]
+fn a_server_with_a_stale_template_takes_the_ports_that_the_others_have_applied() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3, 4]);
+    bed.reconfigure(1, &[], "4");
+    bed.advance_time(2_000);
+    bed.crash(4);
+    let matching = voters(&[1, 2, 3]);
+    let moved = EnsembleMembership::parse(&matching.text.replace("h3:1:2", "h3:5:6")).unwrap();
+    for (sid, members) in [(1, &matching), (2, &matching), (1, &moved), (2, &moved), (3, &moved)] {
+        bed.step(sid, Event::MembershipReloaded { members });
+    }
+    assert_eq!(bed.peers(3).known().committed.servers[&3].quorum[0].1, 1);
+
+    bed.crash(2);
+    bed.delayed.insert(1);
+    bed.advance_time(5_000);
+    bed.release(1);
+    bed.advance_time(5_000);
+    for sid in [1, 3] {
+        let port = bed.peers(sid).known().committed.servers[&3].quorum[0].1;
+        assert_eq!(port, 5, "{}", bed.logs());
     }
 }

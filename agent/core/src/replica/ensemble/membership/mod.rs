@@ -337,6 +337,7 @@ impl MembershipState {
         payload: &[u8],
     ) -> bool {
         self.learn_addresses(cx, voting, pipeline, payload);
+        self.follow_own_move(cx, voting, pipeline, payload);
 
         let own_version = self.known.committed.version;
         let trailer = NotificationTrailer::decode(payload);
@@ -402,6 +403,29 @@ impl MembershipState {
             return members.with_addresses(&self.file, |sid| sid == self.me);
         }
         members
+    }
+
+    /// Takes this server's address from a stale template if the sender of a notification has
+    /// already applied that address from its own template. The sender could otherwise never follow
+    /// this server.
+    fn follow_own_move(
+        &mut self,
+        cx: &mut StepContext,
+        voting: &mut ElectionDriver,
+        pipeline: &mut CommitPipeline,
+        payload: &[u8],
+    ) {
+        let active = &self.known.committed;
+        if self.is_reconfigured()
+            && self.file.version == 0
+            && list::moved_members(&self.file, active).any(|sid| sid == self.me)
+            && let Some(Ok(theirs)) = notification::config(payload).map(EnsembleMembership::parse)
+            && theirs.version == active.version
+            && list::describes(&self.file, &theirs)
+        {
+            self.replace(cx, voting, active.with_addresses(&self.file, |sid| sid == self.me));
+            pipeline.update_config_znode(&self.known.committed, cx.now);
+        }
     }
 
     /// Fills in discarded addresses from a notification. This is safe on a copy, which only hears
