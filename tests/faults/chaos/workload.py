@@ -45,6 +45,9 @@ class Run:
         def listen(_state):
             # The client keeps the id of an ended session until it has a new one.
             if client.client_id and client.client_id[0]:
+                # A new local session may begin on a lagging server, because it needs no transaction.
+                if client.client_id[0] not in self.sessions:
+                    client.sync_async(ROOT)
                 with self.lock:
                     self.sessions.add(client.client_id[0])
 
@@ -55,6 +58,7 @@ class Run:
             # start() also reports a time-out if a fault ends the first connection before this thread wakes.
             if not client.start_async().wait(SETTLE_S):
                 raise client.handler.timeout_exception(f"no session in {SETTLE_S} s")
+            self.insist("sync", lambda: client.sync(ROOT))
         except BaseException:
             client.stop()
             raise
