@@ -60,6 +60,8 @@ pub mod error;
 pub mod state;
 #[doc(hidden)]
 pub mod session;
+#[doc(hidden)]
+pub mod coordination;
 mod runtime;
 mod api;
 #[cfg(feature = "capi")]

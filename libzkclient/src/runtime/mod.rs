@@ -6,6 +6,7 @@ pub mod security;
 pub mod transport;
 pub mod resolver;
 pub mod dispatch;
+pub(crate) mod listener;
 pub mod reactor;
 pub mod handle;
 pub mod worker;

@@ -1,0 +1,3 @@
+//! Implements the logic of the recipes without I/O.
+
+pub(crate) mod parents;
