@@ -9,7 +9,7 @@ use zk_wire::{Code, Op, Stat};
 use crate::api::calls::{self, AddWatchMode, Data, Mode, WatcherType};
 use crate::api::client::{Client, ReplyHandler, ReplyWaiter, Watcher};
 use crate::error::{Error, Result};
-use crate::session::{RequestOptions, Session, Ticket};
+use crate::session::{QueueLimitPolicy, RequestOptions, Session, Ticket};
 
 impl Client {
     /// Creates a znode with the open ACL. Returns its path, including any sequence number, and its
@@ -367,8 +367,16 @@ fn remove_server_watch(
     done: ReplyHandler,
 ) -> Result<Ticket> {
     let body = |out: &mut Vec<u8>| encode_path_int(out, server_path, mode.watcher_type() as i32);
-    let submitted =
-        session.submit(now_ms, Op::REMOVE_WATCHES, body, RequestOptions::default(), done);
+    // The watcher is already gone, so the caller could not retry if a full queue rejected this.
+    let limits = QueueLimitPolicy::Exempt;
+    let submitted = session.submit_with(
+        now_ms,
+        Op::REMOVE_WATCHES,
+        body,
+        RequestOptions::default(),
+        limits,
+        done,
+    );
     submitted.map_err(|(error, _)| error)
 }
 

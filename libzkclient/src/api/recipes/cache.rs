@@ -1,40 +1,24 @@
 //! A copy of a subtree in memory, kept up to date by one persistent recursive watch.
+//!
+//! This module connects a [`CacheState`] to a client and to the application's listeners.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use zk_wire::watch::event;
-use zk_wire::{Code, Stat};
 
+use super::cache_state::{
+    CacheEvent, CacheNotification, CacheRead, CacheState, CacheStatus, Cached, ReadPurpose,
+};
 use super::waiting::RetryDeadline;
 use crate::api::calls::{self, AddWatchMode};
 use crate::api::client::{Client, Watcher};
 use crate::error::{Error, Result};
+use crate::runtime::listener::ListenerSlot;
 use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
 use crate::state::{State, WatchEvent};
 
-/// A cached copy of a znode.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cached {
-    /// The znode's data, or `None` for null data.
-    pub data: Option<Arc<[u8]>>,
-    /// The znode's stat as of its last data change. The child counts may be out of date.
-    pub stat: Stat,
-}
-
-/// A change to the contents of a cache.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CacheEvent {
-    /// A znode was created, or its data changed.
-    Changed(String, Cached),
-    /// A znode was deleted.
-    Removed(String),
-    /// The whole subtree was read, for the first time or after a lost connection.
-    Ready,
-}
-
-type CacheListener = Box<dyn Fn(&CacheEvent) + Send + Sync>;
+const WATCH_MODE: AddWatchMode = AddWatchMode::PersistentRecursive;
 
 /// An in-memory copy of a subtree, which can be read without contacting the server.
 ///
@@ -43,7 +27,11 @@ type CacheListener = Box<dyn Fn(&CacheEvent) + Send + Sync>;
 /// after the client reconnects.
 ///
 /// Changes to a znode are seen in order, but some may be skipped. If the session expires and is not
-/// recreated, the cache keeps its last contents. Dropping the cache removes the watch.
+/// recreated, the cache keeps its last contents. Subtrees that the client may not read are omitted,
+/// but an unreadable root makes the cache fail with `NO_AUTH`.
+///
+/// Dropping the cache removes the watch, and its listeners are never called again. Outside a
+/// callback, the drop waits for a running listener, so do not hold a mutex that a listener needs.
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
@@ -60,212 +48,41 @@ type CacheListener = Box<dyn Fn(&CacheEvent) + Send + Sync>;
 #[must_use = "the cache is closed when this value is dropped"]
 pub struct Cache {
     shared: Arc<CacheShared>,
-    watcher: Watcher,
-    observer: Watcher,
-}
-
-struct CacheShared {
-    client: Client,
-    root: String,
-    state: Mutex<CacheState>,
-    ready: Condvar,
-    listener: CacheListener,
-}
-
-#[derive(Default)]
-struct CacheState {
-    /// The cached znodes by path, each with the generation in which it was last seen.
-    nodes: BTreeMap<String, (Cached, u64)>,
-    /// A counter that identifies the current or most recent full read of the subtree.
-    generation: u64,
-    /// The number of znodes that the current full read is still waiting for.
-    pending_reads: usize,
-    is_current: bool,
-    /// The error that left the cache incomplete. It is cleared when the next full read begins.
-    error: Option<Error>,
-    closed: bool,
-}
-
-impl CacheShared {
-    fn lock_state(&self) -> MutexGuard<'_, CacheState> {
-        self.state.lock().expect("the cache lock should not be poisoned")
-    }
-
-    /// Reads the whole subtree again, and removes the znodes that are not found.
-    fn read_all(self: &Arc<CacheShared>) {
-        let generation = {
-            let mut state = self.lock_state();
-            state.generation += 1;
-            state.pending_reads = 0;
-            state.is_current = false;
-            state.error = None;
-            state.generation
-        };
-        self.read(self.root.clone(), generation, true);
-    }
-
-    /// Reads a znode, including its subtree if `recursive` is set.
-    ///
-    /// Replies and events arrive in order, so the last message about a znode is always the newest.
-    fn read(self: &Arc<CacheShared>, path: String, generation: u64, recursive: bool) {
-        if recursive {
-            self.lock_state().pending_reads += 1;
-        }
-        let shared = self.clone();
-        let owned_path = path.clone();
-        let started = self.client.start_with(calls::get(&path, false), None, 0, move |data| {
-            shared.on_data(&owned_path, data, generation, recursive);
-        });
-        if let Err(error) = started {
-            self.fail(error);
-        }
-    }
-
-    fn on_data(
-        self: &Arc<CacheShared>,
-        path: &str,
-        data: Result<calls::Data>,
-        generation: u64,
-        recursive: bool,
-    ) {
-        let exists = match data {
-            Ok((data, stat)) => {
-                let cached = Cached { data: data.map(Arc::from), stat };
-                self.put(path, cached);
-                true
-            }
-            Err(Error::Server(Code::NO_NODE)) => {
-                self.remove(path);
-                false
-            }
-            // Subtrees that the client is not allowed to read are omitted.
-            Err(Error::Server(Code::NO_AUTH)) => true,
-            // The whole subtree is read again after the client reconnects.
-            Err(Error::ConnectionLoss { .. } | Error::Timeout { .. }) => return,
-            Err(error) => {
-                self.fail(error);
-                return;
-            }
-        };
-        if !recursive {
-            return;
-        }
-        if !exists {
-            self.on_znode_read(generation);
-            return;
-        }
-
-        let shared = self.clone();
-        let owned_path = path.to_owned();
-        let call = calls::children(path, false);
-        let started = self.client.start_with(call, None, 0, move |names| {
-            match names {
-                Ok(names) if shared.lock_state().generation == generation => {
-                    let base = if owned_path == "/" { "" } else { owned_path.as_str() };
-                    for name in names {
-                        shared.read(format!("{base}/{name}"), generation, true);
-                    }
-                }
-                Ok(_) | Err(Error::Server(_)) => {}
-                Err(Error::ConnectionLoss { .. } | Error::Timeout { .. }) => return,
-                Err(error) => {
-                    shared.fail(error);
-                    return;
-                }
-            }
-            shared.on_znode_read(generation);
-        });
-        if let Err(error) = started {
-            self.fail(error);
-        }
-    }
-
-    fn put(&self, path: &str, cached: Cached) {
-        let changed = {
-            let mut state = self.lock_state();
-            let generation = state.generation;
-            match state.nodes.get_mut(path) {
-                // Do not report a znode that was neither modified nor recreated.
-                Some((existing, last_seen))
-                    if (existing.stat.czxid, existing.stat.mzxid)
-                        == (cached.stat.czxid, cached.stat.mzxid) =>
-                {
-                    *last_seen = generation;
-                    existing.stat = cached.stat;
-                    false
-                }
-                _ => {
-                    state.nodes.insert(path.to_owned(), (cached.clone(), generation));
-                    true
-                }
-            }
-        };
-        if changed {
-            (self.listener)(&CacheEvent::Changed(path.to_owned(), cached));
-        }
-    }
-
-    fn remove(&self, path: &str) {
-        let was_cached = self.lock_state().nodes.remove(path).is_some();
-        if was_cached {
-            (self.listener)(&CacheEvent::Removed(path.to_owned()));
-        }
-    }
-
-    /// Records that a full read has finished with one znode. Once the read is complete, this
-    /// removes the cached znodes that it did not find.
-    fn on_znode_read(&self, generation: u64) {
-        let deleted: Vec<String> = {
-            let mut state = self.lock_state();
-            if state.generation != generation {
-                return;
-            }
-            state.pending_reads -= 1;
-            if state.pending_reads > 0 {
-                return;
-            }
-            let unseen = state.nodes.iter().filter(|(_, (_, last_seen))| *last_seen != generation);
-            unseen.map(|(path, _)| path.clone()).collect()
-        };
-
-        // Remove children before their parents, which is the order in which they were deleted.
-        for path in deleted.iter().rev() {
-            self.remove(path);
-        }
-        self.lock_state().is_current = true;
-        self.ready.notify_all();
-        (self.listener)(&CacheEvent::Ready);
-    }
-
-    fn fail(&self, error: Error) {
-        let mut state = self.lock_state();
-        state.error = Some(error);
-        state.is_current = false;
-        drop(state);
-        self.ready.notify_all();
-    }
-
-    fn on_event(self: &Arc<CacheShared>, change: &WatchEvent) {
-        if self.lock_state().closed {
-            return;
-        }
-        match change {
-            WatchEvent::Session(State::Connected | State::ReadOnly) => self.read_all(),
-            WatchEvent::Session(State::Expired) => self.fail(Error::SessionExpired),
-            WatchEvent::Session(State::AuthFailed) => self.fail(Error::AuthFailed),
-            WatchEvent::Session(_) => self.lock_state().is_current = false,
-            WatchEvent::Node { kind: event::DELETED, path, .. } => self.remove(path),
-            WatchEvent::Node { path, .. } => {
-                let generation = self.lock_state().generation;
-                self.read(path.clone(), generation, false);
-            }
-        }
-    }
 }
 
 impl Cache {
+    /// Starts caching the znode at `path` and its descendants, without blocking. The znode does not
+    /// have to exist yet.
+    ///
+    /// `listener` receives every change of the contents, and `status_listener` every change of
+    /// [`Cache::status`], which is initially [`CacheStatus::Stale`]. Both run as callbacks of the
+    /// client. You can call this function in a callback and with a [`Driver`](crate::Driver).
+    ///
+    /// # Errors
+    ///
+    /// Fails if the path is invalid, the session has ended or the process has forked. Later errors
+    /// are reported as [`CacheStatus::Failed`].
+    pub fn open(
+        client: &Client,
+        path: &str,
+        listener: impl Fn(&CacheEvent) + Send + Sync + 'static,
+        status_listener: impl Fn(&CacheStatus) + Send + Sync + 'static,
+    ) -> Result<Cache> {
+        let cache = Cache { shared: CacheShared::new(client, path, listener, status_listener)? };
+        // The observer is added first, so that it sees every state after the checks below.
+        client.observe_with_moves(cache.shared.observer.clone());
+        client.handle().with(|session| session.usable())?;
+        if client.state().is_connected() {
+            cache.shared.ensure_watch();
+        }
+        Ok(cache)
+    }
+
     /// Starts caching the znode at `path` and its descendants. The znode does not have to exist
     /// yet.
+    ///
+    /// This waits until the watch is set. In a callback or with a [`Driver`](crate::Driver), it
+    /// behaves like [`Cache::open`] instead.
     ///
     /// # Errors
     ///
@@ -286,94 +103,87 @@ impl Cache {
         path: &str,
         listener: impl Fn(&CacheEvent) + Send + Sync + 'static,
     ) -> Result<Cache> {
-        let shared = Arc::new(CacheShared {
-            client: client.clone(),
-            root: path.to_owned(),
-            state: Mutex::default(),
-            ready: Condvar::new(),
-            listener: Box::new(listener),
-        });
+        if client.check_may_block().is_err() {
+            return Cache::open(client, path, listener, |_| ());
+        }
 
-        let weak = Arc::downgrade(&shared);
-        let watcher = Watcher::new(move |event| {
-            if let Some(shared) = weak.upgrade() {
-                shared.on_event(event);
-            }
-        });
-        // The watch is set before the first read, so that no change is missed.
-        let mode = AddWatchMode::PersistentRecursive;
-        RetryDeadline::default_for_step().retry(|| client.watch(path, mode, watcher.clone()))?;
-
-        // Ordinary watchers are not notified when the client is closed, so add an observer.
-        let weak = Arc::downgrade(&shared);
-        let observer = Watcher::new(move |event| {
-            if let (WatchEvent::Session(State::Closed), Some(shared)) = (event, weak.upgrade()) {
-                shared.fail(Error::Closing);
-            }
-        });
-        client.observe(observer.clone());
-
-        shared.read_all();
-        Ok(Cache { shared, watcher, observer })
+        let shared = CacheShared::new(client, path, listener, |_| ())?;
+        let cache = Cache { shared: shared.clone() };
+        shared.lock_state().begin_watch();
+        client.observe_with_moves(shared.observer.clone());
+        RetryDeadline::default_for_step()
+            .retry(|| client.watch(path, WATCH_MODE, shared.watcher.clone()))?;
+        let start_load = move || shared.update(|state| state.on_watch_result(Ok(())));
+        client.handle().kind.queue_callback(start_load);
+        Ok(cache)
     }
 
     /// Waits up to `wait` for the whole subtree to be read. Returns false on timeout.
     ///
     /// # Errors
     ///
-    /// Returns the error that interrupted the read, such as [`Error::SessionExpired`] or
-    /// [`Error::Closing`].
+    /// Returns the error of [`CacheStatus::Failed`], such as `NO_AUTH`, [`Error::SessionExpired`]
+    /// or [`Error::Closing`]. Fails with [`Error::InCallback`] if it would have to wait in a
+    /// callback or on a [`Driver`](crate::Driver).
     pub fn wait_ready(&self, wait: Duration) -> Result<bool> {
-        let deadline = Instant::now() + wait;
+        let started = Instant::now();
         let mut state = self.shared.lock_state();
         loop {
-            if let Some(error) = &state.error {
-                return Err(error.clone());
+            match state.status() {
+                CacheStatus::Current => return Ok(true),
+                CacheStatus::Failed(error) => return Err(error.clone()),
+                CacheStatus::Stale => {}
             }
-            if state.is_current {
-                return Ok(true);
-            }
-            let remaining = deadline.saturating_duration_since(Instant::now());
+            let remaining = wait.saturating_sub(started.elapsed());
             if remaining.is_zero() {
                 return Ok(false);
             }
-            let waited = self.shared.ready.wait_timeout(state, remaining);
+            self.shared.client.check_may_block()?;
+            let waited = self.shared.status_changed.wait_timeout(state, remaining);
             state = waited.expect("the cache lock should not be poisoned").0;
         }
+    }
+
+    /// Returns whether the cache is current, is stale or has failed.
+    pub fn status(&self) -> CacheStatus {
+        self.shared.lock_state().status().clone()
     }
 
     /// Returns whether the cache is up to date, meaning that the subtree was read on the current
     /// connection.
     pub fn is_current(&self) -> bool {
-        self.shared.lock_state().is_current
+        self.status() == CacheStatus::Current
     }
 
     /// Returns the cached znode at `path`, if there is one.
     pub fn get(&self, path: &str) -> Option<Cached> {
-        self.shared.lock_state().nodes.get(path).map(|(cached, _)| cached.clone())
+        self.shared.lock_state().get(path).cloned()
     }
 
     /// Returns the sorted names of a znode's cached children.
     pub fn children(&self, path: &str) -> Vec<String> {
-        let prefix = if path == "/" { "/".to_owned() } else { format!("{path}/") };
+        self.shared.lock_state().children(path)
+    }
+
+    /// Returns the name and term of the leader of an election in the cached subtree.
+    ///
+    /// Returns `None` if there is no leader, or if the cache is not current. To follow the leader,
+    /// call this whenever either listener runs. The client must be allowed to read the znodes of
+    /// all candidates, because the server does not report changes to other znodes.
+    pub fn leader(&self, election_path: &str) -> Option<(Vec<u8>, i64)> {
         let state = self.shared.lock_state();
-        let descendants = state.nodes.range(prefix.clone()..).map(|(path, _)| path);
-        descendants
-            .take_while(|path| path.starts_with(&prefix))
-            .map(|path| &path[prefix.len()..])
-            .filter(|name| !name.is_empty() && !name.contains('/'))
-            .map(str::to_owned)
-            .collect()
+        let leader = state.first_contender(election_path)?;
+        Some((leader.data.as_deref().unwrap_or_default().to_vec(), leader.stat.czxid))
     }
 
     /// Returns the sorted paths of all cached znodes.
     pub fn paths(&self) -> Vec<String> {
-        self.shared.lock_state().nodes.keys().cloned().collect()
+        self.shared.lock_state().paths().cloned().collect()
     }
 
     /// Returns the number of cached znodes.
     pub fn len(&self) -> usize {
-        self.shared.lock_state().nodes.len()
+        self.shared.lock_state().paths().len()
     }
 
     /// Returns whether the cache contains no znodes.
@@ -384,9 +194,161 @@ impl Cache {
 
 impl Drop for Cache {
     fn drop(&mut self) {
-        self.shared.lock_state().closed = true;
-        let CacheShared { client, root, .. } = &*self.shared;
-        client.unwatch_later(root, AddWatchMode::PersistentRecursive, &self.watcher);
-        client.unobserve(&self.observer);
+        let CacheShared { client, root, watcher, observer, listener, .. } = &*self.shared;
+        // After a fork, the mutexes may belong to a thread that no longer exists.
+        if client.check_same_process().is_err() {
+            return;
+        }
+        listener.replace(None);
+        self.shared.lock_state().end(Error::Closing);
+        client.unwatch_later(root, WATCH_MODE, watcher);
+        client.unobserve(observer);
     }
+}
+
+/// The part of a cache that its callbacks use. Watchers and requests hold weak references to it,
+/// so that a dropped cache does not keep the session open.
+struct CacheShared {
+    client: Client,
+    root: String,
+    /// Receives the changes of znodes.
+    watcher: Watcher,
+    /// Receives the states of the session, even before the watch is set.
+    observer: Watcher,
+    /// This mutex is never locked while a listener runs or a request is submitted.
+    state: Mutex<CacheState>,
+    status_changed: Condvar,
+    listener: ListenerSlot<CacheNotification>,
+}
+
+impl CacheShared {
+    fn new(
+        client: &Client,
+        root: &str,
+        listener: impl Fn(&CacheEvent) + Send + Sync + 'static,
+        status_listener: impl Fn(&CacheStatus) + Send + Sync + 'static,
+    ) -> Result<Arc<CacheShared>> {
+        client.check_same_process()?;
+        client.server_path(root, false)?;
+        let notify = move |notification: &CacheNotification| match notification {
+            CacheNotification::Event(event) => listener(event),
+            CacheNotification::Status(status) => status_listener(status),
+        };
+        Ok(Arc::new_cyclic(|weak| CacheShared {
+            client: client.clone(),
+            root: root.to_owned(),
+            watcher: weak_watcher(weak.clone(), CacheShared::on_znode_event),
+            observer: weak_watcher(weak.clone(), CacheShared::on_session_event),
+            state: Mutex::new(CacheState::new(root)),
+            status_changed: Condvar::new(),
+            listener: ListenerSlot::new(Some(Arc::new(notify))),
+        }))
+    }
+
+    fn lock_state(&self) -> MutexGuard<'_, CacheState> {
+        self.state.lock().expect("the cache lock should not be poisoned")
+    }
+
+    fn on_znode_event(self: &Arc<CacheShared>, change: &WatchEvent) {
+        if let WatchEvent::Node { kind, path, .. } = change {
+            self.update(|state| state.on_znode_event(path, *kind == event::DELETED));
+        }
+    }
+
+    fn on_session_event(self: &Arc<CacheShared>, change: &WatchEvent) {
+        let WatchEvent::Session(session_state) = change else { return };
+        if session_state.is_connected() {
+            self.ensure_watch();
+        }
+        self.update(|state| match session_state {
+            State::Connected | State::ReadOnly => state.on_connected(),
+            State::Expired if !self.client.recreates() => state.end(Error::SessionExpired),
+            State::AuthFailed => state.end(Error::AuthFailed),
+            State::Closed => state.end(Error::Closing),
+            _ => state.on_disconnected(),
+        });
+    }
+
+    /// Requests the watch, unless it is already set or requested.
+    fn ensure_watch(self: &Arc<CacheShared>) {
+        if !self.lock_state().begin_watch() {
+            return;
+        }
+        let weak = Arc::downgrade(self);
+        let client = self.client.clone().downgrade();
+        let root = self.root.clone();
+        let watcher = self.watcher.clone();
+        let call = calls::add_watch(&self.root, WATCH_MODE);
+        self.client.start_background(call, Some(watcher.clone()), move |result| {
+            if let Some(shared) = weak.upgrade().filter(|shared| !shared.lock_state().has_ended()) {
+                shared.update(|state| state.on_watch_result(result));
+            } else if let Some(client) = client.upgrade() {
+                // The cache was dropped before there was a watch to remove.
+                client.unwatch_later(&root, WATCH_MODE, &watcher);
+            }
+        });
+    }
+
+    /// Changes the state, and then sends its reads and delivers its notifications. This must run
+    /// as a callback of the client, which keeps both in order.
+    fn update(self: &Arc<CacheShared>, change: impl FnOnce(&mut CacheState)) {
+        let reads = {
+            let mut state = self.lock_state();
+            change(&mut state);
+            state.take_reads()
+        };
+        for read in reads {
+            self.send(read);
+        }
+        loop {
+            let notifications = self.lock_state().take_notifications();
+            if notifications.is_empty() {
+                return;
+            }
+            for notification in &notifications {
+                if matches!(notification, CacheNotification::Status(_)) {
+                    self.status_changed.notify_all();
+                }
+                self.listener.notify(notification);
+            }
+        }
+    }
+
+    /// Sends a read. If the session has ended, nothing is sent and the observer ends the cache.
+    fn send(self: &Arc<CacheShared>, read: CacheRead) {
+        let path = read.path.clone();
+        if read.purpose == ReadPurpose::LoadChildren {
+            let then = self.reply_callback(read, CacheState::on_children);
+            self.client.start_background(calls::children(&path, false), None, then);
+        } else {
+            let then = self.reply_callback(read, CacheState::on_data);
+            // A compatible server may list a name that this library refuses to send.
+            match self.client.server_path(&path, false) {
+                Ok(_) => self.client.start_background(calls::get(&path, false), None, then),
+                Err(error) => then(Err(error)),
+            }
+        }
+    }
+
+    fn reply_callback<R: 'static>(
+        self: &Arc<CacheShared>,
+        read: CacheRead,
+        on_reply: fn(&mut CacheState, CacheRead, Result<R>),
+    ) -> impl FnOnce(Result<R>) + Send + use<R> {
+        let weak = Arc::downgrade(self);
+        move |result| {
+            if let Some(shared) = weak.upgrade() {
+                shared.update(|state| on_reply(state, read, result));
+            }
+        }
+    }
+}
+
+/// Returns a watcher that calls `on_event` for as long as the cache exists.
+fn weak_watcher(weak: Weak<CacheShared>, on_event: fn(&Arc<CacheShared>, &WatchEvent)) -> Watcher {
+    Watcher::new(move |event| {
+        if let Some(shared) = weak.upgrade() {
+            on_event(&shared, event);
+        }
+    })
 }

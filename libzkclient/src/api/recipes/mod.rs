@@ -16,12 +16,14 @@ mod election;
 mod queue;
 mod barrier;
 mod counter;
+mod cache_state;
 mod cache;
 
 use std::time::Duration;
 
 pub use barrier::{Barrier, DoubleBarrier};
-pub use cache::{Cache, CacheEvent, Cached};
+pub use cache::Cache;
+pub use cache_state::{CacheEvent, CacheStatus, Cached};
 pub use counter::Counter;
 pub use election::{Election, Leader};
 pub use holding::Holding;
