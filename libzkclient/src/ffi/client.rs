@@ -1,246 +1,25 @@
 //! The C functions that open, inspect and close a client, or drive it from an external event loop.
 
-use std::ffi::{c_char, c_void};
+use std::ffi::c_char;
 use std::sync::Arc;
 
-use zk_wire::Zxid;
 use zk_wire::connect::PASSWORD_BYTES;
 
-use super::boundary::{UserData, catch_panic, ffi_guard, optional_str, read_sized, str_arg};
-use super::call::{init_sized, wrap_watcher};
+use super::boundary::{UserData, catch_panic, ffi_guard, read_sized, str_arg};
+use super::call::wrap_watcher;
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_INVALID_STATE, ZKC_OK};
 use super::failure::{record_error, truncate};
+use super::options::read_settings;
+pub use super::options::{
+    ZKC_OPEN_ANY_NAME, ZKC_OPEN_IN_ORDER, ZKC_OPEN_LOOP, ZKC_OPEN_READ_ONLY, ZKC_OPEN_RECREATE,
+    zkc_options_init, zkc_options_t,
+};
 use super::registry::{self, ClientEntry, zkc_client_t};
-use super::types::{zkc_drop_fn, zkc_watcher_fn};
-use crate::api::client::{Client, Settings, Watcher, WeakClient};
+use crate::api::client::{Client, Watcher, WeakClient};
 use crate::api::driver::Driver;
 use crate::error::{Error, Result};
-use crate::runtime::security::{Sasl, Source, Tls};
 use crate::runtime::sync::Mutex;
-use crate::session::Identity;
 use crate::state::State;
-
-/// Allows connections to a server that is read-only because it has lost its quorum.
-pub const ZKC_OPEN_READ_ONLY: u32 = 1;
-/// Replaces an expired session with a new one. Watches and credentials carry over, but ephemeral
-/// znodes do not. The watcher is notified of both the expiry and the new connection.
-pub const ZKC_OPEN_RECREATE: u32 = 2;
-/// Tries the servers in the given order instead of in random order.
-pub const ZKC_OPEN_IN_ORDER: u32 = 4;
-/// Lets your own event loop drive the handle through `zkc_fd`, `zkc_wait_ms` and `zkc_process`. The
-/// library starts no thread for the handle, and rejects blocking calls.
-pub const ZKC_OPEN_LOOP: u32 = 8;
-/// Disables TLS hostname verification. Anyone with a certificate from the same CA can then
-/// impersonate a server.
-pub const ZKC_OPEN_ANY_NAME: u32 = 16;
-
-/// The options for opening a handle. Initialize this struct with `zkc_options_init`. The library
-/// copies its contents, so you do not need to keep it.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct zkc_options_t {
-    /// The size of this struct, which `zkc_options_init` sets.
-    pub size: usize,
-    /// The connection string, `host[:port][,host[:port]...][/chroot]`, or NULL for
-    /// `localhost:2181`.
-    pub servers: *const c_char,
-    /// The requested session timeout, which must be at least 1 and defaults to 30000. The server
-    /// may grant a different timeout.
-    pub session_timeout_ms: i32,
-    /// A bitwise OR of `ZKC_OPEN_*` flags.
-    pub flags: u32,
-    /// The timeout for `zkc_connect` and for each call, or 0 for no limit. The default is 30000.
-    pub call_timeout_ms: u64,
-    /// The maximum number of calls waiting for a reply, or 0 for the default of 1048576. Further
-    /// calls fail with `ZKC_THROTTLED`.
-    pub pending_max: u64,
-    /// The maximum total size of unsent requests, or 0 for the default of 256 MiB.
-    pub queued_bytes_max: u64,
-    /// The ID of a session to resume, as returned by `zkc_session`, or 0 to create a new session.
-    pub session_id: i64,
-    /// The password of the session to resume.
-    pub session_password: [u8; 16],
-    /// An optional callback for changes in the session state.
-    pub watcher: zkc_watcher_fn,
-    /// The pointer that is passed to `watcher`.
-    pub user_data: *mut c_void,
-    /// The function that frees `user_data` when the handle is destroyed or fails to open.
-    pub drop: zkc_drop_fn,
-    /// The CA certificates used to verify servers. Set this field to enable TLS, or leave it NULL
-    /// for plaintext connections.
-    ///
-    /// This field, `tls_certificate` and `tls_key` each accept either PEM text or the path of a
-    /// PEM, PKCS#12 or JKS file.
-    pub tls_ca: *const c_char,
-    /// The client's certificate chain, or NULL to connect without a client certificate.
-    pub tls_certificate: *const c_char,
-    /// The client's private key, or NULL if `tls_certificate` includes the key.
-    pub tls_key: *const c_char,
-    /// The private key's password (not a file name), or NULL if the key is not encrypted.
-    pub tls_password: *const c_char,
-    /// The password for `tls_ca` if it is a PKCS#12 or JKS file, or NULL if none is needed.
-    pub tls_ca_password: *const c_char,
-    /// The username for SASL authentication with DIGEST-MD5, or NULL to disable that mechanism.
-    pub sasl_user: *const c_char,
-    /// The password for `sasl_user`.
-    pub sasl_password: *const c_char,
-    /// The servers' Kerberos service name, usually `zookeeper`, or NULL to disable Kerberos.
-    ///
-    /// The hostname from `servers` is appended to form the principal. A value that contains `/` is
-    /// used as the complete principal.
-    pub kerberos_service: *const c_char,
-    /// The path of the client's keytab, or NULL to use the ticket cache that `kinit` created.
-    pub kerberos_keytab: *const c_char,
-    /// The client's principal, or NULL to use the first principal in the keytab or ticket cache.
-    pub kerberos_principal: *const c_char,
-}
-
-impl zkc_options_t {
-    fn defaults() -> zkc_options_t {
-        let defaults = Settings::default();
-        zkc_options_t {
-            size: size_of::<zkc_options_t>(),
-            servers: std::ptr::null(),
-            session_timeout_ms: defaults.session_timeout_ms,
-            flags: 0,
-            call_timeout_ms: defaults.call_timeout_ms,
-            pending_max: 0,
-            queued_bytes_max: 0,
-            session_id: 0,
-            session_password: [0; PASSWORD_BYTES],
-            watcher: None,
-            user_data: std::ptr::null_mut(),
-            drop: None,
-            tls_ca: std::ptr::null(),
-            tls_certificate: std::ptr::null(),
-            tls_key: std::ptr::null(),
-            tls_password: std::ptr::null(),
-            tls_ca_password: std::ptr::null(),
-            sasl_user: std::ptr::null(),
-            sasl_password: std::ptr::null(),
-            kerberos_service: std::ptr::null(),
-            kerberos_keytab: std::ptr::null(),
-            kerberos_principal: std::ptr::null(),
-        }
-    }
-}
-
-/// Initializes `options` with the defaults. Pass `sizeof(zkc_options_t)` as `size`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn zkc_options_init(options: *mut zkc_options_t, size: usize) -> i32 {
-    // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    ffi_guard(|| unsafe { init_sized(options, size, zkc_options_t::defaults()) })
-}
-
-/// Converts the C options, except for the watcher, to client settings.
-///
-/// # Safety
-/// The pointers in `options` must be valid or NULL.
-unsafe fn read_settings(options: &zkc_options_t) -> Result<Settings> {
-    const KNOWN_FLAGS: u32 = ZKC_OPEN_READ_ONLY
-        | ZKC_OPEN_RECREATE
-        | ZKC_OPEN_IN_ORDER
-        | ZKC_OPEN_LOOP
-        | ZKC_OPEN_ANY_NAME;
-    if options.flags & !KNOWN_FLAGS != 0 {
-        let reason = format!("{:#x} contains unknown flags", options.flags);
-        return Err(Error::argument("options.flags", reason));
-    }
-
-    let defaults = Settings::default();
-    let limit = |value: u64, default: usize| match value {
-        0 => default,
-        value => usize::try_from(value).unwrap_or(usize::MAX),
-    };
-    // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let servers = unsafe { optional_str("options.servers", options.servers) }?;
-    // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let tls = unsafe { read_tls(options) }?;
-    // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let sasl = unsafe { read_sasl(options) }?;
-
-    Ok(Settings {
-        servers: servers.map_or(defaults.servers.clone(), str::to_owned),
-        session_timeout_ms: options.session_timeout_ms,
-        call_timeout_ms: options.call_timeout_ms,
-        identity: Identity {
-            id: options.session_id,
-            password: options.session_password.to_vec(),
-            last_zxid: Zxid::ZERO,
-        },
-        read_only: options.flags & ZKC_OPEN_READ_ONLY != 0,
-        recreate: options.flags & ZKC_OPEN_RECREATE != 0,
-        shuffle: options.flags & ZKC_OPEN_IN_ORDER == 0,
-        pending_max: limit(options.pending_max, defaults.pending_max),
-        queued_bytes_max: limit(options.queued_bytes_max, defaults.queued_bytes_max),
-        tls,
-        sasl,
-        watcher: None,
-    })
-}
-
-/// Returns the TLS settings in `options`, or `None` if TLS is disabled.
-///
-/// # Safety
-/// The pointers in `options` must be valid or NULL.
-unsafe fn read_tls(options: &zkc_options_t) -> Result<Option<Tls>> {
-    // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let read = |name, text: *const c_char| unsafe { optional_str(name, text) };
-    let source = |name, text| read(name, text).map(|text| text.map(Source::of));
-    let Some(ca) = source("options.tls_ca", options.tls_ca)? else {
-        if !options.tls_certificate.is_null() || !options.tls_key.is_null() {
-            return Err(Error::argument(
-                "options.tls_ca",
-                "required when a client certificate or key is set",
-            ));
-        }
-        return Ok(None);
-    };
-
-    let password = |name, text| read(name, text).map(|text| text.unwrap_or_default().to_owned());
-    Ok(Some(Tls {
-        ca,
-        ca_password: password("options.tls_ca_password", options.tls_ca_password)?,
-        certificate: source("options.tls_certificate", options.tls_certificate)?,
-        key: source("options.tls_key", options.tls_key)?,
-        password: password("options.tls_password", options.tls_password)?,
-        checks_names: options.flags & ZKC_OPEN_ANY_NAME == 0,
-    }))
-}
-
-/// Returns the SASL settings in `options`, or `None` if SASL is disabled.
-///
-/// # Safety
-/// The pointers in `options` must be valid or NULL.
-unsafe fn read_sasl(options: &zkc_options_t) -> Result<Option<Sasl>> {
-    // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let read = |name, text: *const c_char| unsafe { optional_str(name, text) };
-    let user = read("options.sasl_user", options.sasl_user)?;
-    let service = read("options.kerberos_service", options.kerberos_service)?;
-
-    match (user, service) {
-        (None, None) => Ok(None),
-        (Some(user), None) => {
-            let password = read("options.sasl_password", options.sasl_password)?;
-            let password = password
-                .ok_or_else(|| Error::argument("options.sasl_password", "NULL is not allowed"))?;
-            Ok(Some(Sasl::Digest { user: user.to_owned(), password: password.to_owned() }))
-        }
-        (None, Some(service)) => {
-            let keytab = read("options.kerberos_keytab", options.kerberos_keytab)?;
-            let principal = read("options.kerberos_principal", options.kerberos_principal)?;
-            Ok(Some(Sasl::Kerberos {
-                service: service.to_owned(),
-                keytab: keytab.map(Into::into),
-                principal: principal.map(str::to_owned),
-            }))
-        }
-        (Some(_), Some(_)) => {
-            let reason = "cannot be combined with sasl_user; set only one of them";
-            Err(Error::argument("options.kerberos_service", reason))
-        }
-    }
-}
 
 /// Opens a client and writes its handle to `out`. If `wait` is true, waits for a session first.
 ///

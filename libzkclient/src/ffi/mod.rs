@@ -16,6 +16,7 @@ pub mod types;
 pub mod result;
 mod registry;
 pub mod call;
+mod options;
 pub mod client;
 pub mod data;
 pub mod multi;

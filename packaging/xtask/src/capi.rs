@@ -70,8 +70,8 @@ fn make_header(root: &Path) -> Result<String, String> {
     let mut builder = cbindgen::Builder::new().with_config(config);
     // The modules are listed in the order in which they should appear in the header.
     for name in [
-        "codes", "failure", "types", "result", "registry", "client", "call", "data", "multi",
-        "watch", "recipes", "logs",
+        "codes", "failure", "types", "result", "registry", "options", "client", "call", "data",
+        "multi", "watch", "recipes", "logs",
     ] {
         builder = builder.with_src(folder.join(format!("src/ffi/{name}.rs")));
     }
