@@ -566,6 +566,14 @@ typedef struct zkc_options_t {
   const char *kerberos_keytab;
   // The client's principal, or NULL to use the first principal in the keytab or ticket cache.
   const char *kerberos_principal;
+  // The ACL of every znode that is created without one, including the znodes of recipes, or NULL
+  // for the open ACL. If the server rejects it, the create fails with `ZKC_INVALID_ACL`.
+  const struct zkc_acl_t *default_acl;
+  // The number of entries in `default_acl`.
+  size_t default_acl_count;
+  // A fixed time limit for one connection attempt, including TLS and SASL, or 0 to derive the
+  // limit from the session timeout.
+  uint64_t connect_timeout_ms;
 } zkc_options_t;
 
 // A callback that receives the result of an asynchronous call. It is called exactly once, on the
@@ -613,7 +621,7 @@ typedef struct zkc_op_t {
   const void *data;
   // The size of `data` in bytes.
   size_t length;
-  // The new znode's ACL. Use NULL and an `acl_count` of 0 for the open ACL.
+  // The new znode's ACL. Use NULL and an `acl_count` of 0 for the handle's `default_acl`.
   const struct zkc_acl_t *acl;
   // The number of entries in `acl`.
   size_t acl_count;
@@ -838,9 +846,9 @@ int32_t zkc_cancel(struct zkc_client_t *client,
 
 // Creates a znode. The result contains its path and stat.
 //
-// To store null data, pass NULL for `data` and 0 for `length`. To use the open ACL, pass NULL for
-// `acl` and 0 for `acl_count`. `ttl_ms` must be positive for the `ZKC_TTL*` modes, and 0
-// otherwise.
+// To store null data, pass NULL for `data` and 0 for `length`. To use the handle's `default_acl`,
+// pass NULL for `acl` and 0 for `acl_count`. `ttl_ms` must be positive for the `ZKC_TTL*` modes,
+// and 0 otherwise.
 int32_t zkc_create(struct zkc_client_t *client,
                    const char *path,
                    const void *data,
@@ -860,7 +868,7 @@ int32_t zkc_delete(struct zkc_client_t *client,
                    struct zkc_result_t **out);
 
 // Creates a znode and its ancestors, skipping any that already exist. The new znodes are
-// persistent and empty, and have the open ACL. This call always blocks.
+// persistent and empty, and have the handle's `default_acl`. This call always blocks.
 int32_t zkc_create_all(struct zkc_client_t *client, const char *path);
 
 // Deletes a znode and all of its descendants. It is not an error if the znode does not exist.
@@ -906,7 +914,7 @@ int32_t zkc_get_acl(struct zkc_client_t *client,
                     struct zkc_result_t **out);
 
 // Sets a znode's ACL. `version` is the expected ACL version, or -1 to match any version. The
-// result contains the new stat.
+// result contains the new stat. A NULL `acl` selects the handle's `default_acl`.
 int32_t zkc_set_acl(struct zkc_client_t *client,
                     const char *path,
                     const struct zkc_acl_t *acl,

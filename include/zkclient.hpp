@@ -128,23 +128,24 @@ class Client {
    * A watcher is notified of the next change to the znode, and of any session events before
    * that. */
 
-  /* Creates a znode with the open ACL. Returns its path, including any sequence number. */
+  /* Creates a znode with the default ACL. Returns its path, including any sequence number. */
   std::string create(const std::string &path, std::string_view data = {},
                      std::int32_t mode = ZKC_PERSISTENT, std::int64_t ttl_ms = 0) {
-    return create_with(path, data, open_acl(), mode, ttl_ms).path;
+    return create_with(path, data, unspecified_acl(), mode, ttl_ms).path;
   }
   /* Creates a znode with a custom ACL or null data. The result contains its path and stat. */
   Result create_with(const std::string &path, Bytes data, const std::vector<Acl> &acl,
                      std::int32_t mode = ZKC_PERSISTENT, std::int64_t ttl_ms = 0) {
+    const detail::RawAcl raw_acl(acl);
     return run({}, zkc_create, path.c_str(), detail::bytes(data), detail::length(data),
-               detail::RawAcl(acl).data(), acl.size(), mode, ttl_ms);
+               raw_acl.data(), raw_acl.size(), mode, ttl_ms);
   }
   /* Deletes a znode that has no children. */
   void remove(const std::string &path, std::int32_t version = any_version) {
     run({}, zkc_delete, path.c_str(), version);
   }
   /* Creates a znode and its ancestors, skipping any that already exist. The new znodes are
-   * persistent and empty, and have the open ACL. */
+   * persistent and empty, and have the default ACL. */
   void create_all(const std::string &path) { detail::must(zkc_create_all(get(), path.c_str())); }
   /* Deletes a znode, if it exists, and all of its descendants. This operation is not atomic. */
   void remove_all(const std::string &path) { detail::must(zkc_delete_all(get(), path.c_str())); }
@@ -192,7 +193,8 @@ class Client {
   /* Sets a znode's ACL. `version` is the expected ACL version (stat.aversion). */
   zkc_stat_t set_acl(const std::string &path, const std::vector<Acl> &acl,
                      std::int32_t version = any_version) {
-    return run({}, zkc_set_acl, path.c_str(), detail::RawAcl(acl).data(), acl.size(), version).stat;
+    const detail::RawAcl raw_acl(acl);
+    return run({}, zkc_set_acl, path.c_str(), raw_acl.data(), raw_acl.size(), version).stat;
   }
   /* Adds credentials, as in add_auth("digest", "user:password"). The session ends if the server
    * rejects them. */
@@ -257,12 +259,13 @@ class Client {
 
   Future async_create(const std::string &path, std::string_view data = {},
                       std::int32_t mode = ZKC_PERSISTENT, std::int64_t ttl_ms = 0) {
-    return async_create_with(path, data, open_acl(), mode, ttl_ms);
+    return async_create_with(path, data, unspecified_acl(), mode, ttl_ms);
   }
   Future async_create_with(const std::string &path, Bytes data, const std::vector<Acl> &acl,
                            std::int32_t mode = ZKC_PERSISTENT, std::int64_t ttl_ms = 0) {
+    const detail::RawAcl raw_acl(acl);
     return start({}, zkc_create, path.c_str(), detail::bytes(data), detail::length(data),
-                 detail::RawAcl(acl).data(), acl.size(), mode, ttl_ms);
+                 raw_acl.data(), raw_acl.size(), mode, ttl_ms);
   }
   Future async_remove(const std::string &path, std::int32_t version = any_version) {
     return start({}, zkc_delete, path.c_str(), version);
@@ -295,7 +298,8 @@ class Client {
   Future async_get_acl(const std::string &path) { return start({}, zkc_get_acl, path.c_str()); }
   Future async_set_acl(const std::string &path, const std::vector<Acl> &acl,
                        std::int32_t version = any_version) {
-    return start({}, zkc_set_acl, path.c_str(), detail::RawAcl(acl).data(), acl.size(), version);
+    const detail::RawAcl raw_acl(acl);
+    return start({}, zkc_set_acl, path.c_str(), raw_acl.data(), raw_acl.size(), version);
   }
   Future async_add_auth(const std::string &scheme, std::string_view auth) {
     return start({}, zkc_add_auth, scheme.c_str(), detail::bytes(auth), auth.size());
@@ -440,6 +444,10 @@ class Client {
     raw.kerberos_service = detail::or_null(options.kerberos_service);
     raw.kerberos_keytab = detail::or_null(options.kerberos_keytab);
     raw.kerberos_principal = detail::or_null(options.kerberos_principal);
+    const detail::RawAcl default_acl(options.default_acl);
+    raw.default_acl = options.default_acl.empty() ? nullptr : default_acl.data();
+    raw.default_acl_count = default_acl.size();
+    raw.connect_timeout_ms = limit_ms(options.connect_timeout);
     if (options.watcher) {
       raw.watcher = detail::told;
       /* The library takes ownership of the watcher, and frees it even if opening fails. */

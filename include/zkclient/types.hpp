@@ -78,6 +78,13 @@ struct Acl {
 /* Returns the ACL that gives everyone full access. */
 inline std::vector<Acl> open_acl() { return {{ZKC_PERM_ALL, "world", "anyone"}}; }
 
+/* Returns a placeholder that selects Options::default_acl where a call takes an ACL. Pass it
+ * unchanged. Only a trailing NUL in its ID distinguishes it from open_acl(), so a program that
+ * edits Op::acl in place starts from the open ACL. */
+inline std::vector<Acl> unspecified_acl() {
+  return {{ZKC_PERM_ALL, "world", std::string("anyone") + '\0'}};
+}
+
 /* The result of a call, copied out of the C result. */
 struct Result {
   std::int32_t code = ZKC_OK;
@@ -164,7 +171,7 @@ struct Op {
 
   /* The following operations are for Client::multi. */
   static Op create(std::string path, Bytes data = "", std::int32_t mode = ZKC_PERSISTENT,
-                   std::vector<Acl> acl = open_acl(), std::int64_t ttl_ms = 0) {
+                   std::vector<Acl> acl = unspecified_acl(), std::int64_t ttl_ms = 0) {
     return {ZKC_OP_CREATE, std::move(path), any_version, own(data), std::move(acl), mode, ttl_ms};
   }
   static Op set(std::string path, Bytes data, std::int32_t version = any_version) {
@@ -238,6 +245,11 @@ struct Options {
   std::uint64_t pending_max = 0, queued_bytes_max = 0;
   /* A session to resume, as returned by Client::session. By default, a new session is created. */
   Session session{};
+  /* The ACL of every znode that is created without one, including the znodes of recipes. If it
+   * is empty, the open ACL applies. */
+  std::vector<Acl> default_acl{};
+  /* A fixed time limit for one connection attempt, or 0 to derive it from the session timeout. */
+  std::chrono::milliseconds connect_timeout{0};
 };
 
 namespace detail {
@@ -317,14 +329,18 @@ inline std::int64_t wait_ms(Wait wait) { return wait ? wait->count() : -1; }
 
 /* An ACL in the format of the C API. It borrows the original strings. */
 struct RawAcl {
-  explicit RawAcl(const std::vector<Acl> &acl) {
+  explicit RawAcl(const std::vector<Acl> &acl) : is_unspecified(acl == unspecified_acl()) {
+    if (is_unspecified) return;
     for (const Acl &it : acl) entries.push_back({it.perms, it.scheme.c_str(), it.id.c_str()});
   }
-  /* Never returns NULL, which the C API would treat as the open ACL instead of rejecting it. */
+  /* NULL selects the default ACL. An empty ACL is not NULL, so that the C API rejects it. */
   const zkc_acl_t *data() const {
     static const zkc_acl_t none{};
+    if (is_unspecified) return nullptr;
     return entries.empty() ? &none : entries.data();
   }
+  std::size_t size() const { return entries.size(); }
+  bool is_unspecified;
   std::vector<zkc_acl_t> entries;
 };
 
@@ -334,9 +350,9 @@ struct RawOps {
     acls.reserve(from.size());
     for (const Op &op : from) {
       const Bytes data(op.data);
-      const zkc_acl_t *acl = acls.emplace_back(op.acl).data();
-      ops.push_back({op.op, op.version, op.path.c_str(), bytes(data), length(data), acl,
-                     op.acl.size(), op.mode, 0, op.ttl_ms});
+      const RawAcl &acl = acls.emplace_back(op.acl);
+      ops.push_back({op.op, op.version, op.path.c_str(), bytes(data), length(data), acl.data(),
+                     acl.size(), op.mode, 0, op.ttl_ms});
     }
   }
   std::vector<RawAcl> acls;

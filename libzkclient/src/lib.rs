@@ -23,11 +23,11 @@
 //! |---|---|
 //! | read and write znodes | [`Client`] |
 //! | do the same in `async` code, with any runtime | [`AsyncClient`] |
-//! | set timeouts, TLS and SASL | [`Settings`] |
+//! | set timeouts, TLS and SASL | [`Settings`], [`ClientBuilder`] |
 //! | watch for changes | [`Watcher`], [`EventKind`], [`Events`] |
 //! | use locks, elections, queues, barriers, counters and caches | [`recipes`] |
 //! | change several znodes at once | [`Client::multi`] |
-//! | restrict access | [`Client::create_with`], [`Acl`] |
+//! | restrict access | [`ClientBuilder::default_acl`], [`Client::create_with`], [`Acl`] |
 //! | handle failures | [`Error`], [`Code`] |
 //! | use callbacks, or an event loop without threads | [`Client::start`], [`calls`], [`Driver`] |
 //!
@@ -86,7 +86,7 @@ pub use api::call::{Call, Encode};
 #[doc(inline)]
 pub use api::calls::{AddWatchMode, Data, Mode, WatcherType};
 #[doc(inline)]
-pub use api::client::{Client, Settings, Watcher, WeakClient};
+pub use api::client::{Client, ClientBuilder, Settings, Watcher, WeakClient};
 #[doc(inline)]
 pub use api::convenience::{ANY_VERSION, NO_WATCH, WATCH};
 #[doc(inline)]

@@ -12,8 +12,8 @@ use crate::error::{Error, Result};
 use crate::session::{RequestOptions, Session, Ticket};
 
 impl Client {
-    /// Creates a znode with the open ACL. Returns its path, including any sequence number, and its
-    /// stat.
+    /// Creates a znode with the [default ACL](Client::default_acl). Returns its path, including any
+    /// sequence number, and its stat.
     ///
     /// # Errors
     ///
@@ -21,7 +21,7 @@ impl Client {
     /// `NO_CHILDREN_FOR_EPHEMERALS` if its parent is ephemeral. The [common errors](Client#errors)
     /// also apply.
     pub fn create(&self, path: &str, data: &[u8], mode: Mode) -> Result<(String, Stat)> {
-        self.create_with(path, Some(data), &Acl::open(), mode)
+        self.create_with(path, Some(data), self.default_acl(), mode)
     }
 
     /// Creates a znode with the given ACL. Pass `None` to store null data.
@@ -58,7 +58,7 @@ impl Client {
     ///
     /// See [`Client::create`].
     pub fn create1(&self, path: &str, data: &[u8], mode: Mode) -> Result<String> {
-        self.run(calls::create1(path, Some(data), &Acl::open(), mode))
+        self.run(calls::create1(path, Some(data), self.default_acl(), mode))
     }
 
     /// Deletes a znode. Pass [`ANY_VERSION`](crate::ANY_VERSION) to skip the version check.

@@ -89,7 +89,7 @@ impl Client {
         self.children(path, NO_WATCH).map(sorted)
     }
 
-    /// Creates a znode and any missing ancestors as empty persistent znodes with the open ACL.
+    /// Creates a znode and any missing ancestors as empty persistent znodes with the default ACL.
     ///
     /// ```
     /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));

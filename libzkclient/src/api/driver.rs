@@ -6,7 +6,7 @@
 
 use std::os::fd::RawFd;
 
-use crate::api::client::{Client, Settings};
+use crate::api::client::{Client, ClientBuilder, Settings};
 use crate::error::{Error, Result};
 use crate::runtime::clock::now_ms;
 use crate::runtime::reactor::Reactor;
@@ -36,6 +36,19 @@ pub struct Driver {
     client: Client,
 }
 
+impl ClientBuilder {
+    /// Opens a session for your own event loop, like [`Driver::open`].
+    ///
+    /// # Errors
+    ///
+    /// See [`Driver::open`].
+    pub fn open_driver(self) -> Result<Driver> {
+        let reactor = Reactor::new().map_err(|error| Error::io("creating the reactor", &error))?;
+        let client = self.open_on_reactor(reactor.shared(), None, None)?;
+        Ok(Driver { reactor, client })
+    }
+}
+
 impl Driver {
     /// Opens a session that makes progress only during [`Driver::process`].
     ///
@@ -46,9 +59,7 @@ impl Driver {
     /// Fails with [`Error::BadArgument`] if a setting is invalid, or [`Error::Io`] if the reactor
     /// cannot be created.
     pub fn open(settings: Settings) -> Result<Driver> {
-        let reactor = Reactor::new().map_err(|error| Error::io("creating the reactor", &error))?;
-        let client = Client::open_on_reactor(settings, reactor.shared(), None, None)?;
-        Ok(Driver { reactor, client })
+        settings.builder().open_driver()
     }
 
     /// Returns the client, which you can use to start calls.

@@ -21,7 +21,7 @@ pub enum Write<'a> {
         path: &'a str,
         /// The initial data, or `None` for null data.
         data: Option<&'a [u8]>,
-        /// The ACL of the new znode.
+        /// The ACL of the new znode, such as [`Client::default_acl`].
         acl: &'a [Acl],
         /// The type of the new znode.
         mode: Mode,

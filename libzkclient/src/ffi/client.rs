@@ -9,13 +9,13 @@ use super::boundary::{UserData, catch_panic, ffi_guard, read_sized, str_arg};
 use super::call::wrap_watcher;
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_INVALID_STATE, ZKC_OK};
 use super::failure::{record_error, truncate};
-use super::options::read_settings;
+use super::options::read_options;
 pub use super::options::{
     ZKC_OPEN_ANY_NAME, ZKC_OPEN_IN_ORDER, ZKC_OPEN_LOOP, ZKC_OPEN_READ_ONLY, ZKC_OPEN_RECREATE,
     zkc_options_init, zkc_options_t,
 };
 use super::registry::{self, ClientEntry, zkc_client_t};
-use crate::api::client::{Client, Watcher, WeakClient};
+use crate::api::client::{Watcher, WeakClient};
 use crate::api::driver::Driver;
 use crate::error::{Error, Result};
 use crate::runtime::sync::Mutex;
@@ -42,8 +42,6 @@ unsafe fn open(
     if out.is_null() {
         return Err(Error::argument("out", "NULL is not allowed"));
     }
-    // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let mut settings = unsafe { read_settings(&options) }?;
 
     // The watcher needs the client's state but must be created first, so the client is filled in
     // later.
@@ -54,22 +52,24 @@ unsafe fn open(
         client.map_or(State::NotConnected, |client| client.state())
     };
     // Even without a callback, the user data must live as long as the handle.
-    settings.watcher = Some(match options.watcher {
+    let watcher = match options.watcher {
         Some(callback) => wrap_watcher(callback, data, state),
         None => Watcher::new(move |_| {
             let _kept = &data;
         }),
-    });
+    };
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
+    let builder = unsafe { read_options(&options, watcher) }?;
 
     let entry = if options.flags & ZKC_OPEN_LOOP == 0 {
-        ClientEntry { client: Client::open(settings)?, driver: None }
+        ClientEntry { client: builder.open()?, driver: None }
     } else if wait {
         return Err(Error::argument(
             "options.flags",
             "zkc_connect does not support ZKC_OPEN_LOOP; use zkc_open instead",
         ));
     } else {
-        let driver = Driver::open(settings)?;
+        let driver = builder.open_driver()?;
         ClientEntry { client: driver.client().clone(), driver: Some(Mutex::new(driver)) }
     };
     *session.lock().expect("no code panics while holding this lock") =

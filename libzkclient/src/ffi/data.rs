@@ -47,9 +47,9 @@ pub(super) fn parse_mode(mode: i32, ttl_ms: i64) -> Result<Mode> {
 
 /// Creates a znode. The result contains its path and stat.
 ///
-/// To store null data, pass NULL for `data` and 0 for `length`. To use the open ACL, pass NULL for
-/// `acl` and 0 for `acl_count`. `ttl_ms` must be positive for the `ZKC_TTL*` modes, and 0
-/// otherwise.
+/// To store null data, pass NULL for `data` and 0 for `length`. To use the handle's `default_acl`,
+/// pass NULL for `acl` and 0 for `acl_count`. `ttl_ms` must be positive for the `ZKC_TTL*` modes,
+/// and 0 otherwise.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_create(
     client: *mut zkc_client_t,
@@ -72,8 +72,8 @@ pub unsafe extern "C" fn zkc_create(
             client,
             call,
             out,
-            |_, _| {
-                *entries = parse_acl(acl, acl_count)?;
+            |entry, _| {
+                *entries = parse_acl(acl, acl_count, entry.client.default_acl())?;
                 let mode = parse_mode(mode, ttl_ms)?;
                 Ok(calls::create(
                     str_arg("path", path)?,
@@ -109,7 +109,7 @@ pub unsafe extern "C" fn zkc_delete(
 }
 
 /// Creates a znode and its ancestors, skipping any that already exist. The new znodes are
-/// persistent and empty, and have the open ACL. This call always blocks.
+/// persistent and empty, and have the handle's `default_acl`. This call always blocks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_create_all(client: *mut zkc_client_t, path: *const c_char) -> i32 {
     run_blocking(client, |client| {
@@ -240,7 +240,7 @@ pub unsafe extern "C" fn zkc_get_acl(
 }
 
 /// Sets a znode's ACL. `version` is the expected ACL version, or -1 to match any version. The
-/// result contains the new stat.
+/// result contains the new stat. A NULL `acl` selects the handle's `default_acl`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_set_acl(
     client: *mut zkc_client_t,
@@ -260,8 +260,8 @@ pub unsafe extern "C" fn zkc_set_acl(
             client,
             call,
             out,
-            |_, _| {
-                *entries = parse_acl(acl, acl_count)?;
+            |entry, _| {
+                *entries = parse_acl(acl, acl_count, entry.client.default_acl())?;
                 Ok(calls::set_acl(str_arg("path", path)?, entries, version))
             },
             zkc_result_t::with_stat,

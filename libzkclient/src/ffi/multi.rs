@@ -41,7 +41,7 @@ pub struct zkc_op_t {
     pub data: *const c_void,
     /// The size of `data` in bytes.
     pub length: usize,
-    /// The new znode's ACL. Use NULL and an `acl_count` of 0 for the open ACL.
+    /// The new znode's ACL. Use NULL and an `acl_count` of 0 for the handle's `default_acl`.
     pub acl: *const zkc_acl_t,
     /// The number of entries in `acl`.
     pub acl_count: usize,
@@ -129,7 +129,7 @@ pub unsafe extern "C" fn zkc_multi(
                 for op in ops {
                     let is_create = op.op == ZKC_OP_CREATE;
                     acls.push(if is_create {
-                        parse_acl(op.acl, op.acl_count)?
+                        parse_acl(op.acl, op.acl_count, entry.client.default_acl())?
                     } else {
                         Vec::new()
                     });

@@ -2,13 +2,13 @@
 
 use std::ffi::{c_char, c_void};
 
-use zk_wire::Zxid;
 use zk_wire::connect::PASSWORD_BYTES;
+use zk_wire::{Acl, Zxid};
 
 use super::boundary::{ffi_guard, optional_str};
 use super::call::init_sized;
-use super::types::{zkc_drop_fn, zkc_watcher_fn};
-use crate::api::client::Settings;
+use super::types::{parse_acl, zkc_acl_t, zkc_drop_fn, zkc_watcher_fn};
+use crate::api::client::{ClientBuilder, Settings, Watcher};
 use crate::error::{Error, Result};
 use crate::runtime::security::{Sasl, Source, Tls};
 use crate::session::Identity;
@@ -86,6 +86,14 @@ pub struct zkc_options_t {
     pub kerberos_keytab: *const c_char,
     /// The client's principal, or NULL to use the first principal in the keytab or ticket cache.
     pub kerberos_principal: *const c_char,
+    /// The ACL of every znode that is created without one, including the znodes of recipes, or NULL
+    /// for the open ACL. If the server rejects it, the create fails with `ZKC_INVALID_ACL`.
+    pub default_acl: *const zkc_acl_t,
+    /// The number of entries in `default_acl`.
+    pub default_acl_count: usize,
+    /// A fixed time limit for one connection attempt, including TLS and SASL, or 0 to derive the
+    /// limit from the session timeout.
+    pub connect_timeout_ms: u64,
 }
 
 impl zkc_options_t {
@@ -114,6 +122,9 @@ impl zkc_options_t {
             kerberos_service: std::ptr::null(),
             kerberos_keytab: std::ptr::null(),
             kerberos_principal: std::ptr::null(),
+            default_acl: std::ptr::null(),
+            default_acl_count: 0,
+            connect_timeout_ms: 0,
         }
     }
 }
@@ -125,11 +136,14 @@ pub unsafe extern "C" fn zkc_options_init(options: *mut zkc_options_t, size: usi
     ffi_guard(|| unsafe { init_sized(options, size, zkc_options_t::defaults()) })
 }
 
-/// Converts the C options, except for the watcher, to client settings.
+/// Converts the C options to a builder. `watcher` wraps the callback in `options`.
 ///
 /// # Safety
 /// The pointers in `options` must be valid or NULL.
-pub(super) unsafe fn read_settings(options: &zkc_options_t) -> Result<Settings> {
+pub(super) unsafe fn read_options(
+    options: &zkc_options_t,
+    watcher: Watcher,
+) -> Result<ClientBuilder> {
     const KNOWN_FLAGS: u32 = ZKC_OPEN_READ_ONLY
         | ZKC_OPEN_RECREATE
         | ZKC_OPEN_IN_ORDER
@@ -151,8 +165,10 @@ pub(super) unsafe fn read_settings(options: &zkc_options_t) -> Result<Settings> 
     let tls = unsafe { read_tls(options) }?;
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let sasl = unsafe { read_sasl(options) }?;
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
+    let default_acl = unsafe { read_default_acl(options) }?;
 
-    Ok(Settings {
+    let settings = Settings {
         servers: servers.map_or(defaults.servers.clone(), str::to_owned),
         session_timeout_ms: options.session_timeout_ms,
         call_timeout_ms: options.call_timeout_ms,
@@ -168,8 +184,22 @@ pub(super) unsafe fn read_settings(options: &zkc_options_t) -> Result<Settings> 
         queued_bytes_max: limit(options.queued_bytes_max, defaults.queued_bytes_max),
         tls,
         sasl,
-        watcher: None,
-    })
+        watcher: Some(watcher),
+    };
+    Ok(settings.builder().default_acl(default_acl).connect_timeout_ms(options.connect_timeout_ms))
+}
+
+/// Returns the default ACL in `options`, or the open ACL if none is set.
+///
+/// # Safety
+/// The pointers in `options` must be valid or NULL.
+unsafe fn read_default_acl(options: &zkc_options_t) -> Result<Vec<Acl>> {
+    if options.default_acl.is_null() != (options.default_acl_count == 0) {
+        let reason = "must be set together with default_acl_count";
+        return Err(Error::argument("options.default_acl", reason));
+    }
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
+    unsafe { parse_acl(options.default_acl, options.default_acl_count, &Acl::open()) }
 }
 
 /// Returns the TLS settings in `options`, or `None` if TLS is disabled.

@@ -156,19 +156,23 @@ pub type zkc_watcher_fn =
 /// once, and can run on any thread.
 pub type zkc_drop_fn = Option<unsafe extern "C" fn(user_data: *mut c_void)>;
 
-/// Converts a C array to an ACL. NULL selects the open ACL, which gives everyone full access.
+/// Converts a C array to an ACL. NULL selects `default`.
 ///
 /// # Safety
 /// `acl` must be NULL, or point to `count` entries whose strings are NUL-terminated.
-pub(super) unsafe fn parse_acl(acl: *const zkc_acl_t, count: usize) -> Result<Vec<Acl>> {
+pub(super) unsafe fn parse_acl(
+    acl: *const zkc_acl_t,
+    count: usize,
+    default: &[Acl],
+) -> Result<Vec<Acl>> {
     if acl.is_null() && count == 0 {
-        return Ok(Acl::open());
+        return Ok(default.to_vec());
     }
 
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let entries = unsafe { boundary::array_arg("acl", acl, count) }?;
     if entries.is_empty() {
-        return Err(Error::argument("acl", "must not be empty; pass NULL to use the open ACL"));
+        return Err(Error::argument("acl", "must not be empty; pass NULL to use the default ACL"));
     }
 
     entries

@@ -300,7 +300,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     pub fn deadline_ms(&self) -> u64 {
         let connection_deadline_ms = match self.state {
             State::Connecting | State::Associating => {
-                self.attempt_started_ms + self.connect_timeout_ms()
+                self.attempt_started_ms.saturating_add(self.connect_timeout_ms())
             }
             State::Connected | State::ReadOnly => (self.last_sent_ms + self.ping_interval_ms())
                 .min(self.last_received_ms + self.read_timeout_ms())
@@ -341,7 +341,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 }
             }
             State::Connecting | State::Associating
-                if now_ms >= self.attempt_started_ms + self.connect_timeout_ms() =>
+                if now_ms >= self.attempt_started_ms.saturating_add(self.connect_timeout_ms()) =>
             {
                 self.record_failure(self.stall_reason());
                 self.hang_up(now_ms, |maybe_executed| Error::ConnectionLoss { maybe_executed });

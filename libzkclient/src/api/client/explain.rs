@@ -29,10 +29,7 @@ impl Settings {
     /// On timeout, fails with [`Error::NoSession`], which gives the reason for each server. Other
     /// errors are the same as for [`Client::connect`].
     pub fn connect(self) -> Result<Client> {
-        let client = Client::open(self)?;
-        let connected = client.wait_connected(client.call_timeout_ms());
-        connected.map_err(|error| client.with_timeout_reason(error))?;
-        Ok(client)
+        self.builder().connect()
     }
 }
 

@@ -18,8 +18,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use zk_wire::Op;
 use zk_wire::header::ReplyHeader;
+use zk_wire::{Acl, Op};
 
 use crate::api::call::{Call, Encode, join};
 use crate::error::{Error, Result};
@@ -32,6 +32,7 @@ use crate::session::{Counters, Identity, QueueLimitPolicy, RequestOptions, Ticke
 use crate::state::State;
 pub use delivery::{ClientKind, RawReply, ReplyHandler, ReplyWaiter};
 use delivery::{OwnedReply, locked, wait};
+pub use open::ClientBuilder;
 pub use settings::{Settings, Watcher};
 
 // Earlier releases used these names.
@@ -69,6 +70,7 @@ pub struct Client {
 struct ClientShared {
     handle: Arc<Handle<ClientKind>>,
     call_timeout_ms: AtomicU64,
+    default_acl: Vec<Acl>,
     pid: u32,
 }
 
@@ -201,6 +203,12 @@ impl Client {
     /// Returns the chroot that is prepended to every path, or an empty string if there is none.
     pub fn chroot(&self) -> &str {
         &self.shared.handle.kind.chroot
+    }
+
+    /// Returns the ACL for znodes that are created without one. This is the open ACL unless
+    /// [`ClientBuilder::default_acl`] was set.
+    pub fn default_acl(&self) -> &[Acl] {
+        &self.shared.default_acl
     }
 
     /// Replaces the server list. The client may switch servers to keep the load balanced.

@@ -3,6 +3,8 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
+use zk_wire::Acl;
+
 use super::{Client, ClientKind, ClientShared, Settings};
 use crate::error::{Error, Result};
 use crate::runtime::clock;
@@ -16,27 +18,85 @@ use crate::session::SessionConfig;
 use crate::session::hosts::{ConnectString, repeated_chroot_warning};
 use crate::state::State;
 
-impl Client {
+/// Opens a client with options that [`Settings`] does not have.
+///
+/// ```
+/// # let (doc, _) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
+/// # let servers = doc.servers.as_str();
+/// use zkclient::{Acl, Settings, perms};
+///
+/// let creator_only = [Acl::new(perms::ALL, "auth", "")];
+/// let client = Settings::new(servers).builder().default_acl(creator_only).connect()?;
+/// client.auth("digest", b"ann:secret")?;
+/// client.create_all("/app/config")?;
+/// assert_eq!(client.get_acl("/app")?.0[0].id.scheme(), "digest");
+/// # Ok::<(), zkclient::Error>(())
+/// ```
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct ClientBuilder {
+    settings: Settings,
+    default_acl: Vec<Acl>,
+    connect_timeout_ms: u64,
+}
+
+impl Settings {
+    /// Returns a builder that starts from these settings and accepts further options.
+    pub fn builder(self) -> ClientBuilder {
+        ClientBuilder { settings: self, default_acl: Acl::open(), connect_timeout_ms: 0 }
+    }
+}
+
+impl ClientBuilder {
+    /// Sets the ACL of every znode that is created without one, including the znodes of recipes.
+    ///
+    /// The default is the open ACL. `acl` must not be empty. If the server rejects it, as it does
+    /// for the `auth` scheme without a login, the create fails with `INVALID_ACL`.
+    pub fn default_acl(mut self, acl: impl Into<Vec<Acl>>) -> ClientBuilder {
+        self.default_acl = acl.into();
+        self
+    }
+
+    /// Sets a fixed time limit for one connection attempt, including TLS and SASL.
+    ///
+    /// The default of zero derives the limit from the session timeout.
+    pub fn connect_timeout_ms(mut self, timeout_ms: u64) -> ClientBuilder {
+        self.connect_timeout_ms = timeout_ms;
+        self
+    }
+
     /// Opens a session without waiting for a connection. Calls can be made immediately.
     ///
     /// # Errors
     ///
-    /// Fails with [`Error::BadArgument`] if a setting is invalid, or [`Error::Io`] if the library's
-    /// threads cannot be started.
-    pub fn open(settings: Settings) -> Result<Client> {
+    /// See [`Client::open`].
+    pub fn open(self) -> Result<Client> {
         let lease = WorkerLease::take()?;
         let reactor = lease.shared.clone();
         let lane = lease.dispatch.lane();
-        Client::open_on_reactor(settings, reactor, Some(lane), Some(lease))
+        self.open_on_reactor(reactor, Some(lane), Some(lease))
+    }
+
+    /// Opens a session and waits up to the call timeout for it to connect.
+    ///
+    /// # Errors
+    ///
+    /// See [`Settings::connect`].
+    pub fn connect(self) -> Result<Client> {
+        let client = self.open()?;
+        let connected = client.wait_connected(client.call_timeout_ms());
+        connected.map_err(|error| client.with_timeout_reason(error))?;
+        Ok(client)
     }
 
     /// Opens a session on a given reactor.
     pub(crate) fn open_on_reactor(
-        settings: Settings,
+        self,
         reactor: Arc<crate::runtime::reactor::ReactorHandle>,
         lane: Option<Arc<CallbackLane>>,
         lease: Option<WorkerLease>,
     ) -> Result<Client> {
+        let ClientBuilder { settings, default_acl, connect_timeout_ms } = self;
         let ConnectString { hosts, chroot } = ConnectString::parse(&settings.servers)?;
         if let Some(warning) = repeated_chroot_warning(&chroot) {
             log::warn!("servers: {warning}");
@@ -52,6 +112,9 @@ impl Client {
             );
             return Err(Error::argument("identity", reason));
         }
+        if default_acl.is_empty() {
+            return Err(Error::argument("default_acl", "must not be empty"));
+        }
 
         let config = SessionConfig {
             timeout_ms: settings.session_timeout_ms,
@@ -62,6 +125,7 @@ impl Client {
             seed: clock::seed(),
             pending_max: settings.pending_max,
             queued_bytes_max: settings.queued_bytes_max,
+            connect_timeout_ms,
             ..SessionConfig::default()
         };
         let security = ClientSecurity::open(settings.tls.as_ref(), settings.sasl.as_ref())?;
@@ -87,9 +151,22 @@ impl Client {
         let shared = ClientShared {
             handle,
             call_timeout_ms: AtomicU64::new(settings.call_timeout_ms),
+            default_acl,
             pid: std::process::id(),
         };
         Ok(Client { shared: Arc::new(shared) })
+    }
+}
+
+impl Client {
+    /// Opens a session without waiting for a connection. Calls can be made immediately.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::BadArgument`] if a setting is invalid, or [`Error::Io`] if the library's
+    /// threads cannot be started.
+    pub fn open(settings: Settings) -> Result<Client> {
+        settings.builder().open()
     }
 
     /// Opens a session and waits up to the call timeout for it to connect.

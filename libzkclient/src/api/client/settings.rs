@@ -8,6 +8,8 @@ use crate::session::{Identity, SessionConfig};
 use crate::state::WatchEvent;
 
 /// The settings of a client. Only `servers` is required.
+///
+/// Use [`Settings::builder`] to set further options, such as a default ACL.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The connection string, in the form `host[:port][,host[:port]...][/chroot]`.

@@ -12,7 +12,7 @@ use zk_wire::{Acl, Stat};
 
 use crate::api::call::{Call, Encode};
 use crate::api::calls::{self, AddWatchMode, Data, Mode};
-use crate::api::client::{Client, Settings};
+use crate::api::client::{Client, ClientBuilder, Settings};
 use crate::api::convenience::{ANY_VERSION, NO_WATCH, none_if_missing, sorted};
 use crate::api::multi::{self, Outcome, Read, Write};
 use crate::error::{Error, Result};
@@ -47,6 +47,23 @@ impl From<Client> for AsyncClient {
     }
 }
 
+impl ClientBuilder {
+    /// Opens a session for `async` code, like [`AsyncClient::connect`].
+    ///
+    /// # Errors
+    ///
+    /// See [`Settings::connect`].
+    pub async fn connect_async(self) -> Result<AsyncClient> {
+        let client = AsyncClient(self.open()?);
+        // Any reply shows that the session is established. Using a request also provides a timeout
+        // without depending on a runtime's timer.
+        match client.stat("/").await {
+            Ok(_) | Err(Error::Server(_)) => Ok(client),
+            Err(error) => Err(client.0.with_timeout_reason(client.0.with_security_failure(error))),
+        }
+    }
+}
+
 impl AsyncClient {
     /// Opens a session and waits until it is connected. TLS files are read on the calling thread.
     ///
@@ -54,13 +71,7 @@ impl AsyncClient {
     ///
     /// See [`Settings::connect`].
     pub async fn connect(settings: Settings) -> Result<AsyncClient> {
-        let client = AsyncClient(Client::open(settings)?);
-        // Any reply shows that the session is established. Using a request also provides a timeout
-        // without depending on a runtime's timer.
-        match client.stat("/").await {
-            Ok(_) | Err(Error::Server(_)) => Ok(client),
-            Err(error) => Err(client.0.with_timeout_reason(client.0.with_security_failure(error))),
-        }
+        settings.builder().connect_async().await
     }
 
     /// Returns the underlying [`Client`], for non-blocking methods such as `state` and `identity`.
@@ -94,13 +105,13 @@ impl AsyncClient {
         Reply::start(|promise| self.0.start(call, move |result| promise.fulfill(then(result))))
     }
 
-    /// Creates a znode with the open ACL, and returns its final path and its stat.
+    /// Creates a znode with the default ACL, and returns its final path and its stat.
     ///
     /// # Errors
     ///
     /// See [`Client::create`].
     pub fn create(&self, path: &str, data: &[u8], mode: Mode) -> Reply<(String, Stat)> {
-        self.create_with(path, Some(data), &Acl::open(), mode)
+        self.create_with(path, Some(data), self.0.default_acl(), mode)
     }
 
     /// Creates a znode with the given ACL. Pass `None` to store null data.
