@@ -6,6 +6,7 @@ pub mod calls;
 mod blocking;
 pub mod multi;
 pub mod driver;
+mod parents;
 pub mod convenience;
 pub mod recipes;
 pub mod future;

@@ -2,16 +2,21 @@
 //! together.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use zk_wire::Code;
 
-use super::contender::ensure_container;
-use super::waiting::{RetryDeadline, WatchWaiter, delete_later};
-use crate::api::calls::Mode;
+use super::waiting::{
+    RetryDeadline, WatchWaiter, create_container, ensure_znode, is_request_lost, is_unanswered,
+};
+use crate::api::calls::{self, Mode};
 use crate::api::client::Client;
 use crate::error::{Error, Result};
+use crate::runtime::sync::{Mutex, MutexGuard};
+
+/// How long a participant that has timed out waits for the deletion of its znode. The deletion then
+/// continues in the background.
+const CLEANUP_WAIT_MS: u64 = 1000;
 
 /// A barrier that blocks clients for as long as its znode exists.
 ///
@@ -47,19 +52,7 @@ impl Barrier {
     ///
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn set(&self) -> Result<()> {
-        let deadline = RetryDeadline::default_for_step();
-        loop {
-            match deadline.retry(|| self.client.create(&self.path, b"", Mode::Persistent)) {
-                Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => return Ok(()),
-                Err(Error::Server(Code::NO_NODE)) => {
-                    ensure_container(
-                        &self.client,
-                        zk_wire::path::parent(&self.path).unwrap_or_default(),
-                    )?;
-                }
-                Err(error) => return Err(error),
-            }
-        }
+        ensure_znode(&self.client, &self.path, Mode::Persistent, RetryDeadline::default_for_step())
     }
 
     /// Removes the barrier, which releases all waiting clients.
@@ -87,7 +80,7 @@ impl Barrier {
             let mut waiter = WatchWaiter::new(&self.client, deadline);
             match waiter.exists(&self.path) {
                 Err(Error::Server(Code::NO_NODE)) => return Ok(true),
-                Err(error) => return Err(error),
+                Err(error) => return deadline.or_timed_out(Err(error), false),
                 Ok(_) => {}
             }
             if !waiter.wait() {
@@ -126,7 +119,7 @@ pub struct DoubleBarrier {
     count: usize,
     own: String,
     /// Whether `own` may have been created since its last background deletion.
-    needs_cleanup: Arc<AtomicBool>,
+    needs_cleanup: Arc<Mutex<bool>>,
 }
 
 /// The znode that signals that enough participants have entered.
@@ -152,11 +145,6 @@ impl DoubleBarrier {
         })
     }
 
-    fn participant_count(&self, deadline: RetryDeadline) -> Result<usize> {
-        let names = deadline.retry(|| self.client.children(&self.dir, false))?;
-        Ok(names.iter().filter(|name| *name != READY).count())
-    }
-
     /// Enters the barrier and waits for the other participants to enter. On timeout, this leaves
     /// the barrier and returns false.
     ///
@@ -164,34 +152,33 @@ impl DoubleBarrier {
     ///
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn enter(&self, wait: Option<Duration>) -> Result<bool> {
-        let entered = self.join_and_wait(RetryDeadline::new(wait));
+        let deadline = RetryDeadline::new(wait);
+        let entered = deadline.or_timed_out(self.join_and_wait(deadline), false);
         match entered {
             Ok(true) => {}
-            Ok(false) => self.delete_own_node(RetryDeadline::default_for_step())?,
+            Ok(false) => self.withdraw()?,
             Err(_) => self.clean_up_later(),
         }
         entered
     }
 
     fn join_and_wait(&self, deadline: RetryDeadline) -> Result<bool> {
-        ensure_container(&self.client, &self.dir)?;
-        let ready = format!("{}/{READY}", self.dir);
+        // In an outage, this fails before there is anything to clean up.
+        create_container(&self.client, &self.dir, deadline)?;
+        *lock_flag(&self.needs_cleanup) = true;
         // The names are fixed, so a retry after a lost reply finds its own znode.
-        let create = |path| match deadline.retry(|| self.client.create(path, b"", Mode::Ephemeral))
-        {
-            Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => Ok(()),
-            Err(error) => Err(error),
-        };
-        self.needs_cleanup.store(true, Ordering::Relaxed);
-        create(&self.own)?;
+        ensure_znode(&self.client, &self.own, Mode::Ephemeral, deadline)?;
         loop {
             let mut waiter = WatchWaiter::new(&self.client, deadline);
-            match waiter.exists(&ready) {
-                Err(Error::Server(Code::NO_NODE)) => {}
-                result => return result.map(|_| true),
+            // A watch on `READY` itself would stay on the server if the group never completed.
+            let names = waiter.children(&self.dir)?;
+            if names.iter().any(|name| name == READY) {
+                return Ok(true);
             }
-            if self.participant_count(deadline)? >= self.count {
-                return create(&ready).map(|()| true);
+            if names.len() >= self.count {
+                let ready = format!("{}/{READY}", self.dir);
+                ensure_znode(&self.client, &ready, Mode::Ephemeral, deadline)?;
+                return Ok(true);
             }
             if !waiter.wait() {
                 return Ok(false);
@@ -199,8 +186,22 @@ impl DoubleBarrier {
         }
     }
 
-    fn delete_own_node(&self, deadline: RetryDeadline) -> Result<()> {
-        match deadline.retry(|| self.client.delete(&self.own, -1)) {
+    /// Deletes this participant's znode after a timeout, without waiting for a connection.
+    fn withdraw(&self) -> Result<()> {
+        if !self.client.state().is_connected() {
+            self.clean_up_later();
+            return Ok(());
+        }
+        let deleted = self.client.run_with(calls::delete(&self.own, -1), None, CLEANUP_WAIT_MS);
+        match self.on_delete_result(deleted) {
+            Err(error) if is_unanswered(&error) => Ok(()),
+            result => result,
+        }
+    }
+
+    /// Continues in the background if this participant's znode could not be deleted.
+    fn on_delete_result(&self, result: Result<()>) -> Result<()> {
+        match result {
             Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
             Err(error) => {
                 self.clean_up_later();
@@ -212,8 +213,8 @@ impl DoubleBarrier {
     /// Deletes this participant's znode in the background. This happens once per entry, so that a
     /// caller that retries on a full queue cannot grow the queue without limit.
     fn clean_up_later(&self) {
-        if self.needs_cleanup.swap(false, Ordering::Relaxed) {
-            delete_later(&self.client, vec![self.own.clone()]);
+        if std::mem::take(&mut *lock_flag(&self.needs_cleanup)) {
+            delete_unless_reentered(&self.client, &self.own, &self.needs_cleanup);
         }
     }
 
@@ -224,7 +225,11 @@ impl DoubleBarrier {
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn leave(&self, wait: Option<Duration>) -> Result<bool> {
         let deadline = RetryDeadline::new(wait);
-        self.delete_own_node(deadline)?;
+        deadline.or_timed_out(self.leave_and_wait(deadline), false)
+    }
+
+    fn leave_and_wait(&self, deadline: RetryDeadline) -> Result<bool> {
+        self.on_delete_result(deadline.run(&self.client, || calls::delete(&self.own, -1)))?;
         loop {
             let mut waiter = WatchWaiter::new(&self.client, deadline);
             let names = match waiter.children(&self.dir) {
@@ -240,4 +245,26 @@ impl DoubleBarrier {
             }
         }
     }
+}
+
+/// Deletes a participant's znode in the background. Retries stop when the participant enters again,
+/// because they would delete the new entry.
+fn delete_unless_reentered(client: &Client, path: &str, needs_cleanup: &Arc<Mutex<bool>>) {
+    // The flag stays locked until the request is queued, so a later create follows the delete.
+    let has_reentered = lock_flag(needs_cleanup);
+    if *has_reentered {
+        return;
+    }
+    let retry_client = client.clone();
+    let retry_path = path.to_owned();
+    let needs_cleanup = needs_cleanup.clone();
+    client.start_background(calls::delete(path, -1), None, move |result| {
+        if result.is_err_and(|error| is_request_lost(&error)) {
+            delete_unless_reentered(&retry_client, &retry_path, &needs_cleanup);
+        }
+    });
+}
+
+fn lock_flag(flag: &Mutex<bool>) -> MutexGuard<'_, bool> {
+    flag.lock().expect("the barrier lock should not be poisoned")
 }

@@ -2,7 +2,7 @@
 
 use zk_wire::Code;
 
-use super::contender::ensure_container;
+use super::waiting::{RetryDeadline, create_parent};
 use crate::api::calls::Mode;
 use crate::api::client::Client;
 use crate::error::{Error, Result};
@@ -108,8 +108,7 @@ impl Counter {
             Ok(_) => Ok(true),
             Err(Error::Server(Code::NODE_EXISTS)) => Ok(false),
             Err(Error::Server(Code::NO_NODE)) => {
-                let parent = zk_wire::path::parent(&self.path).unwrap_or_default();
-                ensure_container(&self.client, parent)?;
+                create_parent(&self.client, &self.path, RetryDeadline::default_for_step())?;
                 Ok(false)
             }
             Err(error) => Err(error),

@@ -12,13 +12,13 @@
 
 use std::time::Duration;
 
-use zk_wire::{Acl, Code};
+use zk_wire::Code;
 
-use super::contender::{ensure_container, random_id};
-use super::waiting::{RetryDeadline, WatchWaiter, delete_later};
-use crate::api::calls::Mode;
+use super::contender::random_id;
+use super::waiting::{RetryDeadline, WatchWaiter, delete_later, ensure_znode, is_unanswered};
+use crate::api::calls::{self, Mode};
 use crate::api::client::Client;
-use crate::api::multi::{Outcome, Write};
+use crate::api::multi::{Outcome, Write, multi};
 use crate::error::{Error, Result};
 
 /// A queue of small items, kept in persistent znodes, which outlive all sessions.
@@ -90,21 +90,17 @@ impl Queue {
         loop {
             match self.client.create(&path, data, Mode::PersistentSequential) {
                 Ok(_) => return Ok(()),
-                Err(Error::Server(Code::NO_NODE)) => self.ensure_znode(&self.dir)?,
+                Err(Error::Server(Code::NO_NODE)) => {
+                    self.ensure_znode(&self.dir, RetryDeadline::default_for_step())?;
+                }
                 Err(error) => return Err(error),
             }
         }
     }
 
     /// Creates `path` as a persistent znode. A container would be deleted whenever it became empty.
-    fn ensure_znode(&self, path: &str) -> Result<()> {
-        ensure_container(&self.client, zk_wire::path::parent(path).unwrap_or_default())?;
-        match RetryDeadline::default_for_step()
-            .retry(|| self.client.create(path, b"", Mode::Persistent))
-        {
-            Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => Ok(()),
-            Err(error) => Err(error),
-        }
+    fn ensure_znode(&self, path: &str, deadline: RetryDeadline) -> Result<()> {
+        ensure_znode(&self.client, path, Mode::Persistent, deadline)
     }
 
     fn entries(names: Vec<String>) -> Vec<String> {
@@ -138,7 +134,8 @@ impl Queue {
 
     /// Removes and returns the first item, waiting up to `wait` for one to arrive.
     ///
-    /// Returns `None` on timeout. Delivery is at most once, as described for [`Queue`].
+    /// Returns `None` on timeout. Delivery is at most once, as described for [`Queue`]. To avoid
+    /// losing an item, the request that removes it is limited by the call timeout, not by `wait`.
     ///
     /// # Errors
     ///
@@ -146,17 +143,26 @@ impl Queue {
     /// an item may have been lost.
     pub fn take(&self, wait: Option<Duration>) -> Result<Option<Vec<u8>>> {
         let deadline = RetryDeadline::new(wait);
-        self.first_available(deadline, |path, _| {
-            let (data, stat) = match deadline.retry(|| self.client.get(path, false)) {
-                Err(Error::Server(Code::NO_NODE)) => return Ok(None),
-                result => result?,
-            };
-            match self.client.delete(path, stat.version) {
-                Ok(()) => Ok(Some(data.unwrap_or_default())),
-                Err(Error::Server(Code::NO_NODE | Code::BAD_VERSION)) => Ok(None),
-                Err(error) => Err(error),
+        let mut may_have_lost_item = false;
+        let taken = self.first_available(deadline, |path, _| {
+            loop {
+                let (data, stat) = match deadline.run(&self.client, || calls::get(path, false)) {
+                    Err(Error::Server(Code::NO_NODE)) => return Ok(None),
+                    result => result?,
+                };
+                match self.client.delete(path, stat.version) {
+                    Ok(()) => return Ok(Some(data.unwrap_or_default())),
+                    Err(Error::Server(Code::NO_NODE | Code::BAD_VERSION)) => return Ok(None),
+                    Err(error) => {
+                        may_have_lost_item = error.maybe_executed();
+                        if may_have_lost_item || !is_unanswered(&error) || deadline.has_passed() {
+                            return Err(error);
+                        }
+                    }
+                }
             }
-        })
+        });
+        if may_have_lost_item { taken } else { deadline.or_timed_out(taken, None) }
     }
 
     /// Claims the first unclaimed item, waiting up to `wait` for one to arrive.
@@ -165,13 +171,15 @@ impl Queue {
     ///
     /// # Errors
     ///
-    /// Returns the error of a failed request, such as [`Error::SessionExpired`].
+    /// Returns the error of a failed request, such as [`Error::SessionExpired`], or `NO_AUTH` if
+    /// the server denies the claim.
     pub fn claim(&self, wait: Option<Duration>) -> Result<Option<Claimed>> {
         let claim_id = random_id();
         let deadline = RetryDeadline::new(wait);
-        self.first_available(deadline, |path, claims| {
+        let claimed = self.first_available(deadline, |path, claims| {
             self.try_claim(path, &claim_id, claims, deadline)
-        })
+        });
+        deadline.or_timed_out(claimed, None)
     }
 
     fn try_claim(
@@ -193,9 +201,9 @@ impl Queue {
         let stale: Vec<String> = stale.map(|other| format!("{claims_dir}/{other}")).collect();
         let claim = format!("{claims_dir}/{name}");
         let proof = format!("{claims_dir}/{name}-by-{claim_id}");
-        let acl = Acl::open();
+        let acl = self.client.default_acl();
         let data = Some(claim_id.as_bytes());
-        let create = |path| Write::Create { path, data, acl: &acl, mode: Mode::Ephemeral };
+        let create = |path| Write::Create { path, data, acl, mode: Mode::Ephemeral };
         // The check prevents a stale claim on an item that is already done.
         let mut writes = vec![Write::Check(path, -1), create(&claim), create(&proof)];
         writes.extend(stale.iter().map(|path| Write::Delete(path, -1)));
@@ -209,9 +217,9 @@ impl Queue {
             data: Vec::new(),
         };
         let mut attempts = 0;
-        let outcomes = deadline.retry(|| {
+        let outcomes = deadline.run(&self.client, || {
             attempts += 1;
-            self.client.multi(&writes)
+            multi(&writes)
         })?;
         let is_refused = attempts == 1 && outcomes.first() != Some(&Outcome::Checked);
 
@@ -220,19 +228,21 @@ impl Queue {
         let proof_stat = if is_refused {
             Err(Error::Server(Code::NO_NODE))
         } else {
-            deadline.retry(|| self.client.exists(&proof, false))
+            deadline.run(&self.client, || calls::exists(&proof, false))
         };
         if let Err(Error::Server(Code::NO_NODE)) = proof_stat {
             claimed.claim = None;
+            check_not_denied(&outcomes)?;
             let [Outcome::Failed(_), Outcome::Failed(Code::NO_NODE), ..] = outcomes[..] else {
                 return Ok(None);
             };
-            self.ensure_znode(&claims_dir)?;
+            self.ensure_znode(&claims_dir, deadline)?;
             return self.try_claim(path, claim_id, claims, deadline);
         }
 
         claimed.token = proof_stat?.czxid;
-        claimed.data = deadline.retry(|| self.client.get(path, false))?.0.unwrap_or_default();
+        claimed.data =
+            deadline.run(&self.client, || calls::get(path, false))?.0.unwrap_or_default();
         Ok(Some(claimed))
     }
 
@@ -243,7 +253,7 @@ impl Queue {
     fn first_available<T>(
         &self,
         deadline: RetryDeadline,
-        attempt: impl Fn(&str, &[String]) -> Result<Option<T>>,
+        mut attempt: impl FnMut(&str, &[String]) -> Result<Option<T>>,
     ) -> Result<Option<T>> {
         loop {
             let mut waiter = WatchWaiter::new(&self.client, deadline);
@@ -255,7 +265,7 @@ impl Queue {
             };
             let names = match waiter.children(&self.dir) {
                 Err(Error::Server(Code::NO_NODE)) => {
-                    self.ensure_znode(&self.dir)?;
+                    self.ensure_znode(&self.dir, deadline)?;
                     continue;
                 }
                 names => names?,
@@ -277,6 +287,19 @@ impl Queue {
             }
         }
     }
+}
+
+/// Fails if the server rejected a claim for a reason that competing consumers cannot cause.
+fn check_not_denied(outcomes: &[Outcome]) -> Result<()> {
+    let expected = [Code::OK, Code::RUNTIME_INCONSISTENCY, Code::NO_NODE, Code::NODE_EXISTS];
+    for outcome in outcomes {
+        if let Outcome::Failed(code) = outcome
+            && !expected.contains(code)
+        {
+            return Err(Error::Server(*code));
+        }
+    }
+    Ok(())
 }
 
 /// A claimed queue item. If it is dropped without calling `done`, it returns to the queue.

@@ -3,10 +3,13 @@
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use zk_wire::Stat;
+use zk_wire::{Code, Stat};
 
+use crate::api::call::{Call, Encode};
+use crate::api::calls::{self, Mode};
 use crate::api::client::{Client, Watcher};
 use crate::api::multi::{Write, multi};
+use crate::api::parents::create_path;
 use crate::error::{Error, Result};
 use crate::session::watches::WatchKind;
 
@@ -14,6 +17,8 @@ use crate::session::watches::WatchKind;
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long to retry a step for which the caller gave no time limit.
 const STEP_LIMIT: Duration = Duration::from_secs(30);
+/// The time that requests get even if the wait is shorter, so that the first attempt can succeed.
+const FIRST_ATTEMPT_MIN: Duration = Duration::from_secs(1);
 
 /// Returns whether a request or its reply was lost. This includes timeouts, which is how requests
 /// to an unresponsive server fail.
@@ -21,22 +26,49 @@ pub(super) fn is_request_lost(error: &Error) -> bool {
     matches!(error, Error::ConnectionLoss { .. } | Error::Timeout { maybe_executed: true, .. })
 }
 
-/// The deadline of a wait; `None` for no limit.
+/// Returns whether a request was lost, or timed out before it could be sent.
+pub(super) fn is_unanswered(error: &Error) -> bool {
+    matches!(error, Error::ConnectionLoss { .. } | Error::Timeout { .. })
+}
+
+/// The time limit of a blocking operation that consists of several requests.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct RetryDeadline(Option<Instant>);
+pub(super) enum RetryDeadline {
+    /// Each request is limited by the call timeout, and lost requests are retried until `end`.
+    PerRequest { end: Instant },
+    /// Waiting for other clients stops at `end`, and requests are canceled at `requests_end`.
+    Overall { end: Instant, requests_end: Instant },
+    /// The operation waits through any outage.
+    Unlimited,
+}
 
 impl RetryDeadline {
+    /// Returns the deadline for a `wait` argument. A wait of zero allows a single attempt.
     pub(super) fn new(wait: Option<Duration>) -> RetryDeadline {
-        RetryDeadline(wait.map(|wait| Instant::now() + wait))
+        let now = Instant::now();
+        match wait.and_then(|wait| now.checked_add(wait)) {
+            None => RetryDeadline::Unlimited,
+            Some(end) if end == now => RetryDeadline::PerRequest { end },
+            Some(end) => {
+                RetryDeadline::Overall { end, requests_end: end.max(now + FIRST_ATTEMPT_MIN) }
+            }
+        }
     }
 
     /// Returns the default deadline for a step that has no time limit from the caller.
     pub(super) fn default_for_step() -> RetryDeadline {
-        RetryDeadline::new(Some(STEP_LIMIT))
+        RetryDeadline::PerRequest { end: Instant::now() + STEP_LIMIT }
+    }
+
+    fn end(self) -> Option<Instant> {
+        match self {
+            RetryDeadline::PerRequest { end } | RetryDeadline::Overall { end, .. } => Some(end),
+            RetryDeadline::Unlimited => None,
+        }
     }
 
     pub(super) fn has_passed(self) -> bool {
-        self.0.is_some_and(|end| Instant::now() >= end)
+        self.end().is_some_and(|end| Instant::now() >= end)
     }
 
     /// Retries `call` until the deadline whenever its request or reply is lost. The call must be
@@ -49,6 +81,75 @@ impl RetryDeadline {
                 }
                 result => return result,
             }
+        }
+    }
+
+    /// Retries `request` like [`RetryDeadline::retry`], and passes it the timeout in milliseconds
+    /// that keeps it within the deadline.
+    fn retry_with_timeout<T>(
+        self,
+        client: &Client,
+        mut request: impl FnMut(u64) -> Result<T>,
+    ) -> Result<T> {
+        self.retry(|| match self {
+            RetryDeadline::PerRequest { .. } => request(client.call_timeout_ms()),
+            RetryDeadline::Unlimited => request(0),
+            RetryDeadline::Overall { requests_end, .. } => {
+                let remaining = requests_end.saturating_duration_since(Instant::now());
+                match remaining.as_nanos().div_ceil(1_000_000) {
+                    0 => Err(Error::Timeout { waited_ms: 0, maybe_executed: false }),
+                    timeout_ms => request(u64::try_from(timeout_ms).unwrap_or(u64::MAX)),
+                }
+            }
+        })
+    }
+
+    /// Runs an idempotent call within the deadline. `call` builds it for each attempt.
+    pub(super) fn run<'a, R, E: Encode>(
+        self,
+        client: &Client,
+        mut call: impl FnMut() -> Call<'a, R, E>,
+    ) -> Result<R> {
+        self.retry_with_timeout(client, |timeout_ms| client.run_with(call(), None, timeout_ms))
+    }
+
+    /// Returns `timed_out` if the wait ended during a request, and otherwise `result`.
+    pub(super) fn or_timed_out<T>(self, result: Result<T>, timed_out: T) -> Result<T> {
+        match (self, result) {
+            (RetryDeadline::Overall { .. }, Err(error)) if is_unanswered(&error) => Ok(timed_out),
+            (_, result) => result,
+        }
+    }
+}
+
+/// Creates `path` as a container, and its missing ancestors as persistent znodes.
+pub(super) fn create_container(client: &Client, path: &str, deadline: RetryDeadline) -> Result<()> {
+    create_path(client, path, Mode::Container, |request| {
+        deadline.retry_with_timeout(client, request)
+    })
+}
+
+/// Creates the parent of `path` as a container, after the server has reported it as missing.
+pub(super) fn create_parent(client: &Client, path: &str, deadline: RetryDeadline) -> Result<()> {
+    match zk_wire::path::parent(path) {
+        // The missing parent is the chroot, which recipes never create.
+        None | Some("") => Err(Error::Server(Code::NO_NODE)),
+        Some(parent) => create_container(client, parent, deadline),
+    }
+}
+
+/// Creates an empty znode unless it exists. A missing parent is created as a container.
+pub(super) fn ensure_znode(
+    client: &Client,
+    path: &str,
+    mode: Mode,
+    deadline: RetryDeadline,
+) -> Result<()> {
+    loop {
+        match deadline.run(client, || calls::create(path, Some(b""), client.default_acl(), mode)) {
+            Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => return Ok(()),
+            Err(Error::Server(Code::NO_NODE)) => create_parent(client, path, deadline)?,
+            Err(error) => return Err(error),
         }
     }
 }
@@ -74,21 +175,35 @@ impl<'a> WatchWaiter<'a> {
         WatchWaiter { client, deadline, watcher, events, paths: Vec::new() }
     }
 
-    /// Reads a znode's stat, and watches the znode.
+    /// Reads a znode's stat, and watches the znode if it exists.
     pub(super) fn exists(&mut self, path: &str) -> Result<Stat> {
-        self.paths.push(path.to_owned());
-        self.deadline.retry(|| self.client.exists_w(path, self.watcher.clone()))
+        // Unlike `exists`, `get` leaves no watch on a missing znode, whose name may never return.
+        match self.watch(path, || calls::get(path, true)) {
+            // Older versions of ZooKeeper allow `exists` without the READ permission.
+            Err(Error::Server(Code::NO_AUTH)) => self.watch(path, || calls::exists(path, true)),
+            result => result.map(|(_, stat)| stat),
+        }
     }
 
     /// Lists a znode's children, and watches them.
     pub(super) fn children(&mut self, path: &str) -> Result<Vec<String>> {
+        self.watch(path, || calls::children(path, true))
+    }
+
+    fn watch<'p, R, E: Encode>(
+        &mut self,
+        path: &'p str,
+        call: impl Fn() -> Call<'p, R, E>,
+    ) -> Result<R> {
         self.paths.push(path.to_owned());
-        self.deadline.retry(|| self.client.children_w(path, self.watcher.clone()))
+        self.deadline.retry_with_timeout(self.client, |timeout_ms| {
+            self.client.run_with(call(), Some(self.watcher.clone()), timeout_ms)
+        })
     }
 
     /// Waits for a watch event or a session state change. Returns false on timeout.
     pub(super) fn wait(self) -> bool {
-        match self.deadline.0 {
+        match self.deadline.end() {
             None => self.events.recv().is_ok(),
             Some(end) => end
                 .checked_duration_since(Instant::now())
