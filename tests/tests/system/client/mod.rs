@@ -1,6 +1,8 @@
 //! The Rust client library against real servers.
 
+mod cache;
 mod calls;
+mod deadlines;
 mod examples;
 mod futures;
 mod lost_messages;
