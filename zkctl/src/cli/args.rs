@@ -157,6 +157,7 @@ impl GlobalOptions {
             auth: Vec::new(),
             tls: None,
             sasl: None,
+            default_acl: zk_wire::Acl::open(),
         }
     }
 }

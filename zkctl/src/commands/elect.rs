@@ -6,7 +6,9 @@ use zkclient::recipes;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
-use crate::tree::locked_command::{HeldLock, own_name, recipe_root, run_while_held, wait};
+use crate::tree::locked_command::{
+    HeldLock, own_name, recipe_root, run_while_held, wait, with_recipe_session,
+};
 
 /// The maximum number of candidates that `elect --who` counts.
 const CANDIDATES_MAX: usize = 1000;
@@ -16,6 +18,10 @@ const CANDIDATES_MAX: usize = 1000;
 pub struct ElectArgs {
     /// The election znode, which is created if it does not exist
     pub path: String,
+    /// ACL of the znodes that this command creates, as scheme:id:perms,... (default: open to
+    /// everyone). All contenders need the permissions cdr
+    #[arg(long, value_name = "ACL", conflicts_with = "who")]
+    pub acl: Option<String>,
     /// The value that identifies this leader (default: HOST:PID)
     #[arg(long, value_name = "TEXT")]
     pub value: Option<String>,
@@ -28,17 +34,24 @@ pub struct ElectArgs {
 }
 
 pub fn elect(ctx: &mut CommandContext<'_>, args: &ElectArgs) -> Result<()> {
-    let conn = ctx.conn()?;
+    with_recipe_session(ctx, args.acl.as_deref(), |ctx, conn| elect_in_session(ctx, conn, args))
+}
+
+fn elect_in_session(
+    ctx: &mut CommandContext<'_>,
+    conn: &ClientSession,
+    args: &ElectArgs,
+) -> Result<()> {
     if args.who {
-        return print_leader(ctx, &conn, &args.path);
+        return print_leader(ctx, conn, &args.path);
     }
     let root = recipe_root(ctx, &args.path)?;
     let value = args.value.clone().unwrap_or_else(own_name);
     let limit = ctx.time_left();
     let recipe = recipes::Election::new(conn.client(), &root);
     let campaign = || Ok(recipe.campaign(value.as_bytes(), limit)?.map(HeldLock::Leadership));
-    let leadership = wait(ctx, &conn, &root, campaign)?;
-    run_while_held(ctx, &conn, &root, leadership, &args.command, ("ZKCTL_ELECTION", root.clone()))
+    let leadership = wait(ctx, conn, &root, campaign)?;
+    run_while_held(ctx, conn, &root, leadership, &args.command, ("ZKCTL_ELECTION", root.clone()))
 }
 
 fn print_leader(ctx: &mut CommandContext<'_>, conn: &ClientSession, path: &str) -> Result<()> {

@@ -10,7 +10,9 @@ use crate::commands::sessions;
 use crate::output::printer::{OutputFormat, date, hex, print_notice, printable};
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
-use crate::tree::locked_command::{HeldLock, own_name, recipe_root, run_while_held, wait};
+use crate::tree::locked_command::{
+    HeldLock, own_name, recipe_root, run_while_held, wait, with_recipe_session,
+};
 
 /// The maximum number of contenders that `--who` shows.
 const CONTENDERS_MAX: usize = 1000;
@@ -22,6 +24,10 @@ const OWNER_BYTES_MAX: usize = 200;
 pub struct LockArgs {
     /// The lock znode, which is created if it does not exist
     pub path: String,
+    /// ACL of the znodes that this command creates, as scheme:id:perms,... (default: open to
+    /// everyone). All contenders need the permissions cdr
+    #[arg(long, value_name = "ACL", conflicts_with = "who")]
+    pub acl: Option<String>,
     /// Fail immediately if another session holds the lock
     #[arg(long)]
     pub try_once: bool,
@@ -35,22 +41,29 @@ pub struct LockArgs {
 }
 
 pub fn lock(ctx: &mut CommandContext<'_>, args: &LockArgs) -> Result<()> {
-    let conn = ctx.conn()?;
+    with_recipe_session(ctx, args.acl.as_deref(), |ctx, conn| lock_in_session(ctx, conn, args))
+}
+
+fn lock_in_session(
+    ctx: &mut CommandContext<'_>,
+    conn: &ClientSession,
+    args: &LockArgs,
+) -> Result<()> {
     let root = recipe_root(ctx, &args.path)?;
     if args.who {
-        return print_contenders(ctx, &conn, &root);
+        return print_contenders(ctx, conn, &root);
     }
 
     let limit = if args.try_once { Some(Duration::ZERO) } else { ctx.time_left() };
     let recipe = recipes::Lock::new(conn.client(), &root);
-    let acquired = wait(ctx, &conn, &root, || {
+    let acquired = wait(ctx, conn, &root, || {
         Ok(recipe.acquire_as(own_name().as_bytes(), limit)?.map(HeldLock::Lock))
     })?;
     let path = match &acquired {
         HeldLock::Lock(held) => held.path().to_owned(),
         HeldLock::Leadership(_) => unreachable!("the lock recipe always returns a lock"),
     };
-    run_while_held(ctx, &conn, &root, acquired, &args.command, ("ZKCTL_LOCK", path))
+    run_while_held(ctx, conn, &root, acquired, &args.command, ("ZKCTL_LOCK", path))
 }
 
 /// Returns the contenders in queue order, each with a flag that is set if it holds the lock.

@@ -43,6 +43,8 @@ pub struct ConnectOptions {
     pub auth: Vec<(String, Vec<u8>)>,
     pub tls: Option<Tls>,
     pub sasl: Option<Sasl>,
+    /// The ACL of the znodes that locks and elections create.
+    pub default_acl: Vec<Acl>,
 }
 
 /// An open session with a server or ensemble.
@@ -53,8 +55,8 @@ pub struct ClientSession {
     pub(super) target: ConnectOptions,
     /// A second session that logs in as `zkctl-copy`. It is opened on first use.
     pub(super) copy_session: OnceCell<Box<ClientSession>>,
-    /// The identities that were added, without their passwords.
-    users: RefCell<Vec<String>>,
+    /// The identities that were added, as pairs of scheme and credentials.
+    pub(super) identities: RefCell<Vec<(String, Vec<u8>)>>,
     /// The identity of a SASL password login. It is derived locally, because servers before 3.7
     /// close the connection when they receive `whoAmI`.
     login: Option<String>,
@@ -133,7 +135,8 @@ impl ClientSession {
             sasl: target.sasl.clone(),
             ..Settings::default()
         };
-        let client = Client::open(settings).map_err(to_failure)?;
+        let builder = settings.builder().default_acl(target.default_acl.clone());
+        let client = builder.open().map_err(to_failure)?;
         warn_of_repeated_chroot(client.chroot());
 
         let limit = Duration::from_millis(target.call_timeout_ms);
@@ -195,7 +198,7 @@ impl ClientSession {
             feed,
             target: target.clone(),
             copy_session: OnceCell::new(),
-            users: RefCell::default(),
+            identities: RefCell::default(),
             login: login(target),
         };
         for (scheme, credential) in &target.auth {
@@ -206,7 +209,13 @@ impl ClientSession {
 
     /// Converts a request's error into a failure, querying the server for a more specific cause.
     fn diagnose(&self, request: RequestDetails<'_>, error: &Error) -> CommandFailure {
-        let users: Vec<String> = self.login.iter().chain(&*self.users.borrow()).cloned().collect();
+        let mut users = Vec::from_iter(self.login.clone());
+        for (scheme, credential) in self.identities.borrow().iter() {
+            users.push(match String::from_utf8_lossy(credential).split_once(':') {
+                Some((user, _)) if scheme == "digest" => format!("digest:{user}"),
+                _ => scheme.clone(),
+            });
+        }
         explain(&self.client, self.servers(), &users, request, error)
     }
 
@@ -234,7 +243,7 @@ impl ClientSession {
 
     /// Returns whether an identity has been added to the session.
     pub fn has_identity(&self) -> bool {
-        !self.users.borrow().is_empty()
+        !self.identities.borrow().is_empty()
     }
 
     /// Returns how many times the session has connected to a server.
@@ -429,12 +438,7 @@ impl ClientSession {
             client.auth(&owned_scheme, &secret)
         })
         .map_err(|error| auth_failure(scheme, &error))?;
-
-        let user = match String::from_utf8_lossy(credential).split_once(':') {
-            Some((user, _)) if scheme == "digest" => format!("digest:{user}"),
-            _ => scheme.to_owned(),
-        };
-        self.users.borrow_mut().push(user);
+        self.identities.borrow_mut().push((scheme.to_owned(), credential.to_owned()));
         Ok(())
     }
 
@@ -607,6 +611,7 @@ mod tests {
             auth: Vec::new(),
             tls: None,
             sasl: None,
+            default_acl: Acl::open(),
         };
         let failure = ClientSession::open(&target).err().expect("nothing is listening on port 1");
         assert_eq!(failure.exit_code, exit::UNREACHABLE);

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use zk_wire::Acl;
+
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::interrupt;
 use crate::output::printer::OutputPrinter;
@@ -61,6 +63,16 @@ impl<'a> CommandContext<'a> {
         let conn = Rc::new(ClientSession::open(&self.target)?);
         self.conn = Some(Rc::clone(&conn));
         Ok(conn)
+    }
+
+    /// Opens a separate session with another default ACL. It has the same identities as the main
+    /// session, including any that were added in the shell.
+    pub fn open_with_default_acl(&self, default_acl: Vec<Acl>) -> Result<ClientSession> {
+        let mut target = ConnectOptions { default_acl, ..self.target.clone() };
+        if let Some(conn) = &self.conn {
+            target.auth = conn.identities.borrow().clone();
+        }
+        ClientSession::open(&target)
     }
 
     /// Sets the request timeout, both for new connections and for the open session.

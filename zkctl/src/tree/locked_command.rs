@@ -10,6 +10,7 @@ use zkclient::recipes::{Held, Holding, Leader};
 use crate::base::child_job::{ChildJob, GRACE_PERIOD};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
+use crate::output::acl_text;
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 
@@ -18,6 +19,9 @@ const PROBES_PER_TIMEOUT: u32 = 10;
 
 /// The interval at which to check for interrupts and for the command's exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long the server gets to show that it is responding, after a wait has timed out.
+const RESPONSE_CHECK_MS: u64 = 1000;
 
 /// A lock or leadership that this session holds.
 pub enum HeldLock {
@@ -49,6 +53,23 @@ impl HeldLock {
     }
 }
 
+/// Runs `action` with a session whose recipes create their znodes with `acl`, if it is given.
+///
+/// The default ACL of a session cannot be changed, so an ACL requires a separate session.
+pub fn with_recipe_session(
+    ctx: &mut CommandContext<'_>,
+    acl: Option<&str>,
+    action: impl FnOnce(&mut CommandContext<'_>, &ClientSession) -> Result<()>,
+) -> Result<()> {
+    let Some(acl) = acl else {
+        let conn = ctx.conn()?;
+        return action(ctx, &conn);
+    };
+    let conn = ctx.open_with_default_acl(acl_text::parse(acl)?)?;
+    let result = action(ctx, &conn);
+    result.and(conn.close())
+}
+
 /// Runs `acquire` and waits for its result. An interrupt closes the session, which ends the wait.
 pub fn wait(
     ctx: &CommandContext<'_>,
@@ -65,12 +86,7 @@ pub fn wait(
         loop {
             match receiver.recv_timeout(POLL_INTERVAL) {
                 Ok(Ok(Some(acquired))) => return Ok(acquired),
-                Ok(Ok(None)) => {
-                    let message = format!(
-                        "{root}: another session holds the lock; wait longer with --timeout"
-                    );
-                    return Err(CommandFailure::new(exit::TIMEOUT, message));
-                }
+                Ok(Ok(None)) => return Err(timeout_failure(conn, root)),
                 Ok(Err(error)) => {
                     return Err(CommandFailure::from_client_error("acquire", root, &error));
                 }
@@ -83,6 +99,22 @@ pub fn wait(
             }
         }
     })
+}
+
+/// Explains why a wait timed out. Recipes return the same result for contention and for an outage.
+fn timeout_failure(conn: &ClientSession, root: &str) -> CommandFailure {
+    let client = conn.client();
+    let is_responding = client.state().is_connected()
+        && matches!(
+            client.run_with(calls::exists(root, false), None, RESPONSE_CHECK_MS),
+            Ok(_) | Err(zkclient::Error::Server(_))
+        );
+    let message = if is_responding {
+        format!("{root}: another session holds the lock; wait longer with --timeout")
+    } else {
+        format!("acquire {root}: no server is responding; check the server with zkctl health")
+    };
+    CommandFailure::new(exit::TIMEOUT, message)
 }
 
 /// Supervises the command, and terminates it before another session could acquire the lock.

@@ -4,7 +4,7 @@ use zk_tests::lossy::{LossyProxy, ProxyFault, for_each_message};
 use zk_tests::server::{NO_SYNC, ServerKind, TestServer, TestServerOptions};
 use zk_tests::wait;
 
-use super::{bad, ended, good, server, signal, spawn, zkctl};
+use super::{bad, ended, good, good_fed, server, signal, spawn, zkctl};
 
 pub fn check(server: &TestServer) {
     let address = server.address().to_string();
@@ -152,4 +152,38 @@ fn a_silent_server_ends_the_command_but_not_the_wait() {
     server.respawn();
     assert!(matches!(waiter.join().unwrap(), Ok(Some(_))));
     assert_eq!(ended(holder).exit, 1);
+}
+
+#[test]
+fn an_acl_applies_to_one_command_and_uses_the_identities_of_the_shell() {
+    let server = server(ServerKind::Ours);
+    let script = "addauth digest ann:secret\n\
+                  lock --acl auth::cdrwa /locks/a -- true\n\
+                  elect --acl auth::cdrwa /elections/a -- true\n\
+                  lock /open/a -- true\n\
+                  ls /locks\n";
+    good_fed(&server, &["shell"], script);
+    bad(&server, 6, &["ls", "/locks"]);
+    bad(&server, 6, &["ls", "/elections"]);
+    good(&server, &["ls", "/open"]);
+
+    good(&server, &["lock", "--acl", "world:anyone:cdr", "/fixed/a", "--", "true"]);
+    bad(&server, 6, &["set", "/fixed", "data"]);
+    bad(&server, 2, &["lock", "--acl", "auth::cdrwa", "/anonymous", "--", "true"]);
+    bad(&server, 2, &["elect", "--acl", "nonsense", "/e", "--", "true"]);
+}
+
+#[test]
+fn a_timeout_in_an_outage_does_not_blame_another_session() {
+    let mut server = server(ServerKind::Ours);
+    good(&server, &["create", "-p", "-s", "/l/other-lock-"]);
+    let words = ["--timeout", "5", "lock", "/l", "--", "true"];
+    let waiter = spawn(&server.address().to_string(), &words);
+    let watches = || zk_tests::four_letter::ask(server.address(), "wchp");
+    wait::until("it waits", || watches().contains("/l/other-lock-"));
+    server.kill();
+    let ran = ended(waiter);
+    assert_eq!(ran.exit, 8, "{ran:?}");
+    assert!(ran.error.contains("zkctl health"), "{ran:?}");
+    bad(&server, 7, &words);
 }
