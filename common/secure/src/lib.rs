@@ -3,10 +3,10 @@
 //! This crate opens no sockets and starts no threads. It reads the clock only to check certificates
 //! and to time handshakes. File contents and data from peers are untrusted input, and errors state
 //! both the cause and a fix. `unsafe` code is confined to `sys`, which calls the system's Kerberos
-//! library.
+//! library and registers fork handlers.
 #![deny(unsafe_code)]
 
-#[allow(unsafe_code, reason = "this module calls the Kerberos C library")]
+#[allow(unsafe_code, reason = "this module calls C libraries")]
 mod sys;
 pub mod calendar;
 pub mod certificate;
@@ -17,3 +17,5 @@ pub mod tls;
 pub mod pattern;
 pub mod sasl;
 pub mod identity;
+
+pub use sys::process;

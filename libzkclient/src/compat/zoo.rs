@@ -6,8 +6,10 @@
 //! is held while an application callback runs.
 
 use std::ffi::{CString, c_char, c_int, c_void};
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicPtr, AtomicU8, AtomicU32, Ordering};
-use std::sync::{Arc, Once, OnceLock, PoisonError, Weak};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicPtr, AtomicU8, Ordering};
+use std::sync::{Arc, OnceLock, PoisonError, Weak};
+
+use zk_secure::process::ProcessIdentity;
 
 use super::abi::{self, ClientId, LogFn, WatcherFn, ZHandle, rc};
 use super::completion::{
@@ -33,14 +35,6 @@ pub use self::{CompatClient as Zoo, CompatFrontend as Port};
 /// The maximum time to wait for the server to confirm a close. ZooKeeper's client allows 3000 ms to
 /// send the request and 1500 ms for the reply.
 const CLOSE_WAIT_MS: u64 = 4500;
-
-/// The number of forks that led to this process. It is used to detect inherited handles, which a
-/// child process cannot use.
-static FORK_COUNT: AtomicU32 = AtomicU32::new(0);
-
-extern "C" fn count_fork() {
-    FORK_COUNT.fetch_add(1, Ordering::Relaxed);
-}
 
 /// Ignores all events. This is the default watcher if the application does not provide one.
 pub extern "C" fn nobody(_: *const ZHandle, _: c_int, _: c_int, _: *const c_char, _: *mut c_void) {}
@@ -106,20 +100,13 @@ pub struct CompatClient {
     closing: AtomicBool,
     /// The slot on which `zookeeper_close` waits for the session to end.
     close_waiter: Mutex<Option<Arc<ReplyCell>>>,
-    /// The value of [`FORK_COUNT`] when the handle was created.
-    fork_count: u32,
+    /// The process that created the handle.
+    process: ProcessIdentity,
 }
 
 impl CompatClient {
     /// Creates a handle and starts connecting. On failure, returns an `errno` value.
     pub fn open(settings: &InitArguments<'_>) -> Result<Arc<CompatClient>, c_int> {
-        static AT_FORK: Once = Once::new();
-        AT_FORK.call_once(|| {
-            // SAFETY: the handler lives as long as the process, and only increments an atomic
-            // counter.
-            unsafe { libc::pthread_atfork(None, None, Some(count_fork)) };
-        });
-
         log::set_threaded(settings.threaded);
         let host = settings.host.unwrap_or(b"");
         open::say_hello(settings, host);
@@ -138,7 +125,7 @@ impl CompatClient {
             log: Mutex::new(settings.log),
             closing: AtomicBool::new(false),
             close_waiter: Mutex::new(None),
-            fork_count: FORK_COUNT.load(Ordering::Relaxed),
+            process: ProcessIdentity::current(),
         });
 
         let frontend = zoo.frontend();
@@ -231,7 +218,7 @@ impl CompatClient {
 
     /// Returns whether the handle was inherited from a parent process through a fork.
     pub fn is_foreign(&self) -> bool {
-        self.fork_count != FORK_COUNT.load(Ordering::Relaxed)
+        self.process != ProcessIdentity::current()
     }
 
     /// Returns whether the current thread is running one of this handle's callbacks.

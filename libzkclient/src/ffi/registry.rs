@@ -4,7 +4,9 @@
 
 use std::ffi::c_void;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicPtr, Ordering};
+use std::sync::atomic::{AtomicPtr, AtomicUsize, Ordering};
+
+use zk_secure::process::ProcessIdentity;
 
 use crate::api::client::Client;
 use crate::api::driver::Driver;
@@ -33,9 +35,15 @@ struct HandleSlot {
 }
 
 struct HandleRegistry {
-    process: u32,
+    process: ProcessIdentity,
+    /// The generation of the first handle of this process. Earlier handles are inherited.
+    first_generation: usize,
     slots: RwLock<Vec<HandleSlot>>,
 }
+
+/// The generation of the next handle. A forked child continues its parent's count, so it never
+/// reuses the number of an inherited handle.
+static NEXT_GENERATION: AtomicUsize = AtomicUsize::new(1);
 
 static REGISTRY: AtomicPtr<HandleRegistry> = AtomicPtr::new(std::ptr::null_mut());
 
@@ -51,7 +59,7 @@ fn current() -> Option<&'static HandleRegistry> {
 /// A forked child abandons its parent's registry, because the locks may be held by threads that do
 /// not exist in the child.
 fn current_or_create() -> &'static HandleRegistry {
-    let process = std::process::id();
+    let process = ProcessIdentity::current();
     loop {
         let existing = REGISTRY.load(Ordering::Acquire);
         // SAFETY: `REGISTRY` is either null or points to a registry that is never freed.
@@ -61,7 +69,11 @@ fn current_or_create() -> &'static HandleRegistry {
             return registry;
         }
 
-        let new = Box::into_raw(Box::new(HandleRegistry { process, slots: RwLock::default() }));
+        let new = Box::into_raw(Box::new(HandleRegistry {
+            process,
+            first_generation: NEXT_GENERATION.load(Ordering::Relaxed),
+            slots: RwLock::default(),
+        }));
         match REGISTRY.compare_exchange(existing, new, Ordering::AcqRel, Ordering::Acquire) {
             // SAFETY: `new` was just allocated, and is never freed once it has been published.
             Ok(_) => return unsafe { &*new },
@@ -89,7 +101,7 @@ pub(super) fn add(entry: ClientEntry) -> Result<*mut zkc_client_t> {
     };
 
     let slot = &mut slots[index];
-    slot.generation = (slot.generation + 1) & (usize::MAX >> SLOT_BITS);
+    slot.generation = NEXT_GENERATION.fetch_add(1, Ordering::Relaxed) & (usize::MAX >> SLOT_BITS);
     slot.entry = Some(Arc::new(entry));
     let number = slot.generation << SLOT_BITS | (index + 1);
     Ok(std::ptr::without_provenance_mut::<c_void>(number).cast())
@@ -102,12 +114,14 @@ fn locate(handle: *const zkc_client_t) -> Result<(&'static HandleRegistry, usize
         return Err(Error::argument("client", "NULL is not allowed"));
     }
     let registry = current().ok_or(Error::Closing)?;
-    if registry.process != std::process::id() {
+    let generation = number >> SLOT_BITS;
+    let is_inherited = (1..registry.first_generation).contains(&generation);
+    if is_inherited || registry.process != ProcessIdentity::current() {
         return Err(Error::Forked);
     }
 
     let index = (number & ((1 << SLOT_BITS) - 1)).wrapping_sub(1);
-    Ok((registry, index, number >> SLOT_BITS))
+    Ok((registry, index, generation))
 }
 
 /// Looks up a handle. Fails if it is NULL, is closed, or belongs to another process.

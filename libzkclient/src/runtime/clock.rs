@@ -11,9 +11,7 @@ pub fn now_ms() -> u64 {
     now.tv_sec() as u64 * 1000 + now.tv_nsec() as u64 / 1_000_000
 }
 
-/// Returns a random number derived from the standard library's hash keys, which the operating
-/// system seeds.
+/// Returns a random number from the kernel, so that forked processes never share a sequence.
 pub fn seed() -> u64 {
-    use std::hash::{BuildHasher, Hasher};
-    std::hash::RandomState::new().build_hasher().finish()
+    zk_secure::process::random_u64()
 }

@@ -7,6 +7,8 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use zk_secure::process::ProcessIdentity;
+
 use crate::error::{Error, Result};
 use crate::runtime::dispatch::{CallbackDispatcher, in_callback};
 use crate::runtime::reactor::{Reactor, ReactorHandle};
@@ -24,7 +26,7 @@ thread_local! {
 }
 
 struct WorkerThreads {
-    process: u32,
+    process: ProcessIdentity,
     shared: Arc<ReactorHandle>,
     dispatch: Arc<CallbackDispatcher>,
     thread: JoinHandle<()>,
@@ -39,7 +41,7 @@ pub struct WorkerLease {
     pub shared: Arc<ReactorHandle>,
     /// The dispatcher that runs callbacks.
     pub dispatch: Arc<CallbackDispatcher>,
-    process: u32,
+    process: ProcessIdentity,
 }
 
 impl WorkerLease {
@@ -49,7 +51,7 @@ impl WorkerLease {
     ///
     /// Fails with [`Error::Io`] if the reactor or its thread cannot be created.
     pub fn take() -> Result<WorkerLease> {
-        let process = std::process::id();
+        let process = ProcessIdentity::current();
         let mut running = RUNNING.lock().expect("the worker lock should not be poisoned");
         // After a fork the parent's threads do not exist here and cannot be joined.
         if running.as_ref().is_some_and(|running| running.process != process) {
@@ -69,7 +71,7 @@ impl WorkerLease {
     }
 }
 
-fn start(process: u32) -> Result<WorkerThreads> {
+fn start(process: ProcessIdentity) -> Result<WorkerThreads> {
     let mut reactor = Reactor::new().map_err(|error| Error::io("creating the reactor", &error))?;
     let shared = reactor.shared();
     let dispatch = CallbackDispatcher::new();
@@ -99,7 +101,7 @@ fn start(process: u32) -> Result<WorkerThreads> {
 
 impl Drop for WorkerLease {
     fn drop(&mut self) {
-        if self.process != std::process::id() {
+        if self.process != ProcessIdentity::current() {
             return;
         }
         let last = {

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use zk_secure::process::ProcessIdentity;
+
 use super::delivery::{ReplyHandler, ReplyWaiter};
 use super::{CLOSE_WAIT_MS, Client, ClientShared};
 use crate::error::Result;
@@ -48,7 +50,7 @@ impl Client {
 
 impl Drop for ClientShared {
     fn drop(&mut self) {
-        if self.pid != std::process::id() {
+        if self.process != ProcessIdentity::current() {
             self.handle.disown();
             return;
         }

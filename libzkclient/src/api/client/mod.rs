@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
+use zk_secure::process::ProcessIdentity;
 use zk_wire::header::ReplyHeader;
 use zk_wire::{Acl, Op};
 
@@ -71,7 +72,7 @@ struct ClientShared {
     handle: Arc<Handle<ClientKind>>,
     call_timeout_ms: AtomicU64,
     default_acl: Vec<Acl>,
-    pid: u32,
+    process: ProcessIdentity,
 }
 
 /// A weak reference to a client, which does not keep the session open.
@@ -155,7 +156,7 @@ impl Client {
     }
 
     pub(crate) fn check_same_process(&self) -> Result<()> {
-        if self.shared.pid != std::process::id() {
+        if self.shared.process != ProcessIdentity::current() {
             return Err(Error::Forked);
         }
         Ok(())

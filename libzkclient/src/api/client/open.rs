@@ -3,6 +3,7 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
+use zk_secure::process::ProcessIdentity;
 use zk_wire::Acl;
 
 use super::{Client, ClientKind, ClientShared, Settings};
@@ -152,7 +153,7 @@ impl ClientBuilder {
             handle,
             call_timeout_ms: AtomicU64::new(settings.call_timeout_ms),
             default_acl,
-            pid: std::process::id(),
+            process: ProcessIdentity::current(),
         };
         Ok(Client { shared: Arc::new(shared) })
     }

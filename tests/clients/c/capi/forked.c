@@ -2,12 +2,36 @@
 #define _POSIX_C_SOURCE 200809L
 #include "common.h"
 
+#include <pthread.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+static zkc_client_t *client;
+
+/* This handler is registered before the library's, so it runs first in the child. */
+static void in_child(void) { CODE(ZKC_API_ERROR, zkc_close(client)); }
+
+/* Takes a lock in a new child, and returns the name of the lock's znode. */
+static void lock_in_child(const char *servers, const char *path, char name[128]) {
+  int ends[2], status = 1;
+  CHECK(pipe(ends) == 0);
+  pid_t child = fork();
+  if (child == 0) {
+    zkc_client_t *own = connect_to(servers);
+    zkc_held_t *held = NULL;
+    zkc_result_t *children = NULL;
+    OK(zkc_lock(own, path, -1, &held));
+    OK(zkc_children(own, path, NULL, &children));
+    _exit(dprintf(ends[1], "%s", zkc_result_string(children, 0)) <= 0);
+  }
+  CHECK(waitpid(child, &status, 0) == child && status == 0);
+  CHECK(read(ends[0], name, 127) > 0);
+}
+
 int main(int argc, char **argv) {
   CHECK(argc == 2);
-  zkc_client_t *client = connect_to(argv[1]);
+  CHECK(pthread_atfork(NULL, NULL, in_child) == 0);
+  client = connect_to(argv[1]);
   OK(zkc_create(client, "/parent", NULL, 0, NULL, 0, ZKC_EPHEMERAL, 0, NULL, NULL));
   fflush(NULL);
   pid_t child = fork();
@@ -16,12 +40,21 @@ int main(int argc, char **argv) {
     CODE(ZKC_API_ERROR, zkc_sync(client, "/", NULL, NULL));
     CODE(ZKC_API_ERROR, zkc_close(client));
     zkc_client_t *own = connect_to(argv[1]);
+    CHECK(own != client);
+    CODE(ZKC_API_ERROR, zkc_close(client));
     OK(zkc_exists(own, "/parent", NULL, NULL));
     OK(zkc_close(own));
     _exit(0);
   }
   int status = 1;
   CHECK(waitpid(child, &status, 0) == child && WIFEXITED(status) && WEXITSTATUS(status) == 0);
+
+  /* Siblings must not generate the same lock ID. */
+  char first[128] = "", second[128] = "";
+  lock_in_child(argv[1], "/first", first);
+  lock_in_child(argv[1], "/second", second);
+  CHECK(strcmp(first, second) != 0);
+
   OK(zkc_exists(client, "/parent", NULL, NULL));
   OK(zkc_close(client));
   puts("done");
