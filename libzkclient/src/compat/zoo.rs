@@ -24,6 +24,7 @@ use crate::error::Error;
 use crate::runtime::dispatch::CallbackLane;
 use crate::runtime::handle::{ApiFrontend, Handle};
 use crate::runtime::sync::{Mutex, MutexGuard};
+use crate::runtime::threads;
 use crate::session::SessionOutcome;
 use crate::session::watches::WatchKind;
 use crate::state::State;
@@ -107,6 +108,7 @@ pub struct CompatClient {
 impl CompatClient {
     /// Creates a handle and starts connecting. On failure, returns an `errno` value.
     pub fn open(settings: &InitArguments<'_>) -> Result<Arc<CompatClient>, c_int> {
+        threads::inherit_signal_mask();
         log::set_threaded(settings.threaded);
         let host = settings.host.unwrap_or(b"");
         open::say_hello(settings, host);

@@ -17,6 +17,7 @@ use std::thread::JoinHandle;
 
 use crate::runtime::clock::now_ms;
 use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
+use crate::runtime::threads;
 
 // Earlier releases used these names.
 #[doc(hidden)]
@@ -137,7 +138,7 @@ impl CallbackDispatcher {
         state.started_ms = now_ms();
         let dispatch = self.clone();
         let builder = std::thread::Builder::new().name("zkc-callbacks".to_owned());
-        match builder.stack_size(STACK_BYTES).spawn(move || dispatch.run()) {
+        match threads::spawn_with(builder.stack_size(STACK_BYTES), move || dispatch.run()) {
             Ok(thread) => {
                 state.running += 1;
                 state.starting = true;

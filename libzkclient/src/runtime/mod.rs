@@ -2,6 +2,7 @@
 
 pub mod clock;
 pub mod sync;
+pub mod threads;
 pub mod security;
 pub mod transport;
 pub mod resolver;

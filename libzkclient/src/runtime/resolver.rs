@@ -9,6 +9,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 
 use crate::runtime::sync::Mutex;
+use crate::runtime::threads;
 use crate::session::hosts::HostPort;
 
 // Earlier releases used this name.
@@ -73,11 +74,10 @@ pub fn look_up_aside(
     then: impl FnOnce(Vec<ResolvedServer>) + Send + 'static,
 ) {
     let unchanged = servers.clone();
-    let builder = std::thread::Builder::new().name("zkc-names".to_owned());
     // A failed spawn drops its closure, so `then` is shared with the error path.
     let then = Arc::new(Mutex::new(Some(then)));
     let shared_then = then.clone();
-    let spawned = builder.spawn(move || {
+    let spawned = threads::spawn("zkc-names", move || {
         look_up(&mut servers);
         let then = shared_then.lock().ok().and_then(|mut slot| slot.take());
         if let Some(then) = then {

@@ -13,6 +13,7 @@ use crate::error::{Error, Result};
 use crate::runtime::dispatch::{CallbackDispatcher, in_callback};
 use crate::runtime::reactor::{Reactor, ReactorHandle};
 use crate::runtime::sync::Mutex;
+use crate::runtime::threads;
 
 // Earlier releases used this name.
 #[doc(hidden)]
@@ -76,8 +77,7 @@ fn start(process: ProcessIdentity) -> Result<WorkerThreads> {
     let shared = reactor.shared();
     let dispatch = CallbackDispatcher::new();
     let callbacks = dispatch.clone();
-    let builder = std::thread::Builder::new().name("zkc-io".to_owned());
-    let spawned = builder.spawn(move || {
+    let spawned = threads::spawn("zkc-io", move || {
         IS_REACTOR.set(true);
         loop {
             let wait_ms = if callbacks.is_busy() { STALL_CHECK_MS } else { u64::MAX };

@@ -212,6 +212,11 @@ fn a_forked_child_is_refused_and_opens_its_own() {
 }
 
 #[test]
+fn library_threads_leave_signals_to_the_program() {
+    with_server("signals", &[Under::Nothing], &[]);
+}
+
+#[test]
 fn a_server_may_say_anything() {
     for (under, rounds, seed) in
         [(Under::Nothing, "20", 1), (Under::Valgrind, "8", 2), (Under::Sanitizer, "20", 3)]

@@ -353,6 +353,7 @@ impl AsyncClient {
     ) -> Reply<T> {
         let client = self.0.clone();
         Reply::start(|promise| {
+            // The closure may start child processes, so its thread keeps the caller's signal mask.
             let thread = std::thread::Builder::new().name("zkc-unblock".to_owned());
             let spawned = thread.spawn(move || {
                 let result = catch_unwind(AssertUnwindSafe(|| work(&client)));

@@ -10,6 +10,7 @@ use zk_secure::sasl::ClientStep;
 use super::{ApiFrontend, Handle, HandleState, ReadWriteServerProbe};
 use crate::runtime::reactor::{SaslStepResult, TaskContext, WakeReason};
 use crate::runtime::resolver;
+use crate::runtime::threads;
 use crate::runtime::transport::Transport;
 use crate::session::SaslProgress;
 use crate::state::State;
@@ -243,8 +244,7 @@ impl<K: ApiFrontend> Handle<K> {
         let shared = self.shared.clone();
         let slot = self.slot.load(Ordering::Acquire);
         let Some(handle) = self.weak_self.upgrade() else { return };
-        let builder = std::thread::Builder::new().name("zkc-sasl".to_owned());
-        let spawned = builder.spawn(move || {
+        let spawned = threads::spawn("zkc-sasl", move || {
             shared.answer(slot, handle, WakeReason::Token(Box::new(work())));
         });
         if let Err(error) = spawned {
