@@ -217,6 +217,22 @@ fn library_threads_leave_signals_to_the_program() {
 }
 
 #[test]
+fn a_fully_static_program_links_and_runs() {
+    let flags = run(Command::new(tool("pkg-config"))
+        .args(["--static", "--cflags", "--libs", "zkclient"])
+        .env("PKG_CONFIG_PATH", c_library("capi").join("lib/pkgconfig")));
+    let scratch = ScratchDir::new("static");
+    let program = scratch.path().join("forked");
+    run(Command::new(tool("cc"))
+        .args(["-static", "-o"])
+        .arg(&program)
+        .args(source("forked"))
+        .args(flags.split_whitespace()));
+    let server = fixture::server();
+    assert_eq!(run(Command::new(program).arg(server.address().to_string())), "done\n");
+}
+
+#[test]
 fn a_server_may_say_anything() {
     for (under, rounds, seed) in
         [(Under::Nothing, "20", 1), (Under::Valgrind, "8", 2), (Under::Sanitizer, "20", 3)]
