@@ -9,7 +9,6 @@ use zk_secure::sasl::ClientStep;
 
 use super::{ApiFrontend, Handle, HandleState, ReadWriteServerProbe};
 use crate::runtime::reactor::{SaslStepResult, TaskContext, WakeReason};
-use crate::runtime::resolver;
 use crate::runtime::threads;
 use crate::runtime::transport::Transport;
 use crate::session::SaslProgress;
@@ -63,16 +62,6 @@ impl<K: ApiFrontend> HandleState<K> {
             self.failures.pop();
         }
         self.failures.push(reason);
-    }
-
-    /// Passes the resolved server addresses to the session.
-    pub(super) fn update_addresses(&mut self, now_ms: u64) {
-        let addresses = resolver::addresses(&self.servers);
-        let needs_names = self.security.has_tls() || self.security.has_sasl();
-        if needs_names && !addresses.is_empty() {
-            self.active_servers.clone_from(&self.servers);
-        }
-        self.session.on_addresses(now_ms, addresses);
     }
 
     /// Returns the host from the connection string that resolves to this address.

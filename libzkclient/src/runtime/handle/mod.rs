@@ -5,6 +5,7 @@
 //! passed to the handle's [`ApiFrontend`] with no lock held.
 
 mod connection;
+mod lookup;
 
 use std::hash::Hash;
 use std::io;
@@ -425,22 +426,6 @@ impl<K: ApiFrontend> Handle<K> {
                 IoAction::Token(token) => self.run_sasl_step(turn, inner, token),
             }
         }
-    }
-
-    fn resolve(&self, turn: &TaskContext<'_>, inner: &mut HandleState<K>) {
-        if std::mem::take(&mut inner.looked_up) || !resolver::has_names(&inner.servers) {
-            inner.update_addresses(turn.now_ms);
-            return;
-        }
-
-        let shared = self.shared.clone();
-        let slot = self.slot.load(Ordering::Acquire);
-        let Some(handle) = self.weak_self.upgrade() else { return };
-        inner.lookup_id += 1;
-        let lookup_id = inner.lookup_id;
-        resolver::look_up_aside(inner.servers.clone(), move |servers| {
-            shared.answer(slot, handle, WakeReason::Servers(lookup_id, servers));
-        });
     }
 }
 
