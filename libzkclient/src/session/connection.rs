@@ -224,6 +224,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
         if self.state.is_connected() {
             self.notify(State::Connecting);
+        } else {
+            self.on_attempt_failed();
         }
         self.state = State::Disconnected;
         self.fail_sent(error);
@@ -279,16 +281,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    fn connect_timeout_ms(&self) -> u64 {
-        match self.config.connect_timeout_ms {
-            0 => self.read_timeout_ms(),
-            ms => ms,
-        }
-    }
-
     /// Returns how long a server may stay silent before the client disconnects. This is two thirds
     /// of the session timeout, which leaves one third to find another server.
-    fn read_timeout_ms(&self) -> u64 {
+    pub(super) fn read_timeout_ms(&self) -> u64 {
         (self.timeout_ms as u64 * 2 / 3).max(1)
     }
 
@@ -299,9 +294,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Returns the time by which `on_timer` must be called.
     pub fn deadline_ms(&self) -> u64 {
         let connection_deadline_ms = match self.state {
-            State::Connecting | State::Associating => {
-                self.attempt_started_ms.saturating_add(self.connect_timeout_ms())
-            }
+            State::Connecting | State::Associating => self.attempt_deadline_ms(),
             State::Connected | State::ReadOnly => (self.last_sent_ms + self.ping_interval_ms())
                 .min(self.last_received_ms + self.read_timeout_ms())
                 .min(self.probe_ms),
@@ -340,10 +333,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                     None => self.state = State::Disconnected,
                 }
             }
-            State::Connecting | State::Associating
-                if now_ms >= self.attempt_started_ms.saturating_add(self.connect_timeout_ms()) =>
-            {
+            State::Connecting | State::Associating if now_ms >= self.attempt_deadline_ms() => {
                 self.record_failure(self.stall_reason());
+                self.on_attempt_timed_out();
                 self.hang_up(now_ms, |maybe_executed| Error::ConnectionLoss { maybe_executed });
             }
             State::Connected | State::ReadOnly => self.on_connected_timer(now_ms),

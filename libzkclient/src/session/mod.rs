@@ -11,6 +11,7 @@
 pub mod hosts;
 pub mod watches;
 mod failure;
+mod attempt;
 mod connection;
 mod queue;
 mod sasl;
@@ -30,6 +31,7 @@ use crate::error::{Error, Result};
 use crate::session::hosts::HostList;
 use crate::session::watches::{WatchKind, WatchRegistry};
 use crate::state::State;
+use attempt::AttemptHistory;
 use failure::ConnectFailures;
 pub use failure::{ConnectFailure, ConnectFailure as Setback, REQUEST_BYTES_DEFAULT};
 use queue::PendingRequest;
@@ -96,7 +98,7 @@ pub struct SessionConfig {
     pub queued_bytes_max: usize,
     /// The maximum size of a reply, in bytes. Memory is only allocated as the data arrives.
     pub reply_bytes_max: usize,
-    /// The timeout for one connection attempt in milliseconds, or 0 for two thirds of the session
+    /// The timeout for one connection attempt in milliseconds, or 0 to derive it from the session
     /// timeout.
     pub connect_timeout_ms: u64,
     /// The xid of the first request. Later xids count up from it and wrap around to 1.
@@ -304,6 +306,7 @@ pub struct Session<T, W> {
     outcomes: Vec<SessionOutcome<T, W>>,
     counters: Counters,
     failures: ConnectFailures,
+    attempts: AttemptHistory,
 }
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
@@ -348,6 +351,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             outcomes: Vec::new(),
             counters: Counters::default(),
             failures: ConnectFailures::default(),
+            attempts: AttemptHistory::default(),
             config,
         }
     }

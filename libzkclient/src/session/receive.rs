@@ -100,6 +100,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             ));
         }
 
+        self.on_attempt_answered(now_ms);
         self.identity.id = response.session_id;
         self.identity.password = response.password;
         self.timeout_ms = response.timeout_ms;

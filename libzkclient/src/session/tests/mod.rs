@@ -1,5 +1,7 @@
 //! Tests the session state machine against scripted server responses.
 
+mod reconnection;
+
 use super::*;
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
