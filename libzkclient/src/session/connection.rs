@@ -4,6 +4,7 @@ use std::hash::Hash;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
+use log::Level;
 use zk_wire::connect::ConnectRequest;
 use zk_wire::header::xid;
 use zk_wire::{Op, frame};
@@ -72,6 +73,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Moves the session to another server without notifying the watchers. Requests that are in
     /// flight fail.
     fn switch_server(&mut self, now_ms: u64, target: Option<SocketAddr>) {
+        if self.state.is_connected() {
+            let reason = match target {
+                Some(_) => "a writable server is available",
+                None => "the server list changed",
+            };
+            self.log_event(Level::Info, "disconnected", reason);
+        }
         self.failures.on_server_switch();
         self.actions.push_back(IoAction::HangUp);
         self.fail_sent(|maybe_executed| Error::ConnectionLoss { maybe_executed });
@@ -160,6 +168,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.counters.connects += 1;
         self.failures.on_established();
         self.state = if read_only { State::ReadOnly } else { State::Connected };
+        self.log_connected();
         if read_only {
             self.probe_wait_ms = PROBE_MS_MIN;
             self.probe_ms = now_ms + PROBE_MS_MIN;
@@ -186,12 +195,14 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Handles a connection that was closed or could not be established.
     pub fn on_disconnected(&mut self, now_ms: u64) {
+        self.log_disconnected("the server closed the connection");
         self.record_failure(ConnectFailure::Closed);
         self.drop_connection(now_ms);
     }
 
     /// Handles a connection failure like `on_disconnected`, and records the kind of I/O error.
     pub fn on_failed(&mut self, now_ms: u64, kind: ErrorKind) {
+        self.log_disconnected(kind);
         match kind {
             ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
                 self.record_failure(ConnectFailure::Closed)
@@ -237,6 +248,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Handles the server's report that the session has expired.
     pub(super) fn on_expired(&mut self, now_ms: u64) {
+        self.log_event(Level::Warn, "expired", "the server no longer knows the session");
         if let Some(address) = self.address.take() {
             // The server did respond, so the next round of attempts starts with the following
             // server.
@@ -256,6 +268,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Ends the session because authentication failed.
     pub(super) fn on_auth_failed(&mut self) {
+        let reason = if self.failures.lacks_login {
+            "the server requires a login"
+        } else {
+            "the credentials were rejected or could not be used"
+        };
+        self.log_event(Level::Error, "authentication failed", reason);
         self.fail_auths(&|_| Error::AuthFailed);
         self.end(State::AuthFailed, &Error::AuthFailed);
     }
@@ -346,6 +364,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     fn on_connected_timer(&mut self, now_ms: u64) {
         let silence_ms = self.read_timeout_ms();
         if now_ms >= self.last_received_ms + silence_ms {
+            self.log_disconnected(format_args!("the server was silent for {silence_ms} ms"));
             self.hang_up(now_ms, |maybe_executed| {
                 if maybe_executed {
                     Error::Timeout { waited_ms: silence_ms, maybe_executed }

@@ -100,6 +100,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
         let failure =
             if self.failures.saw_other_protocol { ConnectFailure::Foreign } else { failure };
+        self.log_failed_attempt(failure);
         let failures = &mut self.failures.by_address;
         failures.retain(|(other, _)| *other != address);
         if failures.len() >= FAILED_ADDRESSES_MAX {

@@ -10,6 +10,7 @@
 
 pub mod hosts;
 pub mod watches;
+mod logging;
 mod failure;
 mod attempt;
 mod connection;
@@ -34,6 +35,7 @@ use crate::state::State;
 use attempt::AttemptHistory;
 use failure::ConnectFailures;
 pub use failure::{ConnectFailure, ConnectFailure as Setback, REQUEST_BYTES_DEFAULT};
+use logging::SessionLog;
 use queue::PendingRequest;
 pub(crate) use queue::QueueLimitPolicy;
 pub use receive::KEEPER_REFUSES;
@@ -306,6 +308,7 @@ pub struct Session<T, W> {
     outcomes: Vec<SessionOutcome<T, W>>,
     counters: Counters,
     failures: ConnectFailures,
+    log: SessionLog,
     attempts: AttemptHistory,
 }
 
@@ -351,6 +354,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             outcomes: Vec::new(),
             counters: Counters::default(),
             failures: ConnectFailures::default(),
+            log: SessionLog::default(),
             attempts: AttemptHistory::default(),
             config,
         }
@@ -513,6 +517,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     fn finish_close(&mut self) {
+        self.log_event(log::Level::Info, "closed", "the application closed the session");
         self.fail_all(|_| Error::Closing);
         if self.address.take().is_some() {
             self.actions.push_back(IoAction::HangUp);

@@ -70,6 +70,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     fn on_protocol_error(&mut self, now_ms: u64, error: Error) {
+        self.log_disconnected(&error);
         let is_garbled = matches!(error, Error::Decode(_));
         self.record_failure(if is_garbled {
             ConnectFailure::Foreign

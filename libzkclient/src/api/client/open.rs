@@ -147,6 +147,9 @@ impl ClientBuilder {
         let handle = Handle::prepare(reactor, config, servers, false, security, kind);
         // This cannot fail, because the cell was just created.
         let _ = handle.kind.handle.set(Arc::downgrade(&handle));
+        handle.change(|_, session| {
+            session.enable_log();
+        });
         handle.begin();
 
         let shared = ClientShared {

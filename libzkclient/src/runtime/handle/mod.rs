@@ -310,10 +310,7 @@ impl<K: ApiFrontend> Handle<K> {
             if inner.session.has_outcomes() {
                 // Another thread has changed the session since the last turn. Deliver those
                 // outcomes first.
-                let mut outcomes = Vec::new();
-                inner.session.take_outcomes(&mut outcomes);
-                drop(inner);
-                self.deliver(&[], &mut outcomes);
+                self.deliver(inner, &[]);
                 continue;
             }
 
@@ -338,26 +335,20 @@ impl<K: ApiFrontend> Handle<K> {
             };
 
             let mut tail = std::mem::take(&mut inner.partial_frame);
-            let mut outcomes = Vec::new();
             if tail.is_empty() {
                 let bytes = &turn.buffer[..count];
                 let consumed = inner.on_bytes(turn.now_ms, bytes);
                 inner.partial_frame = bytes[consumed..].to_vec();
-                inner.session.take_outcomes(&mut outcomes);
-                drop(inner);
-                self.deliver(bytes, &mut outcomes);
+                self.deliver(inner, bytes);
             } else {
                 tail.extend_from_slice(&turn.buffer[..count]);
                 let consumed = inner.on_bytes(turn.now_ms, &tail);
-                inner.session.take_outcomes(&mut outcomes);
                 if consumed == 0 {
                     inner.partial_frame = tail;
-                    drop(inner);
-                    self.deliver(&[], &mut outcomes);
+                    self.deliver(inner, &[]);
                 } else {
                     inner.partial_frame = tail[consumed..].to_vec();
-                    drop(inner);
-                    self.deliver(&tail, &mut outcomes);
+                    self.deliver(inner, &tail);
                 }
             }
 
@@ -368,9 +359,23 @@ impl<K: ApiFrontend> Handle<K> {
         }
     }
 
-    fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<SessionOutcome<K::Done, K::Watcher>>) {
+    /// Releases the lock, writes the log messages and delivers the outcomes. The messages come
+    /// first, because an application may exit as soon as it learns of an expiry.
+    fn deliver(&self, mut inner: MutexGuard<'_, HandleState<K>>, bytes: &[u8]) {
+        let notes = std::mem::take(&mut inner.to_log);
+        let messages = inner.session.take_log();
+        let mut outcomes = Vec::new();
+        inner.session.take_outcomes(&mut outcomes);
+        drop(inner);
+
+        for note in &notes {
+            self.kind.note(note);
+        }
+        for (level, message) in messages {
+            log::log!(level, "{message}");
+        }
         if !outcomes.is_empty() {
-            self.kind.deliver(bytes, outcomes);
+            self.kind.deliver(bytes, &mut outcomes);
         }
     }
 
@@ -383,11 +388,9 @@ impl<K: ApiFrontend> Handle<K> {
             self.perform_actions(turn, &mut inner);
             inner.write_out();
 
-            let to_log = std::mem::take(&mut inner.to_log);
             let has_hung_up = std::mem::take(&mut inner.has_hung_up);
-            let mut outcomes = Vec::new();
-            inner.session.take_outcomes(&mut outcomes);
-            if outcomes.is_empty() && to_log.is_empty() && !has_hung_up {
+            let has_messages = !inner.to_log.is_empty() || inner.session.has_log();
+            if !inner.session.has_outcomes() && !has_messages && !has_hung_up {
                 let closed = inner.session.state() == State::Closed;
                 if closed {
                     inner.hang_up(turn);
@@ -398,11 +401,7 @@ impl<K: ApiFrontend> Handle<K> {
                 return Some(inner.due_ms);
             }
 
-            drop(inner);
-            for message in &to_log {
-                self.kind.note(message);
-            }
-            self.deliver(&[], &mut outcomes);
+            self.deliver(inner, &[]);
             if has_hung_up {
                 self.kind.on_hang_up();
             }

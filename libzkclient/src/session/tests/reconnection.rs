@@ -71,3 +71,28 @@ fn a_slow_kdc_gets_two_thirds_of_the_timeout() {
     handshake(&mut session, 0, 5);
     assert_eq!(attempt_durations_ms(&mut session, 2), [4000, 1200]);
 }
+
+fn log_messages(session: &mut TestSession) -> Vec<String> {
+    session.take_log().into_iter().map(|(_, message)| message).collect()
+}
+
+#[test]
+fn each_outage_logs_each_reason_once() {
+    let mut session = connected(SessionConfig::default());
+    session.enable_log();
+    for (granted_id, ending) in [(5, "connected"), (0, "expired")] {
+        session.on_disconnected(session.last_received_ms);
+        attempt_durations_ms(&mut session, 3);
+        let now_ms = session.deadline_ms();
+        session.on_timer(now_ms);
+        outcomes(&mut session);
+        handshake(&mut session, now_ms, granted_id);
+
+        let messages = log_messages(&mut session);
+        assert_eq!(messages.len(), 3, "{messages:?}");
+        for (message, event) in messages.iter().zip(["disconnected", "cannot connect", ending]) {
+            let expected = format!("session: {event} id=0x5 server=127.0.0.1:1 ");
+            assert!(message.starts_with(&expected), "{message}");
+        }
+    }
+}
