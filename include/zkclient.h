@@ -574,6 +574,12 @@ typedef struct zkc_options_t {
   // A fixed time limit for one connection attempt, including TLS and SASL, or 0 to derive the
   // limit from the session timeout.
   uint64_t connect_timeout_ms;
+  // The time without a server after which the session is treated as expired, which must be at
+  // least `session_timeout_ms`. With the default of 0, only a server can expire the session.
+  //
+  // With `ZKC_OPEN_RECREATE`, the new session can join an ensemble that has lost its data.
+  // One-time watches on znodes that existed then fire, and fencing tokens may go backward.
+  uint64_t give_up_after_ms;
 } zkc_options_t;
 
 // A callback that receives the result of an asynchronous call. It is called exactly once, on the

@@ -448,6 +448,7 @@ class Client {
     raw.default_acl = options.default_acl.empty() ? nullptr : default_acl.data();
     raw.default_acl_count = default_acl.size();
     raw.connect_timeout_ms = limit_ms(options.connect_timeout);
+    raw.give_up_after_ms = limit_ms(options.give_up_after);
     if (options.watcher) {
       raw.watcher = detail::told;
       /* The library takes ownership of the watcher, and frees it even if opening fails. */

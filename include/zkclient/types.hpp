@@ -250,6 +250,9 @@ struct Options {
   std::vector<Acl> default_acl{};
   /* A fixed time limit for one connection attempt, or 0 to derive it from the session timeout. */
   std::chrono::milliseconds connect_timeout{0};
+  /* The time without a server after which the session is treated as expired, or 0 for no limit.
+   * It must be at least session_timeout. */
+  std::chrono::milliseconds give_up_after{0};
 };
 
 namespace detail {

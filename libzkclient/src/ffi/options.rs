@@ -94,6 +94,12 @@ pub struct zkc_options_t {
     /// A fixed time limit for one connection attempt, including TLS and SASL, or 0 to derive the
     /// limit from the session timeout.
     pub connect_timeout_ms: u64,
+    /// The time without a server after which the session is treated as expired, which must be at
+    /// least `session_timeout_ms`. With the default of 0, only a server can expire the session.
+    ///
+    /// With `ZKC_OPEN_RECREATE`, the new session can join an ensemble that has lost its data.
+    /// One-time watches on znodes that existed then fire, and fencing tokens may go backward.
+    pub give_up_after_ms: u64,
 }
 
 impl zkc_options_t {
@@ -125,6 +131,7 @@ impl zkc_options_t {
             default_acl: std::ptr::null(),
             default_acl_count: 0,
             connect_timeout_ms: 0,
+            give_up_after_ms: 0,
         }
     }
 }
@@ -186,7 +193,11 @@ pub(super) unsafe fn read_options(
         sasl,
         watcher: Some(watcher),
     };
-    Ok(settings.builder().default_acl(default_acl).connect_timeout_ms(options.connect_timeout_ms))
+    Ok(settings
+        .builder()
+        .default_acl(default_acl)
+        .connect_timeout_ms(options.connect_timeout_ms)
+        .give_up_after_ms(options.give_up_after_ms))
 }
 
 /// Returns the default ACL in `options`, or the open ACL if none is set.

@@ -167,6 +167,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.hosts.connected(address);
         self.counters.connects += 1;
         self.failures.on_established();
+        self.give_up.on_contact(now_ms);
         self.state = if read_only { State::ReadOnly } else { State::Connected };
         self.log_connected();
         if read_only {
@@ -178,11 +179,14 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.send_auth(now_ms, index);
         }
         let watches = std::mem::take(&mut self.watches);
-        for (request, needs_v2) in watches.again(self.identity.last_zxid.0) {
+        for (request, needs_v2) in watches.again(self.watches_zxid()) {
             let op = if needs_v2 { Op::SET_WATCHES2 } else { Op::SET_WATCHES };
             self.send_internal(now_ms, xid::SET_WATCHES, op, |out| request.encode(out, needs_v2));
         }
         self.watches = watches;
+        if self.watches.is_empty() {
+            self.give_up.on_watches_restored();
+        }
 
         self.send_waiting(now_ms);
         self.notify(self.state);
@@ -254,6 +258,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             // server.
             self.hosts.connected(address);
         }
+        self.give_up.on_contact(now_ms);
+        self.expire(now_ms);
+    }
+
+    /// Ends the session as expired, and starts a new one if `recreate` is set.
+    pub(super) fn expire(&mut self, now_ms: u64) {
         self.end(State::Expired, &Error::SessionExpired);
         if self.config.recreate && self.state == State::Expired {
             // Keep the watches, so that the new session reports changes since the last zxid.
@@ -320,7 +330,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             State::Expired | State::AuthFailed | State::Closed => u64::MAX,
         };
         let request_deadline_ms = self.deadlines.first().map_or(u64::MAX, |(due_ms, _)| *due_ms);
-        connection_deadline_ms.min(request_deadline_ms).min(self.close_deadline_ms)
+        connection_deadline_ms
+            .min(request_deadline_ms)
+            .min(self.close_deadline_ms)
+            .min(self.give_up_deadline_ms())
     }
 
     /// Handles all timers that are due.
@@ -339,6 +352,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if now_ms >= self.close_deadline_ms {
             self.finish_close();
             return;
+        }
+        if now_ms >= self.give_up_deadline_ms() {
+            self.on_give_up(now_ms);
         }
 
         match self.state {

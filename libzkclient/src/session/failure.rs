@@ -22,6 +22,10 @@ pub(super) const RESPONSE_BYTES_MAX: usize = 1024;
 /// request. The protocol provides no way to query a server's actual limit.
 pub const REQUEST_BYTES_DEFAULT: u32 = 0xf_ffff;
 
+/// Another possible cause of [`ConnectFailure::Closed`] for a client that has seen a zxid.
+const REBUILT_SERVER_HINT: &str =
+    "a server that has lost its data also does this (see give_up_after_ms)";
+
 /// The reason why a connection attempt failed or has not completed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectFailure {
@@ -100,7 +104,11 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
         let failure =
             if self.failures.saw_other_protocol { ConnectFailure::Foreign } else { failure };
-        self.log_failed_attempt(failure);
+        if failure == ConnectFailure::Closed && self.identity.last_zxid.0 > 0 {
+            self.log_failed_attempt(format_args!("{failure}; {REBUILT_SERVER_HINT}"));
+        } else {
+            self.log_failed_attempt(failure);
+        }
         let failures = &mut self.failures.by_address;
         failures.retain(|(other, _)| *other != address);
         if failures.len() >= FAILED_ADDRESSES_MAX {

@@ -13,6 +13,7 @@ pub mod watches;
 mod logging;
 mod failure;
 mod attempt;
+mod give_up;
 mod connection;
 mod queue;
 mod sasl;
@@ -35,6 +36,7 @@ use crate::state::State;
 use attempt::AttemptHistory;
 use failure::ConnectFailures;
 pub use failure::{ConnectFailure, ConnectFailure as Setback, REQUEST_BYTES_DEFAULT};
+use give_up::GiveUpState;
 use logging::SessionLog;
 use queue::PendingRequest;
 pub(crate) use queue::QueueLimitPolicy;
@@ -308,6 +310,7 @@ pub struct Session<T, W> {
     outcomes: Vec<SessionOutcome<T, W>>,
     counters: Counters,
     failures: ConnectFailures,
+    give_up: GiveUpState,
     log: SessionLog,
     attempts: AttemptHistory,
 }
@@ -354,6 +357,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             outcomes: Vec::new(),
             counters: Counters::default(),
             failures: ConnectFailures::default(),
+            give_up: GiveUpState::default(),
             log: SessionLog::default(),
             attempts: AttemptHistory::default(),
             config,

@@ -30,6 +30,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let mut consumed = 0;
         if !bytes.is_empty() {
             self.last_received_ms = now_ms;
+            if self.state.is_connected() {
+                self.give_up.on_contact(now_ms);
+            }
         }
         if self.state == State::Associating && self.authenticating.is_none() {
             let is_oversized =
@@ -136,6 +139,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         reader: &mut Reader<'_>,
         frame: std::ops::Range<usize>,
     ) -> Result<()> {
+        // The zxid of an event belongs to its change, and may be older than the server's.
+        if header.xid != xid::NOTIFICATION {
+            self.check_zxid_after_give_up(header.zxid);
+        }
         match header.xid {
             xid::NOTIFICATION => return self.on_event(header, reader),
             xid::PING => return Ok(()),
@@ -163,6 +170,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if pending.seq == 0 && header.code != Code::OK {
             // The watches could not be restored. Continuing would silently lose events.
             return Err(Error::Server(header.code));
+        }
+        let next_xid = self.pending.front().map(|next| next.xid);
+        if pending.xid == xid::SET_WATCHES && next_xid != Some(xid::SET_WATCHES) {
+            self.give_up.on_watches_restored();
         }
 
         if let Some(watch) = pending.watch {

@@ -39,12 +39,18 @@ pub struct ClientBuilder {
     settings: Settings,
     default_acl: Vec<Acl>,
     connect_timeout_ms: u64,
+    give_up_after_ms: u64,
 }
 
 impl Settings {
     /// Returns a builder that starts from these settings and accepts further options.
     pub fn builder(self) -> ClientBuilder {
-        ClientBuilder { settings: self, default_acl: Acl::open(), connect_timeout_ms: 0 }
+        ClientBuilder {
+            settings: self,
+            default_acl: Acl::open(),
+            connect_timeout_ms: 0,
+            give_up_after_ms: 0,
+        }
     }
 }
 
@@ -63,6 +69,18 @@ impl ClientBuilder {
     /// The default of zero derives the limit from the session timeout.
     pub fn connect_timeout_ms(mut self, timeout_ms: u64) -> ClientBuilder {
         self.connect_timeout_ms = timeout_ms;
+        self
+    }
+
+    /// Treats the session as expired after this long without a server, and never resumes it.
+    ///
+    /// The time must be at least the session timeout. With the default of zero, only a server can
+    /// expire the session, so it survives an outage of the whole ensemble.
+    ///
+    /// With [`Settings::recreate`], the new session can join an ensemble that has lost its data.
+    /// One-time watches on znodes that existed then fire, and fencing tokens may go backward.
+    pub fn give_up_after_ms(mut self, after_ms: u64) -> ClientBuilder {
+        self.give_up_after_ms = after_ms;
         self
     }
 
@@ -97,7 +115,7 @@ impl ClientBuilder {
         lane: Option<Arc<CallbackLane>>,
         lease: Option<WorkerLease>,
     ) -> Result<Client> {
-        let ClientBuilder { settings, default_acl, connect_timeout_ms } = self;
+        let ClientBuilder { settings, default_acl, connect_timeout_ms, give_up_after_ms } = self;
         let ConnectString { hosts, chroot } = ConnectString::parse(&settings.servers)?;
         if let Some(warning) = repeated_chroot_warning(&chroot) {
             log::warn!("servers: {warning}");
@@ -112,6 +130,13 @@ impl ClientBuilder {
                 settings.identity.password.len()
             );
             return Err(Error::argument("identity", reason));
+        }
+        if (1..settings.session_timeout_ms as u64).contains(&give_up_after_ms) {
+            let reason = format!(
+                "must be 0 or at least the session timeout of {} ms, not {give_up_after_ms}",
+                settings.session_timeout_ms
+            );
+            return Err(Error::argument("give_up_after_ms", reason));
         }
         if default_acl.is_empty() {
             return Err(Error::argument("default_acl", "must not be empty"));
@@ -147,7 +172,8 @@ impl ClientBuilder {
         let handle = Handle::prepare(reactor, config, servers, false, security, kind);
         // This cannot fail, because the cell was just created.
         let _ = handle.kind.handle.set(Arc::downgrade(&handle));
-        handle.change(|_, session| {
+        handle.change(|now_ms, session| {
+            session.set_give_up_after_ms(now_ms, give_up_after_ms);
             session.enable_log();
         });
         handle.begin();

@@ -96,3 +96,94 @@ fn each_outage_logs_each_reason_once() {
         }
     }
 }
+
+/// Returns a session that set a watch at zxid 9, and then lost its server at time 0.
+fn stranded(recreate: bool, give_up_after_ms: u64) -> TestSession {
+    let mut session =
+        opened(SessionConfig { recreate, timeout_ms: 3000, ..SessionConfig::default() }, &[1]);
+    session.set_give_up_after_ms(0, give_up_after_ms);
+    session.enable_log();
+    handshake(&mut session, 0, 5);
+    outcomes(&mut session);
+    get(&mut session, 0, "/a", 1);
+    session.on_bytes(0, &reply(1, 9, Code::OK));
+    session.on_disconnected(0);
+    outcomes(&mut session);
+    session
+}
+
+/// Runs all timers up to `end_ms`, and returns the outcomes.
+fn run_until(session: &mut TestSession, end_ms: u64) -> Vec<SessionOutcome<u32, u32>> {
+    while session.deadline_ms() <= end_ms {
+        session.on_timer(session.deadline_ms());
+    }
+    outcomes(session)
+}
+
+/// Lets the current or next attempt succeed, and returns its request.
+fn reconnect(session: &mut TestSession, id: i64) -> ConnectRequest<'static> {
+    if session.address().is_none() {
+        session.on_timer(session.deadline_ms());
+    }
+    outcomes(session);
+    let request = handshake(session, session.attempt_started_ms, id);
+    outcomes(session);
+    request
+}
+
+#[test]
+fn giving_up_looks_like_an_expiry_and_waits_for_the_granted_timeout() {
+    for recreate in [false, true] {
+        let mut expired = stranded(recreate, 0);
+        get(&mut expired, 0, "/b", 2);
+        handshake(&mut expired, 0, 0);
+
+        let mut session = stranded(recreate, 3000);
+        get(&mut session, 0, "/b", 2);
+        assert_eq!(run_until(&mut session, 5999), []);
+        assert_eq!(run_until(&mut session, 6000), outcomes(&mut expired));
+        assert_eq!(run_until(&mut session, 100_000), [], "an outage causes only one expiry");
+        assert_eq!(session.usable().is_ok(), recreate);
+    }
+}
+
+#[test]
+fn giving_up_needs_the_option_and_a_session() {
+    assert_eq!(run_until(&mut stranded(false, 0), 100_000), []);
+    for (id, expires) in [(0, false), (5, true)] {
+        let identity = Identity { id, ..Identity::new() };
+        let mut session = opened(SessionConfig { identity, ..SessionConfig::default() }, &[1]);
+        session.set_give_up_after_ms(0, 30_000);
+        run_until(&mut session, 30_000);
+        assert_eq!(session.state() == State::Expired, expires);
+    }
+}
+
+#[test]
+fn the_session_after_a_give_up_joins_a_rebuilt_ensemble() {
+    let relative_zxid =
+        |session: &TestSession| i64::from_be_bytes(session.output()[12..20].try_into().unwrap());
+    let mut session = stranded(true, 8000);
+    run_until(&mut session, 8000);
+    let request = reconnect(&mut session, 6);
+    assert_eq!((request.session_id, request.last_zxid_seen), (0, 0));
+    assert_eq!(relative_zxid(&session), -1);
+
+    session.on_disconnected(9000);
+    reconnect(&mut session, 6);
+    assert_eq!(relative_zxid(&session), -1, "no server has confirmed the watches");
+    session.on_bytes(9000, &reply(xid::SET_WATCHES, 2, Code::OK));
+    assert!(log_messages(&mut session).last().unwrap().contains("zxid went backward"));
+
+    session.on_disconnected(9000);
+    reconnect(&mut session, 6);
+    assert_eq!(relative_zxid(&session), 2);
+}
+
+#[test]
+fn giving_up_between_two_sessions_only_discards_the_zxid() {
+    let mut session = stranded(true, 8000);
+    reconnect(&mut session, 0);
+    assert_eq!(run_until(&mut session, 8000), []);
+    assert_eq!(reconnect(&mut session, 6).last_zxid_seen, 0);
+}
