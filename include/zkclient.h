@@ -582,6 +582,27 @@ typedef struct zkc_options_t {
   uint64_t give_up_after_ms;
 } zkc_options_t;
 
+// Statistics about a handle since it was opened, across all of its sessions.
+typedef struct zkc_stats_t {
+  // The size of this struct, which `zkc_stats` sets. Later versions may append fields.
+  size_t size;
+  // The number of submitted requests, excluding pings and handshakes.
+  uint64_t requests;
+  // The number of replies that were matched to a request.
+  uint64_t replies;
+  // The number of watch events received.
+  uint64_t events;
+  // The number of connections on which the session was established.
+  uint64_t connects;
+  // The number of connection attempts.
+  uint64_t dials;
+  // The number of sessions that have expired, including those that the client gave up.
+  uint64_t expiries;
+  // The time since a server last granted the session or sent a reply or an event, or -1 if no
+  // server has. Replies to pings are included.
+  int64_t since_last_reply_ms;
+} zkc_stats_t;
+
 // A callback that receives the result of an asynchronous call. It is called exactly once, on the
 // same thread as watchers. The result is valid only until the callback returns.
 typedef void (*zkc_completion_fn)(const struct zkc_result_t *result, void *user_data);
@@ -803,6 +824,12 @@ int32_t zkc_set_servers(struct zkc_client_t *client,
 
 // Returns the number of calls that are waiting for a reply.
 uint64_t zkc_outstanding(const struct zkc_client_t *client);
+
+// Writes the handle's statistics to `out`. Pass `sizeof(zkc_stats_t)` as `size`. This function
+// does not block.
+int32_t zkc_stats(const struct zkc_client_t *client,
+                  struct zkc_stats_t *out,
+                  size_t size);
 
 // ==========================================================================================
 // 15. The program's own event loop

@@ -91,6 +91,12 @@ class Client {
   }
   /* Returns the number of calls that are waiting for a reply. */
   std::uint64_t outstanding() const { return zkc_outstanding(get()); }
+  /* Returns the client's statistics, such as its number of requests and expiries. */
+  zkc_stats_t stats() const {
+    zkc_stats_t result;
+    detail::must(zkc_stats(get(), &result, sizeof result));
+    return result;
+  }
 
   /* Returns a copy of the client that uses the given call options, as in
    * client.with({std::chrono::seconds(1)}).get("/a"). Recipes have their own timeouts and ignore

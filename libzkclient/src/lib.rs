@@ -98,7 +98,7 @@ pub use error::{Error, Result};
 #[doc(inline)]
 pub use runtime::security::{Sasl, Source, Tls};
 #[doc(inline)]
-pub use session::{Counters, Identity, Ticket};
+pub use session::{Counters, Identity, Stats, Ticket};
 #[doc(inline)]
 pub use state::{EventKind, State, WatchEvent};
 #[doc(inline)]

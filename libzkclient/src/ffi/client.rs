@@ -6,7 +6,7 @@ use std::sync::Arc;
 use zk_wire::connect::PASSWORD_BYTES;
 
 use super::boundary::{UserData, catch_panic, ffi_guard, read_sized, str_arg};
-use super::call::wrap_watcher;
+use super::call::{init_sized, wrap_watcher};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_INVALID_STATE, ZKC_OK};
 use super::failure::{record_error, truncate};
 use super::options::read_options;
@@ -275,6 +275,55 @@ pub unsafe extern "C" fn zkc_set_servers(client: *mut zkc_client_t, servers: *co
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_outstanding(client: *const zkc_client_t) -> u64 {
     registry::get(client).map_or(0, |entry| entry.client.outstanding() as u64)
+}
+
+/// Statistics about a handle since it was opened, across all of its sessions.
+#[repr(C)]
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct zkc_stats_t {
+    /// The size of this struct, which `zkc_stats` sets. Later versions may append fields.
+    pub size: usize,
+    /// The number of submitted requests, excluding pings and handshakes.
+    pub requests: u64,
+    /// The number of replies that were matched to a request.
+    pub replies: u64,
+    /// The number of watch events received.
+    pub events: u64,
+    /// The number of connections on which the session was established.
+    pub connects: u64,
+    /// The number of connection attempts.
+    pub dials: u64,
+    /// The number of sessions that have expired, including those that the client gave up.
+    pub expiries: u64,
+    /// The time since a server last granted the session or sent a reply or an event, or -1 if no
+    /// server has. Replies to pings are included.
+    pub since_last_reply_ms: i64,
+}
+
+/// Writes the handle's statistics to `out`. Pass `sizeof(zkc_stats_t)` as `size`. This function
+/// does not block.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_stats(
+    client: *const zkc_client_t,
+    out: *mut zkc_stats_t,
+    size: usize,
+) -> i32 {
+    with_entry(client, |entry| {
+        let stats = entry.client.stats();
+        let stats = zkc_stats_t {
+            size,
+            requests: stats.requests,
+            replies: stats.replies,
+            events: stats.events,
+            connects: stats.connects,
+            dials: stats.dials,
+            expiries: stats.expiries,
+            since_last_reply_ms: stats.since_last_reply_ms.map_or(-1, |ms| ms as i64),
+        };
+        // SAFETY: the C API requires `out` to be NULL or to have `size` writable bytes.
+        unsafe { init_sized(out, size, stats) }
+    })
 }
 
 fn with_driver(client: *const zkc_client_t, action: impl FnOnce(&mut Driver) -> i32) -> i32 {

@@ -166,6 +166,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let address = self.address.expect("a connection has an address");
         self.hosts.connected(address);
         self.counters.connects += 1;
+        self.last_reply_ms = Some(now_ms);
         self.failures.on_established();
         self.give_up.on_contact(now_ms);
         self.state = if read_only { State::ReadOnly } else { State::Connected };
@@ -264,6 +265,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Ends the session as expired, and starts a new one if `recreate` is set.
     pub(super) fn expire(&mut self, now_ms: u64) {
+        self.expiries += 1;
         self.end(State::Expired, &Error::SessionExpired);
         if self.config.recreate && self.state == State::Expired {
             // Keep the watches, so that the new session reports changes since the last zxid.

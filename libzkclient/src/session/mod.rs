@@ -14,6 +14,7 @@ mod logging;
 mod failure;
 mod attempt;
 mod give_up;
+mod stats;
 mod connection;
 mod queue;
 mod sasl;
@@ -42,6 +43,7 @@ use queue::PendingRequest;
 pub(crate) use queue::QueueLimitPolicy;
 pub use receive::KEEPER_REFUSES;
 pub use sasl::SaslProgress;
+pub use stats::Stats;
 
 // Earlier releases used these names.
 #[doc(hidden)]
@@ -309,6 +311,9 @@ pub struct Session<T, W> {
     actions: VecDeque<IoAction>,
     outcomes: Vec<SessionOutcome<T, W>>,
     counters: Counters,
+    expiries: u64,
+    /// When a server last established the session or sent data on an established connection.
+    last_reply_ms: Option<u64>,
     failures: ConnectFailures,
     give_up: GiveUpState,
     log: SessionLog,
@@ -356,6 +361,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             actions: VecDeque::new(),
             outcomes: Vec::new(),
             counters: Counters::default(),
+            expiries: 0,
+            last_reply_ms: None,
             failures: ConnectFailures::default(),
             give_up: GiveUpState::default(),
             log: SessionLog::default(),

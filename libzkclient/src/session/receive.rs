@@ -31,6 +31,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if !bytes.is_empty() {
             self.last_received_ms = now_ms;
             if self.state.is_connected() {
+                self.last_reply_ms = Some(now_ms);
                 self.give_up.on_contact(now_ms);
             }
         }

@@ -29,7 +29,7 @@ use crate::runtime::dispatch;
 use crate::runtime::handle::Handle;
 use crate::runtime::resolver::ResolvedServer;
 use crate::session::hosts::ConnectString;
-use crate::session::{Counters, Identity, QueueLimitPolicy, RequestOptions, Ticket};
+use crate::session::{Counters, Identity, QueueLimitPolicy, RequestOptions, Stats, Ticket};
 use crate::state::State;
 pub use delivery::{ClientKind, RawReply, ReplyHandler, ReplyWaiter};
 use delivery::{OwnedReply, locked, wait};
@@ -191,7 +191,12 @@ impl Client {
         self.shared.handle.with(|session| session.address())
     }
 
-    /// Returns the session's statistics.
+    /// Returns the client's statistics.
+    pub fn stats(&self) -> Stats {
+        self.shared.handle.with(|session| session.stats(clock::now_ms()))
+    }
+
+    /// Returns the request and connection counters, which [`Client::stats`] also includes.
     pub fn counters(&self) -> Counters {
         self.shared.handle.with(|session| session.counters())
     }

@@ -187,3 +187,16 @@ fn giving_up_between_two_sessions_only_discards_the_zxid() {
     assert_eq!(run_until(&mut session, 8000), []);
     assert_eq!(reconnect(&mut session, 6).last_zxid_seen, 0);
 }
+
+#[test]
+fn statistics_count_expiries_and_the_time_since_the_last_reply() {
+    assert_eq!(opened(SessionConfig::default(), &[1]).stats(7).since_last_reply_ms, None);
+    let mut session = stranded(true, 8000);
+    session.on_connected(100);
+    run_until(&mut session, 8000);
+    let stats = session.stats(8000);
+    assert_eq!((stats.expiries, stats.since_last_reply_ms), (1, Some(8000)));
+    reconnect(&mut session, 6);
+    session.on_bytes(9000, &reply(xid::PING, 9, Code::OK));
+    assert_eq!(session.stats(9001).since_last_reply_ms, Some(1));
+}
