@@ -37,6 +37,7 @@ impl<K: ApiFrontend> HandleState<K> {
         }
         self.partial_frame = Vec::new();
         self.exchange = None;
+        self.tls_reload.cancel_dial();
     }
 
     /// Handles a connection that broke or could not be established.

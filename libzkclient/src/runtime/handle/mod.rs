@@ -6,6 +6,7 @@
 
 mod connection;
 mod lookup;
+mod tls_reload;
 
 use std::hash::Hash;
 use std::io;
@@ -26,6 +27,7 @@ use crate::session::{
     IoAction, QueueLimitPolicy, RequestOptions, Session, SessionConfig, SessionOutcome, Ticket,
 };
 use crate::state::State;
+use tls_reload::TlsReloadState;
 
 // Earlier releases used this name.
 #[doc(hidden)]
@@ -68,6 +70,7 @@ const NO_SLOT: usize = usize::MAX;
 struct HandleState<K: ApiFrontend> {
     session: Session<K::Done, K::Watcher>,
     security: ClientSecurity,
+    tls_reload: TlsReloadState,
     servers: Vec<ResolvedServer>,
     /// The servers whose addresses the session is using. This differs from `servers` while a lookup
     /// is pending. It is only maintained for TLS and SASL, which need the host names.
@@ -134,6 +137,7 @@ impl<K: ApiFrontend> Handle<K> {
         let inner = HandleState {
             session: Session::new(SessionConfig { sasl: security.has_sasl(), ..config }),
             security,
+            tls_reload: TlsReloadState::new(now_ms()),
             servers,
             active_servers: Vec::new(),
             looked_up,
@@ -386,6 +390,11 @@ impl<K: ApiFrontend> Handle<K> {
             let mut inner = self.inner();
             inner.dirty = false;
             self.perform_actions(turn, &mut inner);
+            if let Some(address) = inner.tls_reload.take_ready_dial(turn.now_ms) {
+                inner.dial(turn, address);
+                // An attempt that fails immediately leads to further actions.
+                continue;
+            }
             inner.write_out();
 
             let has_hung_up = std::mem::take(&mut inner.has_hung_up);
@@ -397,7 +406,7 @@ impl<K: ApiFrontend> Handle<K> {
                     inner.probe = None;
                     return None;
                 }
-                inner.due_ms = inner.session.deadline_ms();
+                inner.due_ms = inner.session.deadline_ms().min(inner.tls_reload.deadline_ms());
                 return Some(inner.due_ms);
             }
 
@@ -418,9 +427,13 @@ impl<K: ApiFrontend> Handle<K> {
                 }
                 IoAction::Dial(address) => {
                     inner.hang_up(turn);
-                    inner.dial(turn, address);
+                    self.reload_and_dial(turn, inner, address);
                 }
-                IoAction::Probe(address) => inner.begin_probe(turn, address),
+                IoAction::Probe(address) => {
+                    // Probes are repeated, so this one does not wait for the files.
+                    self.start_tls_reload(turn.now_ms, inner);
+                    inner.begin_probe(turn, address);
+                }
                 IoAction::Resolve => self.resolve(turn, inner),
                 IoAction::Token(token) => self.run_sasl_step(turn, inner, token),
             }

@@ -1,11 +1,14 @@
 //! Defines the TLS and SASL settings, and creates the security state for each connection.
 //!
-//! Files are read once when a client is opened, so that problems are reported immediately.
+//! Files are first read when a client is opened, so that problems are reported immediately.
 //! Passwords and keys are never printed. The cryptography is implemented in `zk_secure`.
+
+mod reload;
 
 use std::fmt;
 use std::io::Read;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 pub use zk_secure::sasl::ClientStep;
 use zk_secure::sasl::{digest, gssapi};
@@ -15,6 +18,7 @@ pub use zk_secure::tls::{TlsStream, TlsStream as Sealed};
 
 use crate::error::{Error, Result};
 use crate::runtime::clock;
+use reload::ReloadableTls;
 
 // Earlier releases used these names.
 #[doc(hidden)]
@@ -24,7 +28,7 @@ pub use self::{ClientSecurity as Security, SaslExchange as Exchange};
 /// contents.
 #[derive(Clone)]
 pub enum Source {
-    /// The path of a file to read.
+    /// The path of a file. If the file changes, the client reads it again before it reconnects.
     File(PathBuf),
     /// The contents of a file, already in memory.
     Bytes(Vec<u8>),
@@ -251,7 +255,7 @@ impl From<Error> for SecurityError {
 /// The loaded TLS and SASL configuration of a handle. By default, both are disabled.
 #[derive(Clone, Default)]
 pub struct ClientSecurity {
-    tls: Option<tls::TlsClient>,
+    tls: Option<Arc<ReloadableTls>>,
     sasl: Option<LoadedSaslMechanism>,
 }
 
@@ -282,7 +286,7 @@ impl ClientSecurity {
         tls: Option<&Tls>,
         sasl: Option<&Sasl>,
     ) -> std::result::Result<ClientSecurity, SecurityError> {
-        let tls = tls.map(Tls::open).transpose()?;
+        let tls = tls.map(ReloadableTls::open).transpose()?.map(Arc::new);
         let sasl = sasl.map(LoadedSaslMechanism::open).transpose()?;
         Ok(ClientSecurity { tls, sasl })
     }
@@ -290,6 +294,18 @@ impl ClientSecurity {
     /// Returns whether connections use TLS.
     pub fn has_tls(&self) -> bool {
         self.tls.is_some()
+    }
+
+    /// Returns whether TLS uses files that can be reloaded.
+    pub(crate) fn has_tls_files(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.has_files())
+    }
+
+    /// Reloads changed TLS files for all clones, which may block. Returns a warning to log if the
+    /// files are unusable for a new reason.
+    pub(crate) fn reload_tls_files(&self) -> Option<String> {
+        let reason = self.tls.as_ref()?.reload()?;
+        Some(format!("cannot reload the TLS files, keeping the previous ones: {reason}"))
     }
 
     /// Returns whether connections authenticate with SASL.
@@ -304,7 +320,7 @@ impl ClientSecurity {
     ///
     /// Fails if a TLS connection cannot be set up for `host`.
     pub fn seal(&self, host: &str) -> std::io::Result<Option<TlsStream>> {
-        let stream = self.tls.as_ref().map(|tls| tls.open(host)).transpose();
+        let stream = self.tls.as_ref().map(|tls| tls.client().open(host)).transpose();
         stream.map_err(std::io::Error::other)
     }
 

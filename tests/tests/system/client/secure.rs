@@ -66,6 +66,37 @@ fn a_session_by_tls_with_apaches_server() {
     session_by_tls(ServerKind::Apache(ZooKeeperRelease::Apache39));
 }
 
+/// Goal: a client uses renewed files when it reconnects, but not the result of half a renewal.
+/// Method: replace the certificate and then the key, and ask the server who the client is.
+#[test]
+fn renewed_files_are_used_once_they_are_complete() {
+    let files = TestCredentials::new();
+    let (options, address) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
+    let mut server = TestServer::start(options);
+    let (certificate, key) = files.split_client_pem();
+    let tls = Tls {
+        certificate: Some(certificate.clone().into()),
+        key: Some(key.clone().into()),
+        ..Tls::new(files.ca.clone())
+    };
+    let client = Client::connect(settings(address, tls)).unwrap();
+
+    let renewed = std::fs::read_to_string(files.authority.issue_client("carol")).unwrap();
+    let (new_certificate, new_key) = renewed.split_at(renewed.find("-----BEGIN PRIVATE").unwrap());
+    for (path, text, user) in [
+        (&certificate, "", "alice"),
+        (&certificate, new_certificate, "alice"),
+        (&key, new_key, "carol"),
+    ] {
+        std::fs::write(path, text).unwrap();
+        let connects = client.stats().connects;
+        server.restart();
+        wait::until("the client reconnects", || client.stats().connects > connects);
+        let identities = client.who_am_i().unwrap();
+        assert!(identities.iter().any(|(_, id)| id.contains(user)), "{user}: {identities:?}");
+    }
+}
+
 #[test]
 fn certificates_come_from_files_or_bytes() {
     let files = TestCredentials::new();
