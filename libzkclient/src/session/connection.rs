@@ -46,10 +46,33 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// session switches servers if its server was removed, or to balance the load.
     pub fn on_addresses(&mut self, now_ms: u64, addresses: Vec<SocketAddr>) {
         self.resolving = false;
+        self.use_addresses(now_ms, addresses);
+        self.has_partial_addresses = false;
+    }
+
+    /// Starts using the addresses that a slow lookup has found so far. `on_addresses` must follow.
+    pub(crate) fn on_partial_addresses(&mut self, now_ms: u64, addresses: Vec<SocketAddr>) {
+        if !addresses.is_empty() {
+            self.has_partial_addresses = true;
+            self.use_addresses(now_ms, addresses);
+        }
+    }
+
+    fn use_addresses(&mut self, now_ms: u64, addresses: Vec<SocketAddr>) {
         if self.state.is_final() {
             return;
         }
-        let must_switch = !addresses.is_empty() && self.hosts.set(addresses, self.address);
+        // A name that resolves late is not a new server, so it is no reason to balance the load.
+        let must_stay = self.has_partial_addresses
+            && self.address.is_some_and(|current| addresses.contains(&current));
+        let movable = if must_stay { None } else { self.address };
+        let must_switch = !addresses.is_empty() && self.hosts.set(addresses, movable);
+        if must_stay
+            && self.state.is_connected()
+            && let Some(current) = self.address
+        {
+            self.hosts.connected(current);
+        }
         match self.state {
             State::NotConnected | State::Disconnected if self.retry_address.is_none() => {
                 self.connect_to_next(now_ms);

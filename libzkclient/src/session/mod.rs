@@ -272,6 +272,8 @@ pub struct Session<T, W> {
     retry_address: Option<SocketAddr>,
     retry_ms: u64,
     resolving: bool,
+    /// Whether `hosts` comes from a lookup that has not finished.
+    has_partial_addresses: bool,
     attempt_started_ms: u64,
     last_received_ms: u64,
     last_sent_ms: u64,
@@ -334,6 +336,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             retry_address: None,
             retry_ms: u64::MAX,
             resolving: false,
+            has_partial_addresses: false,
             attempt_started_ms: 0,
             last_received_ms: 0,
             last_sent_ms: 0,

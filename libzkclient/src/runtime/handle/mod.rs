@@ -19,7 +19,7 @@ use zk_wire::Op;
 use crate::error::Error;
 use crate::runtime::clock::now_ms;
 use crate::runtime::reactor::{ReactorHandle, ReactorTask, TaskContext, WakeReason};
-use crate::runtime::resolver::{self, ResolvedServer};
+use crate::runtime::resolver::{self, LookupProgress, ResolvedServer};
 use crate::runtime::security::{ClientSecurity, SaslExchange};
 use crate::runtime::sync::{Mutex, MutexGuard};
 use crate::runtime::transport::Transport;
@@ -79,6 +79,8 @@ struct HandleState<K: ApiFrontend> {
     looked_up: bool,
     /// The ID of the latest DNS lookup. Results of older lookups are ignored.
     lookup_id: u64,
+    /// The ID and the results of a lookup, until the next turn applies them.
+    lookup_progress: Option<(u64, LookupProgress)>,
     /// Whether a lookup of `servers` has finished. If so, a name without addresses is an unknown
     /// host.
     has_lookup_result: bool,
@@ -142,6 +144,7 @@ impl<K: ApiFrontend> Handle<K> {
             active_servers: Vec::new(),
             looked_up,
             lookup_id: 0,
+            lookup_progress: None,
             has_lookup_result: looked_up,
             transport: None,
             host: String::new(),
@@ -389,6 +392,7 @@ impl<K: ApiFrontend> Handle<K> {
         loop {
             let mut inner = self.inner();
             inner.dirty = false;
+            inner.apply_lookup_progress(turn.now_ms);
             self.perform_actions(turn, &mut inner);
             if let Some(address) = inner.tls_reload.take_ready_dial(turn.now_ms) {
                 inner.dial(turn, address);
@@ -487,12 +491,7 @@ impl<K: ApiFrontend> ReactorTask for Handle<K> {
                 }
             }
             WakeReason::Servers(lookup_id, servers) => {
-                let mut inner = self.inner();
-                if lookup_id == inner.lookup_id {
-                    inner.servers = servers;
-                    inner.has_lookup_result = true;
-                    inner.update_addresses(turn.now_ms);
-                }
+                self.inner().on_lookup_finished(turn.now_ms, lookup_id, servers);
             }
             WakeReason::Token(step_result) => self.inner().on_sasl_step(turn.now_ms, *step_result),
         }

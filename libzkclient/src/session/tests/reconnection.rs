@@ -200,3 +200,17 @@ fn statistics_count_expiries_and_the_time_since_the_last_reply() {
     session.on_bytes(9000, &reply(xid::PING, 9, Code::OK));
     assert_eq!(session.stats(9001).since_last_reply_ms, Some(1));
 }
+
+#[test]
+fn names_that_resolve_late_do_not_move_the_session() {
+    for seed in 0..20 {
+        let mut session = TestSession::new(SessionConfig { seed, ..SessionConfig::default() });
+        session.open();
+        session.on_partial_addresses(0, vec![address(2)]);
+        handshake(&mut session, 0, 5);
+        session.on_addresses(1, FIVE_PORTS.map(address).to_vec());
+        assert_eq!(actions(&mut session), [IoAction::Resolve, IoAction::Dial(address(2))]);
+        session.on_disconnected(2);
+        assert_ne!(session.address(), Some(address(2)), "seed {seed}");
+    }
+}
