@@ -354,7 +354,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             State::NotConnected | State::Disconnected => self.retry_ms,
             State::Expired | State::AuthFailed | State::Closed => u64::MAX,
         };
-        let request_deadline_ms = self.deadlines.first().map_or(u64::MAX, |(due_ms, _)| *due_ms);
+        let request_deadline_ms = self.deadlines.first().map_or(u64::MAX, |(due_ms, _)| due_ms);
         connection_deadline_ms
             .min(request_deadline_ms)
             .min(self.close_deadline_ms)
@@ -363,11 +363,11 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Handles all timers that are due.
     pub fn on_timer(&mut self, now_ms: u64) {
-        while let Some((due_ms, seq)) = self.deadlines.first().copied() {
+        while let Some((due_ms, seq)) = self.deadlines.first() {
             if due_ms > now_ms {
                 break;
             }
-            self.deadlines.pop_first();
+            self.deadlines.remove((due_ms, seq));
             self.abort_request(seq, |maybe_executed, submitted_ms| {
                 let waited_ms = now_ms.saturating_sub(submitted_ms);
                 Error::Timeout { waited_ms, maybe_executed }

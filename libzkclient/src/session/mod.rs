@@ -10,6 +10,7 @@
 
 pub mod hosts;
 pub mod watches;
+mod deadlines;
 mod logging;
 mod failure;
 mod attempt;
@@ -22,7 +23,7 @@ mod receive;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::hash::Hash;
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -35,6 +36,7 @@ use crate::session::hosts::HostList;
 use crate::session::watches::{WatchKind, WatchRegistry};
 use crate::state::State;
 use attempt::AttemptHistory;
+use deadlines::DeadlineSet;
 use failure::ConnectFailures;
 pub use failure::{ConnectFailure, ConnectFailure as Setback, REQUEST_BYTES_DEFAULT};
 use give_up::GiveUpState;
@@ -300,7 +302,7 @@ pub struct Session<T, W> {
     auth_pending: VecDeque<usize>,
     watches: WatchRegistry<W>,
     /// The deadline and ticket of each outstanding request that has a timeout.
-    deadlines: BTreeSet<(u64, u64)>,
+    deadlines: DeadlineSet,
     /// Set while a SASL exchange is in progress. The value is true if the server is read-only.
     authenticating: Option<bool>,
     /// Whether SASL has succeeded on an earlier connection.
@@ -354,7 +356,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             auths: Vec::new(),
             auth_pending: VecDeque::new(),
             watches: WatchRegistry::default(),
-            deadlines: BTreeSet::new(),
+            deadlines: DeadlineSet::default(),
             authenticating: None,
             was_authenticated: false,
             next_xid: config.first_xid.max(1),

@@ -2,13 +2,13 @@
 //!
 //! Each request's completion is returned exactly once.
 
-use std::collections::BTreeSet;
 use std::hash::Hash;
 
 use zk_wire::Op;
 use zk_wire::frame;
 use zk_wire::header::{RequestHeader, xid};
 
+use super::deadlines::DeadlineSet;
 use super::{RequestOptions, Session, SessionOutcome, Ticket, WatchWish};
 use crate::error::Error;
 
@@ -40,12 +40,9 @@ pub(super) struct PendingRequest<T, W> {
 }
 
 /// Removes the deadline of a finished request.
-pub(super) fn forget_deadline<T, W>(
-    deadlines: &mut BTreeSet<(u64, u64)>,
-    pending: &PendingRequest<T, W>,
-) {
+pub(super) fn forget_deadline<T, W>(deadlines: &mut DeadlineSet, pending: &PendingRequest<T, W>) {
     if pending.deadline_ms != u64::MAX {
-        deadlines.remove(&(pending.deadline_ms, pending.seq));
+        deadlines.remove((pending.deadline_ms, pending.seq));
     }
 }
 

@@ -378,24 +378,24 @@ fn a_call_that_is_over_leaves_no_deadline() {
     submit(&mut session, 100, 2);
     let canceled = submit(&mut session, 300, 3);
     submit(&mut session, 400, 4);
-    assert_eq!(session.deadlines.len(), 4);
+    assert_eq!(session.deadlines.to_set().len(), 4);
     session.on_bytes(2, &reply(1, 1, Code::OK));
     outcomes(&mut session);
-    assert_eq!(session.deadlines, [(100, 2), (300, 3), (400, 4)].into());
+    assert_eq!(session.deadlines.to_set(), [(100, 2), (300, 3), (400, 4)].into());
     session.cancel(canceled);
     session.on_timer(100);
     outcomes(&mut session);
-    assert_eq!(session.deadlines, [(400, 4)].into());
+    assert_eq!(session.deadlines.to_set(), [(400, 4)].into());
     sent(&mut session);
     session.on_disconnected(101);
-    assert!(session.deadlines.is_empty(), "{:?}", session.deadlines);
+    assert!(session.deadlines.to_set().is_empty(), "{:?}", session.deadlines);
     // While the session is disconnected, new calls wait for a connection.
     let canceled = submit(&mut session, 500, 5);
     submit(&mut session, 600, 6);
     session.cancel(canceled);
-    assert_eq!(session.deadlines, [(600, 6)].into());
+    assert_eq!(session.deadlines.to_set(), [(600, 6)].into());
     session.close(102, 0, None).unwrap();
-    assert!(session.deadlines.is_empty(), "{:?}", session.deadlines);
+    assert!(session.deadlines.to_set().is_empty(), "{:?}", session.deadlines);
 }
 
 /// Without a leader, ClickHouse Keeper rejects the handshake with a response that resembles a valid
