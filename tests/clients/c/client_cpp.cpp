@@ -219,6 +219,48 @@ static void permissions(zkc::Client &client, zkc::Client &other) {
   CHECK(other.async_get_acl("/private").get().acl == read);
 }
 
+static void default_acl(const std::string &servers) {
+  zkc::Options options;
+  options.servers = servers;
+  options.default_acl = {{ZKC_PERM_ALL, "auth", ""}};
+  zkc::Client client(options);
+  CHECK(failure([&] { client.create("/acl"); }).code() == ZKC_INVALID_ACL);
+  client.add_auth("digest", "ann:secret");
+  client.create_all("/acl/all");
+  client.create("/acl/blocking");
+  client.async_create("/acl/async").get();
+  client.multi({Op::create("/acl/multi")});
+  for (const std::string &name : client.children("/acl")) {
+    CHECK(client.get_acl("/acl/" + name).acl.at(0).scheme == "digest");
+  }
+
+  // An ACL that the program has assigned or edited takes precedence.
+  Op assigned = Op::create("/acl/assigned"), edited = Op::create("/acl/edited");
+  assigned.acl = zkc::open_acl();
+  edited.acl.at(0).perms = ZKC_PERM_READ;
+  client.multi({assigned, edited});
+  CHECK(client.get_acl(assigned.path).acl == zkc::open_acl());
+  CHECK(client.get_acl(edited.path).acl.at(0).id == "anyone");
+}
+
+static void statistics_and_time_limits(const std::string &servers) {
+  zkc::Options options;
+  options.servers = servers;
+  options.give_up_after = options.session_timeout / 2;
+  all_fail({[&] { zkc::Client client(options); }}, ZKC_BAD_ARGUMENTS, "give_up_after_ms");
+  options.give_up_after = options.connect_timeout = std::chrono::milliseconds::max();
+  zkc::Client client(options);
+  client.sync("/");
+  zkc_stats_t stats = client.stats();
+  CHECK(stats.requests == 1 && stats.replies == 1 && stats.connects == 1 && stats.expiries == 0);
+  CHECK(stats.size == sizeof stats && stats.since_last_reply_ms >= 0);
+
+  // The library must not write past the end of a shorter struct.
+  stats.replies = 99;
+  zkc::check(zkc_stats(client.get(), &stats, offsetof(zkc_stats_t, replies)));
+  CHECK(stats.replies == 99 && zkc_stats(client.get(), nullptr, sizeof stats) == ZKC_BAD_ARGUMENTS);
+}
+
 static void several(zkc::Client &client) {
   const auto done = client.multi({Op::create("/m", "1"), Op::set("/m", "2", 0), Op::check("/m", 1),
                                   Op::create("/m/gone"), Op::remove("/m/gone")});
@@ -408,6 +450,8 @@ int main(int argc, char **argv) {
   losing(other, "/lost-election", client.elect("/lost-election", "me"));
   znodes(client);
   permissions(client, other);
+  default_acl(server);
+  statistics_and_time_limits(server);
   several(client);
   watches_and_caches(client);
   recipes(client, other);

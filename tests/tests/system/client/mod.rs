@@ -4,6 +4,7 @@ mod calls;
 mod examples;
 mod futures;
 mod lost_messages;
+mod options;
 mod recipes;
 mod secure;
 mod subtrees;
