@@ -11,6 +11,7 @@ export ZK_AGENT_BIN=$target/dist/zk-agent
 {
     tests/setup.sh
     cargo xtask release
+    cargo xtask capi
     cargo xtask dropin
     build_two deb
     cargo build --release -p zk-tests

@@ -67,6 +67,7 @@ def install(settings: Settings, plan: Plan) -> None:
     if "zk38" in servers:
         require(host.ZK38_JAR, "install Debian's libzookeeper-java, or take zk38 out of --configs")
     if "library" in settings.suites:
+        require(host.ZKCLIENT / "lib/libzkclient.so.1", "run cargo xtask capi, or set ZKCLIENT")
         require(host.DROPIN / "libzookeeper_mt.so.2", "run cargo xtask dropin, or set DROPIN")
         require(Path("/usr/include/zookeeper/zookeeper.h"), "install Debian's libzookeeper-mt-dev")
         programs.append("zkload")
@@ -80,7 +81,8 @@ def install(settings: Settings, plan: Plan) -> None:
         subprocess.check_call([str(host.ROOT / "tests/setup.sh"), part], env=environment, stdout=sys.stderr)
     # The path is relative, because make splits names at spaces.
     sources = host.ROOT / "tests/bench/load"
-    subprocess.check_call(["make", "-s", f"BIN={os.path.relpath(host.BIN, sources)}", *programs], cwd=sources)
+    variables = [f"BIN={os.path.relpath(host.BIN, sources)}", f"ZKCLIENT={host.ZKCLIENT}"]
+    subprocess.check_call(["make", "-s", *variables, *programs], cwd=sources)
 
 
 def open_raw(path: Path) -> TextIO:

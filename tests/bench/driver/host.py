@@ -14,6 +14,7 @@ TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 WORK = TARGET / "bench"
 BIN = WORK / "bin"
 AGENT = Path(os.environ.get("ZK_AGENT_BIN") or TARGET / "dist/zk-agent").absolute()
+ZKCLIENT = Path(os.environ.get("ZKCLIENT") or TARGET / "capi").absolute()
 DROPIN = Path(os.environ.get("DROPIN") or TARGET / "dropin").absolute()
 ZKPEER = Path(os.environ.get("ZKPEER") or ("/opt/zkpeer" if os.access("/opt/zkpeer", os.W_OK) else WORK))
 ZK38_JAR = Path("/usr/share/java/zookeeper.jar")

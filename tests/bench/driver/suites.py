@@ -35,6 +35,12 @@ MATRIX_TABLES = {
     "generator_cores": "load of the generator's core",
 }
 LIBRARY_ROWS = [Row("get", 1, 1), Row("set", 1, 1), Row("get", 1, 100), Row("get", 10, 10), Row("set", 1, 100)]
+# Each library has a column, a generator and a search path.
+LIBRARIES = [
+    ("ours-client", "zkload-capi", str(host.ZKCLIENT / "lib")),
+    ("dropin-client", "zkload", str(host.DROPIN)),
+    ("apache-client", "zkload", ""),
+]
 LIBRARY_TABLES = {"ops_s": "library: ops/s", "p50_us": "library: p50, µs", "generator_cpu_us": "library: CPU µs/op"}
 
 
@@ -156,8 +162,8 @@ def library(turn: Turn) -> None:
     turn.servers.start()
     options = f"{fill(turn, 10_000)} {lasting(turn, turn.settings.seconds, 0.4)}"
     for row in LIBRARY_ROWS:
-        for column, folder in ("ours-client", str(host.DROPIN)), ("apache-client", ""):
+        for column, program, directory in LIBRARIES:
             turn.pause()
-            figures = turn.run(row, options, "zkload", LD_LIBRARY_PATH=folder)
+            figures = turn.run(row, options, program, LD_LIBRARY_PATH=directory)
             for name, table in LIBRARY_TABLES.items():
                 turn.record(table, row, figures[name], figures["other_cores"], column)

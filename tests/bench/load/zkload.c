@@ -1,20 +1,19 @@
-/* The modes get and set of rawload through libzookeeper_mt, to compare client libraries. */
-#define THREADED
+/* The modes get and set of rawload through a client library, to compare the libraries. */
 #include <err.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-#include <zookeeper/zookeeper.h>
 
 #include "dataset.h"
+#include "library.h"
 #include "measure.h"
 #include "options.h"
 
 /* One request in flight. Its completion issues the next. */
 typedef struct {
-  zhandle_t *handle;
+  void *handle;
   uint64_t random_state;
   uint32_t key;
   double began_s;
@@ -27,14 +26,9 @@ static bool is_get;
 
 static void issue(slot_t *slot);
 
-static void check(int code) {
-  if (code != ZOK) errx(1, "%s failed: %s", options.mode, zerror(code));
-}
-
-static void on_stat(int code, const struct Stat *stat, const void *context) {
-  slot_t *slot = (slot_t *)context;
-  check(code);
-  if (stat->dataLength != options.value_bytes) errx(1, "the stat of key %u is wrong", slot->key);
+void on_stat(int stat_bytes, void *context) {
+  slot_t *slot = context;
+  if (stat_bytes != options.value_bytes) errx(1, "the stat of key %u is wrong", slot->key);
   double latency_s = now_s() - slot->began_s;
   pthread_mutex_lock(&measure_lock);
   measure_operations(1);
@@ -44,12 +38,10 @@ static void on_stat(int code, const struct Stat *stat, const void *context) {
   else issue(slot);
 }
 
-static void on_data(int code, const char *value, int bytes, const struct Stat *stat,
-                    const void *context) {
+void on_data(const char *value, int bytes, int stat_bytes, void *context) {
   const slot_t *slot = context;
-  check(code);
   if (!value_matches(value, bytes, slot->key)) errx(1, "the value of key %u is wrong", slot->key);
-  on_stat(code, stat, context);
+  on_stat(stat_bytes, context);
 }
 
 static void issue(slot_t *slot) {
@@ -58,18 +50,11 @@ static void issue(slot_t *slot) {
   slot->key = random_below(&slot->random_state, options.keys);
   key_path(path, options.root, slot->key);
   if (is_get) {
-    check(zoo_aget(slot->handle, path, 0, on_data, slot));
+    library_get(slot->handle, path, slot);
   } else {
     value_fill(value, slot->key);
-    check(zoo_aset(slot->handle, path, value, options.value_bytes, -1, on_stat, slot));
+    library_set(slot->handle, path, value, options.value_bytes, slot);
   }
-}
-
-static zhandle_t *connect_handle(void) {
-  zhandle_t *handle = zookeeper_init(options.hosts, NULL, options.timeout_ms, NULL, NULL, 0);
-  if (!handle) err(1, "zookeeper_init");
-  check(zoo_exists(handle, options.root, 0, &(struct Stat){0})); /* It waits for the session. */
-  return handle;
 }
 
 static void call_after(double delay_s, void (*measure)(void)) {
@@ -83,12 +68,11 @@ int main(int argc, char **argv) {
   options_parse(argc, argv);
   is_get = strcmp(options.mode, "get") == 0;
   if (!is_get && strcmp(options.mode, "set") != 0) errx(2, "-m %s: give get or set", options.mode);
-  zoo_set_debug_level(ZOO_LOG_LEVEL_ERROR);
   size_t count = (size_t)options.connections * options.depth;
   slot_t *slots = calloc(count, sizeof *slots);
   if (!slots) err(1, "calloc");
   for (size_t i = 0; i < count; i++) {
-    slots[i].handle = i % options.depth ? slots[i - 1].handle : connect_handle();
+    slots[i].handle = i % options.depth ? slots[i - 1].handle : library_connect();
     slots[i].random_state = options.seed * count + i;
   }
   in_flight = count;
@@ -97,7 +81,7 @@ int main(int argc, char **argv) {
   call_after(options.duration_s, measure_print);
   stopping = true;
   while (in_flight) usleep(1000);
-  for (size_t i = 0; i < count; i += options.depth) check(zookeeper_close(slots[i].handle));
+  for (size_t i = 0; i < count; i += options.depth) library_close(slots[i].handle);
   free(slots);
   return 0;
 }
