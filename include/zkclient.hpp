@@ -91,6 +91,12 @@ class Client {
   }
   /* Returns the number of calls that are waiting for a reply. */
   std::uint64_t outstanding() const { return zkc_outstanding(get()); }
+  /* Returns the client's statistics, such as its number of requests and expiries. */
+  zkc_stats_t stats() const {
+    zkc_stats_t result;
+    detail::must(zkc_stats(get(), &result, sizeof result));
+    return result;
+  }
 
   /* Returns a copy of the client that uses the given call options, as in
    * client.with({std::chrono::seconds(1)}).get("/a"). Recipes have their own timeouts and ignore
@@ -448,6 +454,7 @@ class Client {
     raw.default_acl = options.default_acl.empty() ? nullptr : default_acl.data();
     raw.default_acl_count = default_acl.size();
     raw.connect_timeout_ms = limit_ms(options.connect_timeout);
+    raw.give_up_after_ms = limit_ms(options.give_up_after);
     if (options.watcher) {
       raw.watcher = detail::told;
       /* The library takes ownership of the watcher, and frees it even if opening fails. */

@@ -7,10 +7,13 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use zk_secure::process::ProcessIdentity;
+
 use crate::error::{Error, Result};
 use crate::runtime::dispatch::{CallbackDispatcher, in_callback};
 use crate::runtime::reactor::{Reactor, ReactorHandle};
 use crate::runtime::sync::Mutex;
+use crate::runtime::threads;
 
 // Earlier releases used this name.
 #[doc(hidden)]
@@ -24,7 +27,7 @@ thread_local! {
 }
 
 struct WorkerThreads {
-    process: u32,
+    process: ProcessIdentity,
     shared: Arc<ReactorHandle>,
     dispatch: Arc<CallbackDispatcher>,
     thread: JoinHandle<()>,
@@ -39,7 +42,7 @@ pub struct WorkerLease {
     pub shared: Arc<ReactorHandle>,
     /// The dispatcher that runs callbacks.
     pub dispatch: Arc<CallbackDispatcher>,
-    process: u32,
+    process: ProcessIdentity,
 }
 
 impl WorkerLease {
@@ -49,7 +52,7 @@ impl WorkerLease {
     ///
     /// Fails with [`Error::Io`] if the reactor or its thread cannot be created.
     pub fn take() -> Result<WorkerLease> {
-        let process = std::process::id();
+        let process = ProcessIdentity::current();
         let mut running = RUNNING.lock().expect("the worker lock should not be poisoned");
         // After a fork the parent's threads do not exist here and cannot be joined.
         if running.as_ref().is_some_and(|running| running.process != process) {
@@ -69,13 +72,12 @@ impl WorkerLease {
     }
 }
 
-fn start(process: u32) -> Result<WorkerThreads> {
+fn start(process: ProcessIdentity) -> Result<WorkerThreads> {
     let mut reactor = Reactor::new().map_err(|error| Error::io("creating the reactor", &error))?;
     let shared = reactor.shared();
     let dispatch = CallbackDispatcher::new();
     let callbacks = dispatch.clone();
-    let builder = std::thread::Builder::new().name("zkc-io".to_owned());
-    let spawned = builder.spawn(move || {
+    let spawned = threads::spawn("zkc-io", move || {
         IS_REACTOR.set(true);
         loop {
             let wait_ms = if callbacks.is_busy() { STALL_CHECK_MS } else { u64::MAX };
@@ -99,7 +101,7 @@ fn start(process: u32) -> Result<WorkerThreads> {
 
 impl Drop for WorkerLease {
     fn drop(&mut self) {
-        if self.process != std::process::id() {
+        if self.process != ProcessIdentity::current() {
             return;
         }
         let last = {

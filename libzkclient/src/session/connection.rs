@@ -4,6 +4,7 @@ use std::hash::Hash;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
+use log::Level;
 use zk_wire::connect::ConnectRequest;
 use zk_wire::header::xid;
 use zk_wire::{Op, frame};
@@ -45,10 +46,33 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// session switches servers if its server was removed, or to balance the load.
     pub fn on_addresses(&mut self, now_ms: u64, addresses: Vec<SocketAddr>) {
         self.resolving = false;
+        self.use_addresses(now_ms, addresses);
+        self.has_partial_addresses = false;
+    }
+
+    /// Starts using the addresses that a slow lookup has found so far. `on_addresses` must follow.
+    pub(crate) fn on_partial_addresses(&mut self, now_ms: u64, addresses: Vec<SocketAddr>) {
+        if !addresses.is_empty() {
+            self.has_partial_addresses = true;
+            self.use_addresses(now_ms, addresses);
+        }
+    }
+
+    fn use_addresses(&mut self, now_ms: u64, addresses: Vec<SocketAddr>) {
         if self.state.is_final() {
             return;
         }
-        let must_switch = !addresses.is_empty() && self.hosts.set(addresses, self.address);
+        // A name that resolves late is not a new server, so it is no reason to balance the load.
+        let must_stay = self.has_partial_addresses
+            && self.address.is_some_and(|current| addresses.contains(&current));
+        let movable = if must_stay { None } else { self.address };
+        let must_switch = !addresses.is_empty() && self.hosts.set(addresses, movable);
+        if must_stay
+            && self.state.is_connected()
+            && let Some(current) = self.address
+        {
+            self.hosts.connected(current);
+        }
         match self.state {
             State::NotConnected | State::Disconnected if self.retry_address.is_none() => {
                 self.connect_to_next(now_ms);
@@ -72,6 +96,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Moves the session to another server without notifying the watchers. Requests that are in
     /// flight fail.
     fn switch_server(&mut self, now_ms: u64, target: Option<SocketAddr>) {
+        if self.state.is_connected() {
+            let reason = match target {
+                Some(_) => "a writable server is available",
+                None => "the server list changed",
+            };
+            self.log_event(Level::Info, "disconnected", reason);
+        }
         self.failures.on_server_switch();
         self.actions.push_back(IoAction::HangUp);
         self.fail_sent(|maybe_executed| Error::ConnectionLoss { maybe_executed });
@@ -158,8 +189,11 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let address = self.address.expect("a connection has an address");
         self.hosts.connected(address);
         self.counters.connects += 1;
+        self.last_reply_ms = Some(now_ms);
         self.failures.on_established();
+        self.give_up.on_contact(now_ms);
         self.state = if read_only { State::ReadOnly } else { State::Connected };
+        self.log_connected();
         if read_only {
             self.probe_wait_ms = PROBE_MS_MIN;
             self.probe_ms = now_ms + PROBE_MS_MIN;
@@ -169,11 +203,14 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.send_auth(now_ms, index);
         }
         let watches = std::mem::take(&mut self.watches);
-        for (request, needs_v2) in watches.again(self.identity.last_zxid.0) {
+        for (request, needs_v2) in watches.again(self.watches_zxid()) {
             let op = if needs_v2 { Op::SET_WATCHES2 } else { Op::SET_WATCHES };
             self.send_internal(now_ms, xid::SET_WATCHES, op, |out| request.encode(out, needs_v2));
         }
         self.watches = watches;
+        if self.watches.is_empty() {
+            self.give_up.on_watches_restored();
+        }
 
         self.send_waiting(now_ms);
         self.notify(self.state);
@@ -186,12 +223,14 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Handles a connection that was closed or could not be established.
     pub fn on_disconnected(&mut self, now_ms: u64) {
+        self.log_disconnected("the server closed the connection");
         self.record_failure(ConnectFailure::Closed);
         self.drop_connection(now_ms);
     }
 
     /// Handles a connection failure like `on_disconnected`, and records the kind of I/O error.
     pub fn on_failed(&mut self, now_ms: u64, kind: ErrorKind) {
+        self.log_disconnected(kind);
         match kind {
             ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
                 self.record_failure(ConnectFailure::Closed)
@@ -224,6 +263,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
         if self.state.is_connected() {
             self.notify(State::Connecting);
+        } else {
+            self.on_attempt_failed();
         }
         self.state = State::Disconnected;
         self.fail_sent(error);
@@ -235,11 +276,19 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Handles the server's report that the session has expired.
     pub(super) fn on_expired(&mut self, now_ms: u64) {
+        self.log_event(Level::Warn, "expired", "the server no longer knows the session");
         if let Some(address) = self.address.take() {
             // The server did respond, so the next round of attempts starts with the following
             // server.
             self.hosts.connected(address);
         }
+        self.give_up.on_contact(now_ms);
+        self.expire(now_ms);
+    }
+
+    /// Ends the session as expired, and starts a new one if `recreate` is set.
+    pub(super) fn expire(&mut self, now_ms: u64) {
+        self.expiries += 1;
         self.end(State::Expired, &Error::SessionExpired);
         if self.config.recreate && self.state == State::Expired {
             // Keep the watches, so that the new session reports changes since the last zxid.
@@ -254,6 +303,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     /// Ends the session because authentication failed.
     pub(super) fn on_auth_failed(&mut self) {
+        let reason = if self.failures.lacks_login {
+            "the server requires a login"
+        } else {
+            "the credentials were rejected or could not be used"
+        };
+        self.log_event(Level::Error, "authentication failed", reason);
         self.fail_auths(&|_| Error::AuthFailed);
         self.end(State::AuthFailed, &Error::AuthFailed);
     }
@@ -279,16 +334,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    fn connect_timeout_ms(&self) -> u64 {
-        match self.config.connect_timeout_ms {
-            0 => self.read_timeout_ms(),
-            ms => ms,
-        }
-    }
-
     /// Returns how long a server may stay silent before the client disconnects. This is two thirds
     /// of the session timeout, which leaves one third to find another server.
-    fn read_timeout_ms(&self) -> u64 {
+    pub(super) fn read_timeout_ms(&self) -> u64 {
         (self.timeout_ms as u64 * 2 / 3).max(1)
     }
 
@@ -299,26 +347,27 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     /// Returns the time by which `on_timer` must be called.
     pub fn deadline_ms(&self) -> u64 {
         let connection_deadline_ms = match self.state {
-            State::Connecting | State::Associating => {
-                self.attempt_started_ms.saturating_add(self.connect_timeout_ms())
-            }
+            State::Connecting | State::Associating => self.attempt_deadline_ms(),
             State::Connected | State::ReadOnly => (self.last_sent_ms + self.ping_interval_ms())
                 .min(self.last_received_ms + self.read_timeout_ms())
                 .min(self.probe_ms),
             State::NotConnected | State::Disconnected => self.retry_ms,
             State::Expired | State::AuthFailed | State::Closed => u64::MAX,
         };
-        let request_deadline_ms = self.deadlines.first().map_or(u64::MAX, |(due_ms, _)| *due_ms);
-        connection_deadline_ms.min(request_deadline_ms).min(self.close_deadline_ms)
+        let request_deadline_ms = self.deadlines.first().map_or(u64::MAX, |(due_ms, _)| due_ms);
+        connection_deadline_ms
+            .min(request_deadline_ms)
+            .min(self.close_deadline_ms)
+            .min(self.give_up_deadline_ms())
     }
 
     /// Handles all timers that are due.
     pub fn on_timer(&mut self, now_ms: u64) {
-        while let Some((due_ms, seq)) = self.deadlines.first().copied() {
+        while let Some((due_ms, seq)) = self.deadlines.first() {
             if due_ms > now_ms {
                 break;
             }
-            self.deadlines.pop_first();
+            self.deadlines.remove((due_ms, seq));
             self.abort_request(seq, |maybe_executed, submitted_ms| {
                 let waited_ms = now_ms.saturating_sub(submitted_ms);
                 Error::Timeout { waited_ms, maybe_executed }
@@ -328,6 +377,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if now_ms >= self.close_deadline_ms {
             self.finish_close();
             return;
+        }
+        if now_ms >= self.give_up_deadline_ms() {
+            self.on_give_up(now_ms);
         }
 
         match self.state {
@@ -340,10 +392,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                     None => self.state = State::Disconnected,
                 }
             }
-            State::Connecting | State::Associating
-                if now_ms >= self.attempt_started_ms.saturating_add(self.connect_timeout_ms()) =>
-            {
+            State::Connecting | State::Associating if now_ms >= self.attempt_deadline_ms() => {
                 self.record_failure(self.stall_reason());
+                self.on_attempt_timed_out();
                 self.hang_up(now_ms, |maybe_executed| Error::ConnectionLoss { maybe_executed });
             }
             State::Connected | State::ReadOnly => self.on_connected_timer(now_ms),
@@ -354,6 +405,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     fn on_connected_timer(&mut self, now_ms: u64) {
         let silence_ms = self.read_timeout_ms();
         if now_ms >= self.last_received_ms + silence_ms {
+            self.log_disconnected(format_args!("the server was silent for {silence_ms} ms"));
             self.hang_up(now_ms, |maybe_executed| {
                 if maybe_executed {
                     Error::Timeout { waited_ms: silence_ms, maybe_executed }

@@ -10,7 +10,12 @@
 
 pub mod hosts;
 pub mod watches;
+mod deadlines;
+mod logging;
 mod failure;
+mod attempt;
+mod give_up;
+mod stats;
 mod connection;
 mod queue;
 mod sasl;
@@ -18,7 +23,7 @@ mod receive;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::hash::Hash;
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -30,12 +35,17 @@ use crate::error::{Error, Result};
 use crate::session::hosts::HostList;
 use crate::session::watches::{WatchKind, WatchRegistry};
 use crate::state::State;
+use attempt::AttemptHistory;
+use deadlines::DeadlineSet;
 use failure::ConnectFailures;
 pub use failure::{ConnectFailure, ConnectFailure as Setback, REQUEST_BYTES_DEFAULT};
+use give_up::GiveUpState;
+use logging::SessionLog;
 use queue::PendingRequest;
 pub(crate) use queue::QueueLimitPolicy;
 pub use receive::KEEPER_REFUSES;
 pub use sasl::SaslProgress;
+pub use stats::Stats;
 
 // Earlier releases used these names.
 #[doc(hidden)]
@@ -96,7 +106,7 @@ pub struct SessionConfig {
     pub queued_bytes_max: usize,
     /// The maximum size of a reply, in bytes. Memory is only allocated as the data arrives.
     pub reply_bytes_max: usize,
-    /// The timeout for one connection attempt in milliseconds, or 0 for two thirds of the session
+    /// The timeout for one connection attempt in milliseconds, or 0 to derive it from the session
     /// timeout.
     pub connect_timeout_ms: u64,
     /// The xid of the first request. Later xids count up from it and wrap around to 1.
@@ -264,6 +274,8 @@ pub struct Session<T, W> {
     retry_address: Option<SocketAddr>,
     retry_ms: u64,
     resolving: bool,
+    /// Whether `hosts` comes from a lookup that has not finished.
+    has_partial_addresses: bool,
     attempt_started_ms: u64,
     last_received_ms: u64,
     last_sent_ms: u64,
@@ -290,7 +302,7 @@ pub struct Session<T, W> {
     auth_pending: VecDeque<usize>,
     watches: WatchRegistry<W>,
     /// The deadline and ticket of each outstanding request that has a timeout.
-    deadlines: BTreeSet<(u64, u64)>,
+    deadlines: DeadlineSet,
     /// Set while a SASL exchange is in progress. The value is true if the server is read-only.
     authenticating: Option<bool>,
     /// Whether SASL has succeeded on an earlier connection.
@@ -303,7 +315,13 @@ pub struct Session<T, W> {
     actions: VecDeque<IoAction>,
     outcomes: Vec<SessionOutcome<T, W>>,
     counters: Counters,
+    expiries: u64,
+    /// When a server last established the session or sent data on an established connection.
+    last_reply_ms: Option<u64>,
     failures: ConnectFailures,
+    give_up: GiveUpState,
+    log: SessionLog,
+    attempts: AttemptHistory,
 }
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
@@ -320,6 +338,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             retry_address: None,
             retry_ms: u64::MAX,
             resolving: false,
+            has_partial_addresses: false,
             attempt_started_ms: 0,
             last_received_ms: 0,
             last_sent_ms: 0,
@@ -337,7 +356,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             auths: Vec::new(),
             auth_pending: VecDeque::new(),
             watches: WatchRegistry::default(),
-            deadlines: BTreeSet::new(),
+            deadlines: DeadlineSet::default(),
             authenticating: None,
             was_authenticated: false,
             next_xid: config.first_xid.max(1),
@@ -347,7 +366,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             actions: VecDeque::new(),
             outcomes: Vec::new(),
             counters: Counters::default(),
+            expiries: 0,
+            last_reply_ms: None,
             failures: ConnectFailures::default(),
+            give_up: GiveUpState::default(),
+            log: SessionLog::default(),
+            attempts: AttemptHistory::default(),
             config,
         }
     }
@@ -509,6 +533,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     fn finish_close(&mut self) {
+        self.log_event(log::Level::Info, "closed", "the application closed the session");
         self.fail_all(|_| Error::Closing);
         if self.address.take().is_some() {
             self.actions.push_back(IoAction::HangUp);

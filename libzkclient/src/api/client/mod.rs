@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
+use zk_secure::process::ProcessIdentity;
 use zk_wire::header::ReplyHeader;
 use zk_wire::{Acl, Op};
 
@@ -28,7 +29,7 @@ use crate::runtime::dispatch;
 use crate::runtime::handle::Handle;
 use crate::runtime::resolver::ResolvedServer;
 use crate::session::hosts::ConnectString;
-use crate::session::{Counters, Identity, QueueLimitPolicy, RequestOptions, Ticket};
+use crate::session::{Counters, Identity, QueueLimitPolicy, RequestOptions, Stats, Ticket};
 use crate::state::State;
 pub use delivery::{ClientKind, RawReply, ReplyHandler, ReplyWaiter};
 use delivery::{OwnedReply, locked, wait};
@@ -71,7 +72,7 @@ struct ClientShared {
     handle: Arc<Handle<ClientKind>>,
     call_timeout_ms: AtomicU64,
     default_acl: Vec<Acl>,
-    pid: u32,
+    process: ProcessIdentity,
 }
 
 /// A weak reference to a client, which does not keep the session open.
@@ -155,7 +156,7 @@ impl Client {
     }
 
     pub(crate) fn check_same_process(&self) -> Result<()> {
-        if self.shared.pid != std::process::id() {
+        if self.shared.process != ProcessIdentity::current() {
             return Err(Error::Forked);
         }
         Ok(())
@@ -190,7 +191,12 @@ impl Client {
         self.shared.handle.with(|session| session.address())
     }
 
-    /// Returns the session's statistics.
+    /// Returns the client's statistics.
+    pub fn stats(&self) -> Stats {
+        self.shared.handle.with(|session| session.stats(clock::now_ms()))
+    }
+
+    /// Returns the request and connection counters, which [`Client::stats`] also includes.
     pub fn counters(&self) -> Counters {
         self.shared.handle.with(|session| session.counters())
     }

@@ -9,7 +9,7 @@ use zk_secure::sasl::ClientStep;
 
 use super::{ApiFrontend, Handle, HandleState, ReadWriteServerProbe};
 use crate::runtime::reactor::{SaslStepResult, TaskContext, WakeReason};
-use crate::runtime::resolver;
+use crate::runtime::threads;
 use crate::runtime::transport::Transport;
 use crate::session::SaslProgress;
 use crate::state::State;
@@ -37,6 +37,7 @@ impl<K: ApiFrontend> HandleState<K> {
         }
         self.partial_frame = Vec::new();
         self.exchange = None;
+        self.tls_reload.cancel_dial();
     }
 
     /// Handles a connection that broke or could not be established.
@@ -62,16 +63,6 @@ impl<K: ApiFrontend> HandleState<K> {
             self.failures.pop();
         }
         self.failures.push(reason);
-    }
-
-    /// Passes the resolved server addresses to the session.
-    pub(super) fn update_addresses(&mut self, now_ms: u64) {
-        let addresses = resolver::addresses(&self.servers);
-        let needs_names = self.security.has_tls() || self.security.has_sasl();
-        if needs_names && !addresses.is_empty() {
-            self.active_servers.clone_from(&self.servers);
-        }
-        self.session.on_addresses(now_ms, addresses);
     }
 
     /// Returns the host from the connection string that resolves to this address.
@@ -243,8 +234,7 @@ impl<K: ApiFrontend> Handle<K> {
         let shared = self.shared.clone();
         let slot = self.slot.load(Ordering::Acquire);
         let Some(handle) = self.weak_self.upgrade() else { return };
-        let builder = std::thread::Builder::new().name("zkc-sasl".to_owned());
-        let spawned = builder.spawn(move || {
+        let spawned = threads::spawn("zkc-sasl", move || {
             shared.answer(slot, handle, WakeReason::Token(Box::new(work())));
         });
         if let Err(error) = spawned {

@@ -5,6 +5,8 @@
 //! passed to the handle's [`ApiFrontend`] with no lock held.
 
 mod connection;
+mod lookup;
+mod tls_reload;
 
 use std::hash::Hash;
 use std::io;
@@ -17,7 +19,7 @@ use zk_wire::Op;
 use crate::error::Error;
 use crate::runtime::clock::now_ms;
 use crate::runtime::reactor::{ReactorHandle, ReactorTask, TaskContext, WakeReason};
-use crate::runtime::resolver::{self, ResolvedServer};
+use crate::runtime::resolver::{self, LookupProgress, ResolvedServer};
 use crate::runtime::security::{ClientSecurity, SaslExchange};
 use crate::runtime::sync::{Mutex, MutexGuard};
 use crate::runtime::transport::Transport;
@@ -25,6 +27,7 @@ use crate::session::{
     IoAction, QueueLimitPolicy, RequestOptions, Session, SessionConfig, SessionOutcome, Ticket,
 };
 use crate::state::State;
+use tls_reload::TlsReloadState;
 
 // Earlier releases used this name.
 #[doc(hidden)]
@@ -67,6 +70,7 @@ const NO_SLOT: usize = usize::MAX;
 struct HandleState<K: ApiFrontend> {
     session: Session<K::Done, K::Watcher>,
     security: ClientSecurity,
+    tls_reload: TlsReloadState,
     servers: Vec<ResolvedServer>,
     /// The servers whose addresses the session is using. This differs from `servers` while a lookup
     /// is pending. It is only maintained for TLS and SASL, which need the host names.
@@ -75,6 +79,8 @@ struct HandleState<K: ApiFrontend> {
     looked_up: bool,
     /// The ID of the latest DNS lookup. Results of older lookups are ignored.
     lookup_id: u64,
+    /// The ID and the results of a lookup, until the next turn applies them.
+    lookup_progress: Option<(u64, LookupProgress)>,
     /// Whether a lookup of `servers` has finished. If so, a name without addresses is an unknown
     /// host.
     has_lookup_result: bool,
@@ -133,10 +139,12 @@ impl<K: ApiFrontend> Handle<K> {
         let inner = HandleState {
             session: Session::new(SessionConfig { sasl: security.has_sasl(), ..config }),
             security,
+            tls_reload: TlsReloadState::new(now_ms()),
             servers,
             active_servers: Vec::new(),
             looked_up,
             lookup_id: 0,
+            lookup_progress: None,
             has_lookup_result: looked_up,
             transport: None,
             host: String::new(),
@@ -309,10 +317,7 @@ impl<K: ApiFrontend> Handle<K> {
             if inner.session.has_outcomes() {
                 // Another thread has changed the session since the last turn. Deliver those
                 // outcomes first.
-                let mut outcomes = Vec::new();
-                inner.session.take_outcomes(&mut outcomes);
-                drop(inner);
-                self.deliver(&[], &mut outcomes);
+                self.deliver(inner, &[]);
                 continue;
             }
 
@@ -337,26 +342,20 @@ impl<K: ApiFrontend> Handle<K> {
             };
 
             let mut tail = std::mem::take(&mut inner.partial_frame);
-            let mut outcomes = Vec::new();
             if tail.is_empty() {
                 let bytes = &turn.buffer[..count];
                 let consumed = inner.on_bytes(turn.now_ms, bytes);
                 inner.partial_frame = bytes[consumed..].to_vec();
-                inner.session.take_outcomes(&mut outcomes);
-                drop(inner);
-                self.deliver(bytes, &mut outcomes);
+                self.deliver(inner, bytes);
             } else {
                 tail.extend_from_slice(&turn.buffer[..count]);
                 let consumed = inner.on_bytes(turn.now_ms, &tail);
-                inner.session.take_outcomes(&mut outcomes);
                 if consumed == 0 {
                     inner.partial_frame = tail;
-                    drop(inner);
-                    self.deliver(&[], &mut outcomes);
+                    self.deliver(inner, &[]);
                 } else {
                     inner.partial_frame = tail[consumed..].to_vec();
-                    drop(inner);
-                    self.deliver(&tail, &mut outcomes);
+                    self.deliver(inner, &tail);
                 }
             }
 
@@ -367,9 +366,23 @@ impl<K: ApiFrontend> Handle<K> {
         }
     }
 
-    fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<SessionOutcome<K::Done, K::Watcher>>) {
+    /// Releases the lock, writes the log messages and delivers the outcomes. The messages come
+    /// first, because an application may exit as soon as it learns of an expiry.
+    fn deliver(&self, mut inner: MutexGuard<'_, HandleState<K>>, bytes: &[u8]) {
+        let notes = std::mem::take(&mut inner.to_log);
+        let messages = inner.session.take_log();
+        let mut outcomes = Vec::new();
+        inner.session.take_outcomes(&mut outcomes);
+        drop(inner);
+
+        for note in &notes {
+            self.kind.note(note);
+        }
+        for (level, message) in messages {
+            log::log!(level, "{message}");
+        }
         if !outcomes.is_empty() {
-            self.kind.deliver(bytes, outcomes);
+            self.kind.deliver(bytes, &mut outcomes);
         }
     }
 
@@ -379,29 +392,29 @@ impl<K: ApiFrontend> Handle<K> {
         loop {
             let mut inner = self.inner();
             inner.dirty = false;
+            inner.apply_lookup_progress(turn.now_ms);
             self.perform_actions(turn, &mut inner);
+            if let Some(address) = inner.tls_reload.take_ready_dial(turn.now_ms) {
+                inner.dial(turn, address);
+                // An attempt that fails immediately leads to further actions.
+                continue;
+            }
             inner.write_out();
 
-            let to_log = std::mem::take(&mut inner.to_log);
             let has_hung_up = std::mem::take(&mut inner.has_hung_up);
-            let mut outcomes = Vec::new();
-            inner.session.take_outcomes(&mut outcomes);
-            if outcomes.is_empty() && to_log.is_empty() && !has_hung_up {
+            let has_messages = !inner.to_log.is_empty() || inner.session.has_log();
+            if !inner.session.has_outcomes() && !has_messages && !has_hung_up {
                 let closed = inner.session.state() == State::Closed;
                 if closed {
                     inner.hang_up(turn);
                     inner.probe = None;
                     return None;
                 }
-                inner.due_ms = inner.session.deadline_ms();
+                inner.due_ms = inner.session.deadline_ms().min(inner.tls_reload.deadline_ms());
                 return Some(inner.due_ms);
             }
 
-            drop(inner);
-            for message in &to_log {
-                self.kind.note(message);
-            }
-            self.deliver(&[], &mut outcomes);
+            self.deliver(inner, &[]);
             if has_hung_up {
                 self.kind.on_hang_up();
             }
@@ -418,29 +431,17 @@ impl<K: ApiFrontend> Handle<K> {
                 }
                 IoAction::Dial(address) => {
                     inner.hang_up(turn);
-                    inner.dial(turn, address);
+                    self.reload_and_dial(turn, inner, address);
                 }
-                IoAction::Probe(address) => inner.begin_probe(turn, address),
+                IoAction::Probe(address) => {
+                    // Probes are repeated, so this one does not wait for the files.
+                    self.start_tls_reload(turn.now_ms, inner);
+                    inner.begin_probe(turn, address);
+                }
                 IoAction::Resolve => self.resolve(turn, inner),
                 IoAction::Token(token) => self.run_sasl_step(turn, inner, token),
             }
         }
-    }
-
-    fn resolve(&self, turn: &TaskContext<'_>, inner: &mut HandleState<K>) {
-        if std::mem::take(&mut inner.looked_up) || !resolver::has_names(&inner.servers) {
-            inner.update_addresses(turn.now_ms);
-            return;
-        }
-
-        let shared = self.shared.clone();
-        let slot = self.slot.load(Ordering::Acquire);
-        let Some(handle) = self.weak_self.upgrade() else { return };
-        inner.lookup_id += 1;
-        let lookup_id = inner.lookup_id;
-        resolver::look_up_aside(inner.servers.clone(), move |servers| {
-            shared.answer(slot, handle, WakeReason::Servers(lookup_id, servers));
-        });
     }
 }
 
@@ -490,12 +491,7 @@ impl<K: ApiFrontend> ReactorTask for Handle<K> {
                 }
             }
             WakeReason::Servers(lookup_id, servers) => {
-                let mut inner = self.inner();
-                if lookup_id == inner.lookup_id {
-                    inner.servers = servers;
-                    inner.has_lookup_result = true;
-                    inner.update_addresses(turn.now_ms);
-                }
+                self.inner().on_lookup_finished(turn.now_ms, lookup_id, servers);
             }
             WakeReason::Token(step_result) => self.inner().on_sasl_step(turn.now_ms, *step_result),
         }

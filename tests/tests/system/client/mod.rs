@@ -6,6 +6,7 @@ mod deadlines;
 mod examples;
 mod futures;
 mod lost_messages;
+mod options;
 mod recipes;
 mod secure;
 mod subtrees;

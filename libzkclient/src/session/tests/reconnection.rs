@@ -1,0 +1,216 @@
+//! Tests how a session behaves during an outage. The scripted server grants a timeout of 6 s.
+
+use super::*;
+
+const FIVE_PORTS: [u16; 5] = [1, 2, 3, 4, 5];
+
+/// Lets `count` attempts time out, and returns how long each one took.
+fn attempt_durations_ms(session: &mut TestSession, count: usize) -> Vec<u64> {
+    let mut durations_ms = Vec::new();
+    while durations_ms.len() < count {
+        let due_ms = session.deadline_ms();
+        if session.address().is_some() {
+            durations_ms.push(due_ms - session.attempt_started_ms);
+        }
+        session.on_timer(due_ms);
+    }
+    durations_ms
+}
+
+#[test]
+fn attempts_share_the_timeout_and_double_after_each_round() {
+    let mut session = opened(SessionConfig::default(), &FIVE_PORTS);
+    handshake(&mut session, 0, 5);
+    session.on_disconnected(0);
+    let expected = [[1200; 5], [2400; 5], [4000; 5]].concat();
+    assert_eq!(attempt_durations_ms(&mut session, 15), expected);
+
+    let now_ms = session.deadline_ms();
+    session.on_timer(now_ms);
+    outcomes(&mut session);
+    handshake(&mut session, now_ms, 5);
+    session.on_disconnected(now_ms);
+    assert_eq!(attempt_durations_ms(&mut session, 1), [1200], "a success resets the limit");
+}
+
+#[test]
+fn refused_attempts_do_not_raise_the_limit() {
+    let mut session = opened(SessionConfig::default(), &FIVE_PORTS);
+    for _ in FIVE_PORTS {
+        session.on_disconnected(0);
+    }
+    assert_eq!(attempt_durations_ms(&mut session, 1), [6000]);
+}
+
+#[test]
+fn the_attempt_limit_has_a_minimum_and_an_override() {
+    let short = SessionConfig { timeout_ms: 3000, ..SessionConfig::default() };
+    assert_eq!(attempt_durations_ms(&mut opened(short.clone(), &FIVE_PORTS), 1), [1000]);
+    let fixed = SessionConfig { connect_timeout_ms: 9000, ..short };
+    assert_eq!(attempt_durations_ms(&mut opened(fixed, &FIVE_PORTS), 6), [9000; 6]);
+}
+
+#[test]
+fn a_slow_link_gets_the_time_that_it_needed_before() {
+    let mut session = opened(SessionConfig::default(), &FIVE_PORTS);
+    handshake(&mut session, 2000, 5);
+    session.on_disconnected(2000);
+    assert_eq!(attempt_durations_ms(&mut session, 1), [3000]);
+}
+
+#[test]
+fn a_slow_first_handshake_gets_more_time_on_the_next_server() {
+    let mut session = opened(SessionConfig::default(), &FIVE_PORTS);
+    session.on_connected(500);
+    assert_eq!(attempt_durations_ms(&mut session, 2), [6500, 12_000]);
+}
+
+#[test]
+fn a_slow_kdc_gets_two_thirds_of_the_timeout() {
+    let mut session = opened(SessionConfig { sasl: true, ..SessionConfig::default() }, &FIVE_PORTS);
+    handshake(&mut session, 0, 5);
+    assert_eq!(attempt_durations_ms(&mut session, 2), [4000, 1200]);
+}
+
+fn log_messages(session: &mut TestSession) -> Vec<String> {
+    session.take_log().into_iter().map(|(_, message)| message).collect()
+}
+
+#[test]
+fn each_outage_logs_each_reason_once() {
+    let mut session = connected(SessionConfig::default());
+    session.enable_log();
+    for (granted_id, ending) in [(5, "connected"), (0, "expired")] {
+        session.on_disconnected(session.last_received_ms);
+        attempt_durations_ms(&mut session, 3);
+        let now_ms = session.deadline_ms();
+        session.on_timer(now_ms);
+        outcomes(&mut session);
+        handshake(&mut session, now_ms, granted_id);
+
+        let messages = log_messages(&mut session);
+        assert_eq!(messages.len(), 3, "{messages:?}");
+        for (message, event) in messages.iter().zip(["disconnected", "cannot connect", ending]) {
+            let expected = format!("session: {event} id=0x5 server=127.0.0.1:1 ");
+            assert!(message.starts_with(&expected), "{message}");
+        }
+    }
+}
+
+/// Returns a session that set a watch at zxid 9, and then lost its server at time 0.
+fn stranded(recreate: bool, give_up_after_ms: u64) -> TestSession {
+    let mut session =
+        opened(SessionConfig { recreate, timeout_ms: 3000, ..SessionConfig::default() }, &[1]);
+    session.set_give_up_after_ms(0, give_up_after_ms);
+    session.enable_log();
+    handshake(&mut session, 0, 5);
+    outcomes(&mut session);
+    get(&mut session, 0, "/a", 1);
+    session.on_bytes(0, &reply(1, 9, Code::OK));
+    session.on_disconnected(0);
+    outcomes(&mut session);
+    session
+}
+
+/// Runs all timers up to `end_ms`, and returns the outcomes.
+fn run_until(session: &mut TestSession, end_ms: u64) -> Vec<SessionOutcome<u32, u32>> {
+    while session.deadline_ms() <= end_ms {
+        session.on_timer(session.deadline_ms());
+    }
+    outcomes(session)
+}
+
+/// Lets the current or next attempt succeed, and returns its request.
+fn reconnect(session: &mut TestSession, id: i64) -> ConnectRequest<'static> {
+    if session.address().is_none() {
+        session.on_timer(session.deadline_ms());
+    }
+    outcomes(session);
+    let request = handshake(session, session.attempt_started_ms, id);
+    outcomes(session);
+    request
+}
+
+#[test]
+fn giving_up_looks_like_an_expiry_and_waits_for_the_granted_timeout() {
+    for recreate in [false, true] {
+        let mut expired = stranded(recreate, 0);
+        get(&mut expired, 0, "/b", 2);
+        handshake(&mut expired, 0, 0);
+
+        let mut session = stranded(recreate, 3000);
+        get(&mut session, 0, "/b", 2);
+        assert_eq!(run_until(&mut session, 5999), []);
+        assert_eq!(run_until(&mut session, 6000), outcomes(&mut expired));
+        assert_eq!(run_until(&mut session, 100_000), [], "an outage causes only one expiry");
+        assert_eq!(session.usable().is_ok(), recreate);
+    }
+}
+
+#[test]
+fn giving_up_needs_the_option_and_a_session() {
+    assert_eq!(run_until(&mut stranded(false, 0), 100_000), []);
+    for (id, expires) in [(0, false), (5, true)] {
+        let identity = Identity { id, ..Identity::new() };
+        let mut session = opened(SessionConfig { identity, ..SessionConfig::default() }, &[1]);
+        session.set_give_up_after_ms(0, 30_000);
+        run_until(&mut session, 30_000);
+        assert_eq!(session.state() == State::Expired, expires);
+    }
+}
+
+#[test]
+fn the_session_after_a_give_up_joins_a_rebuilt_ensemble() {
+    let relative_zxid =
+        |session: &TestSession| i64::from_be_bytes(session.output()[12..20].try_into().unwrap());
+    let mut session = stranded(true, 8000);
+    run_until(&mut session, 8000);
+    let request = reconnect(&mut session, 6);
+    assert_eq!((request.session_id, request.last_zxid_seen), (0, 0));
+    assert_eq!(relative_zxid(&session), -1);
+
+    session.on_disconnected(9000);
+    reconnect(&mut session, 6);
+    assert_eq!(relative_zxid(&session), -1, "no server has confirmed the watches");
+    session.on_bytes(9000, &reply(xid::SET_WATCHES, 2, Code::OK));
+    assert!(log_messages(&mut session).last().unwrap().contains("zxid went backward"));
+
+    session.on_disconnected(9000);
+    reconnect(&mut session, 6);
+    assert_eq!(relative_zxid(&session), 2);
+}
+
+#[test]
+fn giving_up_between_two_sessions_only_discards_the_zxid() {
+    let mut session = stranded(true, 8000);
+    reconnect(&mut session, 0);
+    assert_eq!(run_until(&mut session, 8000), []);
+    assert_eq!(reconnect(&mut session, 6).last_zxid_seen, 0);
+}
+
+#[test]
+fn statistics_count_expiries_and_the_time_since_the_last_reply() {
+    assert_eq!(opened(SessionConfig::default(), &[1]).stats(7).since_last_reply_ms, None);
+    let mut session = stranded(true, 8000);
+    session.on_connected(100);
+    run_until(&mut session, 8000);
+    let stats = session.stats(8000);
+    assert_eq!((stats.expiries, stats.since_last_reply_ms), (1, Some(8000)));
+    reconnect(&mut session, 6);
+    session.on_bytes(9000, &reply(xid::PING, 9, Code::OK));
+    assert_eq!(session.stats(9001).since_last_reply_ms, Some(1));
+}
+
+#[test]
+fn names_that_resolve_late_do_not_move_the_session() {
+    for seed in 0..20 {
+        let mut session = TestSession::new(SessionConfig { seed, ..SessionConfig::default() });
+        session.open();
+        session.on_partial_addresses(0, vec![address(2)]);
+        handshake(&mut session, 0, 5);
+        session.on_addresses(1, FIVE_PORTS.map(address).to_vec());
+        assert_eq!(actions(&mut session), [IoAction::Resolve, IoAction::Dial(address(2))]);
+        session.on_disconnected(2);
+        assert_ne!(session.address(), Some(address(2)), "seed {seed}");
+    }
+}
