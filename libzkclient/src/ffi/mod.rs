@@ -21,6 +21,8 @@ pub mod client;
 pub mod data;
 pub mod multi;
 pub mod watch;
+mod objects;
+pub mod cache;
 pub mod recipes;
 pub mod logs;
 

@@ -1,24 +1,27 @@
-//! The C functions for recipes: locks, elections, queues, counters, barriers and caches.
+//! The C functions for recipes: locks, elections, queues, counters and barriers.
 //!
 //! Blocking functions are rejected inside a callback. They wait up to `wait_ms` and then return
 //! `ZKC_NOTHING`. A `wait_ms` of -1 waits forever, and 0 does not wait.
 
 use std::ffi::{c_char, c_void};
-use std::time::Duration;
 
 use super::boundary::{UserData, bytes_arg, ffi_guard, str_arg};
-use super::call::{run_blocking, with_client};
-use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_NOTHING, ZKC_OK};
+use super::call::run_blocking;
+use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_OK};
 use super::failure::record_error;
+use super::objects::{parse_wait, result_code, return_object, wait_result_code};
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
-use super::types::{ZKC_EVENT_CHANGED, ZKC_EVENT_DELETED, ZKC_EVENT_SESSION, zkc_drop_fn};
-use crate::api::client::Client;
+use super::types::zkc_drop_fn;
 use crate::api::recipes::{
-    Barrier, Cache, CacheEvent, Claimed, Counter, DoubleBarrier, Election, Held, Holding, Leader,
-    Lock, Queue, RwLock, Semaphore,
+    Barrier, Claimed, Counter, DoubleBarrier, Election, Held, Holding, Leader, Lock, Queue, RwLock,
+    Semaphore,
 };
-use crate::error::{Error, Result};
+use crate::error::Error;
+
+// Earlier releases defined the cache in this module.
+#[doc(hidden)]
+pub use super::cache::*;
 
 /// The lock is held, as far as the client can tell.
 pub const ZKC_HELD: i32 = 1;
@@ -40,69 +43,12 @@ enum HeldLockOrLeadership {
 /// A claimed queue item. Free it with `zkc_claim_done` or `zkc_claim_drop`.
 pub struct zkc_claim_t(Claimed);
 
-/// An in-memory copy of a subtree, which any thread may read.
-pub struct zkc_cache_t(Cache);
-
 /// A participant in a double barrier. Free it with `zkc_double_barrier_free`.
 pub struct zkc_double_barrier_t(DoubleBarrier);
 
 /// A callback that receives a lock's new state: `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. It runs on
 /// the same thread as watchers.
 pub type zkc_held_fn = Option<unsafe extern "C" fn(state: i32, user_data: *mut c_void)>;
-
-/// A callback for cache updates, which runs on the same thread as watchers. It receives
-/// `ZKC_EVENT_CHANGED` or `ZKC_EVENT_DELETED` with the znode's path, or `ZKC_EVENT_SESSION` with an
-/// empty path once the entire subtree has been loaded.
-pub type zkc_cache_fn =
-    Option<unsafe extern "C" fn(kind: i32, path: *const c_char, user_data: *mut c_void)>;
-
-fn parse_wait(wait_ms: i64) -> Result<Option<Duration>> {
-    match wait_ms {
-        -1 => Ok(None),
-        ms => match u64::try_from(ms) {
-            Ok(ms) => Ok(Some(Duration::from_millis(ms))),
-            Err(_) => Err(Error::argument("wait_ms", format!("must be -1 or more, not {ms}"))),
-        },
-    }
-}
-
-/// Runs `call` and passes the object that it returns to C. `None` is reported as `ZKC_NOTHING`.
-///
-/// # Safety
-/// `out` must be writable or NULL.
-unsafe fn return_object<T>(
-    client: *mut zkc_client_t,
-    out: *mut *mut T,
-    call: impl FnOnce(&Client) -> Result<Option<T>>,
-) -> i32 {
-    ffi_guard(|| {
-        if out.is_null() {
-            return ZKC_BAD_ARGUMENTS;
-        }
-        // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
-        unsafe { out.write(std::ptr::null_mut()) };
-        match with_client(client, call) {
-            Ok(Some(value)) => {
-                // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
-                unsafe { out.write(Box::into_raw(Box::new(value))) };
-                ZKC_OK
-            }
-            Ok(None) => ZKC_NOTHING,
-            Err(code) => code,
-        }
-    })
-}
-
-fn result_code(result: Result<()>) -> i32 {
-    match result {
-        Ok(()) => ZKC_OK,
-        Err(error) => record_error(&error),
-    }
-}
-
-fn wait_result_code(done: bool) -> i32 {
-    if done { ZKC_OK } else { ZKC_NOTHING }
-}
 
 fn wrap_lock(held: Option<Held>) -> Option<zkc_held_t> {
     held.map(|held| zkc_held_t(HeldLockOrLeadership::Lock(held)))
@@ -506,85 +452,4 @@ pub unsafe extern "C" fn zkc_double_barrier_free(barrier: *mut zkc_double_barrie
         // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
         drop(unsafe { Box::from_raw(barrier) });
     }
-}
-
-/// Starts caching the subtree at `path`. `told` is an optional callback for updates. `drop` frees
-/// `user_data` when the cache is destroyed, or immediately if this call fails.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn zkc_cache_open(
-    client: *mut zkc_client_t,
-    path: *const c_char,
-    told: zkc_cache_fn,
-    user_data: *mut c_void,
-    drop: zkc_drop_fn,
-    out: *mut *mut zkc_cache_t,
-) -> i32 {
-    // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        let data = UserData::new(user_data, drop);
-        return_object(client, out, |client| {
-            let path = str_arg("path", path)?;
-            let opened = Cache::with_listener(client, path, move |event| {
-                let Some(callback) = told else { return };
-                let (kind, path) = match event {
-                    CacheEvent::Changed(path, _) => (ZKC_EVENT_CHANGED, path.as_str()),
-                    CacheEvent::Removed(path) => (ZKC_EVENT_DELETED, path.as_str()),
-                    CacheEvent::Ready => (ZKC_EVENT_SESSION, ""),
-                };
-                let path = std::ffi::CString::new(path).unwrap_or_default();
-                // SAFETY: the application provided the callback, and its user data is still alive.
-                callback(kind, path.as_ptr(), data.get());
-            });
-            opened.map(|cache| Some(zkc_cache_t(cache)))
-        })
-    }
-}
-
-fn with_cache(cache: *const zkc_cache_t, call: impl FnOnce(&Cache) -> Result<i32>) -> i32 {
-    ffi_guard(|| {
-        // SAFETY: the C API requires the pointer to be NULL or to refer to a live object.
-        let Some(cache) = (unsafe { cache.as_ref() }) else { return ZKC_BAD_ARGUMENTS };
-        call(&cache.0).unwrap_or_else(|error| record_error(&error))
-    })
-}
-
-/// Waits until the cache has loaded the entire subtree over the current connection.
-/// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn zkc_cache_wait(cache: *const zkc_cache_t, wait_ms: i64) -> i32 {
-    with_cache(cache, |cache| {
-        let wait = parse_wait(wait_ms)?.unwrap_or(Duration::from_secs(u32::MAX.into()));
-        cache.wait_ready(wait).map(wait_result_code)
-    })
-}
-
-/// Reads a znode's data, stat and sorted child names from the cache, without contacting the server.
-/// Returns `ZKC_NO_NODE` if the znode is not in the cache.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn zkc_cache_get(
-    cache: *const zkc_cache_t,
-    path: *const c_char,
-    out: *mut *mut zkc_result_t,
-) -> i32 {
-    with_cache(cache, |cache| {
-        // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        let path = unsafe { str_arg("path", path) }?;
-        let node = cache.get(path).ok_or(Error::Server(zk_wire::Code::NO_NODE))?;
-        let data = node.data.map(|data| data.to_vec());
-        let result = zkc_result_t::with_data((data, node.stat));
-        // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        Ok(unsafe { result.and_strings(cache.children(path)).return_to_c(out) })
-    })
-}
-
-/// Frees a cache and removes its watch. Does nothing if `cache` is NULL.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn zkc_cache_free(cache: *mut zkc_cache_t) {
-    ffi_guard(|| {
-        if !cache.is_null() {
-            // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
-            drop(unsafe { Box::from_raw(cache) });
-        }
-        ZKC_OK
-    });
 }

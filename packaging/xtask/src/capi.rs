@@ -71,7 +71,7 @@ fn make_header(root: &Path) -> Result<String, String> {
     // The modules are listed in the order in which they should appear in the header.
     for name in [
         "codes", "failure", "types", "result", "registry", "options", "client", "call", "data",
-        "multi", "watch", "recipes", "logs",
+        "multi", "watch", "recipes", "cache", "logs",
     ] {
         builder = builder.with_src(folder.join(format!("src/ffi/{name}.rs")));
     }
