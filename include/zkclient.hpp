@@ -426,6 +426,44 @@ class Client {
     return Cache(raw);
   }
 
+  /* ---- Recipes for long-running services ----
+   *
+   * These calls return immediately, and also work in callbacks and with ZKC_OPEN_LOOP. */
+
+  /* Joins the queue of a lock or an election. `data` identifies this contender to the others.
+   * `kind` is one of ZKC_LOCK_*, and `permits` is the size of a semaphore. */
+  [[nodiscard]]
+  Contender contender(const std::string &path, std::string_view data = {},
+                      std::int32_t kind = ZKC_LOCK_EXCLUSIVE, std::uint32_t permits = 0) {
+    return *obtain<Contender, zkc_contender_t>(zkc_contender_open, path.c_str(), kind, permits,
+                                               detail::bytes(data), data.size());
+  }
+  /* Starts keeping an ephemeral znode at `path`. */
+  [[nodiscard]]
+  Registration registration(const std::string &path, std::string_view data = {}) {
+    return *obtain<Registration, zkc_registration_t>(zkc_registration_open, path.c_str(),
+                                                     detail::bytes(data), data.size());
+  }
+  /* Starts caching a subtree. `on_status` receives ZKC_CURRENT, ZKC_STALE or ZKC_FAILED. Without
+   * ZKC_OPEN_LOOP, both listeners can run before this call returns. */
+  [[nodiscard]]
+  Cache start_cache(const std::string &path, Cache::Listener on_event = {},
+                    RecipeListener on_status = {}) {
+    struct Listeners {
+      Cache::Listener on_event;
+      RecipeListener on_status;
+    };
+    const zkc_cache_fn forward_event = [](std::int32_t kind, const char *changed_path, void *data) {
+      if (auto &listener = static_cast<Listeners *>(data)->on_event) listener(kind, changed_path);
+    };
+    const zkc_status_fn forward_status = [](const zkc_status_t *status, void *data) {
+      detail::forward_status(status, &static_cast<Listeners *>(data)->on_status);
+    };
+    return *obtain<Cache, zkc_cache_t>(zkc_cache_start, path.c_str(), forward_event, forward_status,
+                                       new Listeners{std::move(on_event), std::move(on_status)},
+                                       detail::drop<Listeners>);
+  }
+
  private:
   Client(const Options &options, bool wait) {
     zkc_options_t raw;

@@ -1,4 +1,4 @@
-/* zkclient/recipes.hpp - the locks, claims, barriers and caches that a Client returns.
+/* zkclient/recipes.hpp - the objects of the recipes that a Client returns.
  * Include zkclient.hpp instead of including this file directly.
  * SPDX-License-Identifier: Apache-2.0
  */
@@ -9,7 +9,111 @@
 
 namespace zkc {
 
-/* An acquired lock, semaphore permit or leadership, which is released when it goes out of scope. */
+/* The state of a contender, registration or cache. See zkc_status_t for the fields. */
+struct RecipeStatus {
+  std::int32_t state = 0;
+  std::int32_t code = ZKC_OK;
+  std::string message{};
+  std::int64_t token = 0;
+  std::string path{};
+
+  /* In the state ZKC_HELD, returns an operation that makes a multi fail with ZKC_NO_NODE once the
+   * lock is gone. */
+  Op check() const { return Op::check(path); }
+};
+
+/* A callback that receives a new state. It runs on the same thread as watchers, and must not block
+ * or throw. It is never called after its object is destroyed. Outside a callback, the destructor
+ * waits for a running call, so do not hold a mutex that the listener needs. */
+using RecipeListener = std::function<void(const RecipeStatus &)>;
+
+namespace detail {
+
+inline void forward_status(const zkc_status_t *status, void *data) {
+  if (auto &listener = *static_cast<RecipeListener *>(data)) {
+    listener({status->state, status->code, status->message, status->token, status->path});
+  }
+}
+
+/* Owns an object that has a listener. Unlike std::unique_ptr, it keeps the pointer until the object
+ * is freed, because a running listener may still call its owner. */
+template <typename T, void (*Destroy)(T *)>
+class Listened {
+ public:
+  explicit Listened(T *object) : object_(object) {}
+  Listened(Listened &&other) noexcept : object_(std::exchange(other.object_, nullptr)) {}
+  Listened &operator=(Listened &&other) noexcept {
+    T *replacement = std::exchange(other.object_, nullptr);
+    Destroy(object_);
+    object_ = replacement;
+    return *this;
+  }
+  ~Listened() { Destroy(object_); }
+  T *get() const { return object_; }
+  /* Frees the object with `function`, and throws if that fails. */
+  void close(std::int32_t (*function)(T *)) {
+    const std::int32_t code = function(object_);
+    object_ = nullptr;
+    must(code);
+  }
+
+ private:
+  T *object_;
+};
+
+}  // namespace detail
+
+/* A place in the queue of a lock, semaphore or election, which needs no thread. The destructor
+ * leaves the queue or releases the lock in the background. */
+class Contender {
+ public:
+  explicit Contender(zkc_contender_t *contender) : contender_(contender) {}
+  /* Returns ZKC_WAITING, ZKC_HELD, ZKC_SUSPECT or ZKC_LOST. */
+  std::int32_t state() const { return zkc_contender_state(contender_.get()); }
+  /* Calls `listener` with the current state, and then whenever the state changes. */
+  void on_change(RecipeListener listener) const {
+    detail::must(zkc_contender_on_change(contender_.get(), detail::forward_status,
+                                         new RecipeListener(std::move(listener)),
+                                         detail::drop<RecipeListener>));
+  }
+  /* Joins the end of the queue after ZKC_LOST. Returns false if the session has ended for good.
+   * It does not throw, so the listener may call it. */
+  bool rejoin() const noexcept { return zkc_contender_rejoin(contender_.get()) == ZKC_OK; }
+  /* Leaves the queue or releases the lock, waits for the server, and throws on failure. */
+  void release() { contender_.close(zkc_contender_release); }
+
+ private:
+  detail::Listened<zkc_contender_t, zkc_contender_free> contender_;
+};
+
+/* An ephemeral znode that is created again after a deletion or, with ZKC_OPEN_RECREATE, after a
+ * session expiry. The destructor deletes it in the background. */
+class Registration {
+ public:
+  explicit Registration(zkc_registration_t *registration) : registration_(registration) {}
+  /* Returns ZKC_REGISTERED, ZKC_SUSPECT, ZKC_CONFLICT or ZKC_FAILED. */
+  std::int32_t state() const { return zkc_registration_state(registration_.get()); }
+  /* Calls `listener` with the current state unless that is ZKC_SUSPECT, and then whenever the
+   * state changes. */
+  void on_change(RecipeListener listener) const {
+    detail::must(zkc_registration_on_change(registration_.get(), detail::forward_status,
+                                            new RecipeListener(std::move(listener)),
+                                            detail::drop<RecipeListener>));
+  }
+  /* Changes the znode's data in the background. Returns false if the registration has failed. */
+  bool set_data(std::string_view data) const noexcept {
+    return zkc_registration_set_data(registration_.get(), detail::bytes(data), data.size()) ==
+           ZKC_OK;
+  }
+  /* Deletes the znode, waits for the server, and throws on failure. */
+  void close() { registration_.close(zkc_registration_close); }
+
+ private:
+  detail::Listened<zkc_registration_t, zkc_registration_free> registration_;
+};
+
+/* An acquired lock, semaphore permit or leadership, which is released when it goes out of scope.
+ * The destructor waits briefly for a connected server, and never waits for a connection. */
 class Held {
  public:
   /* A callback that receives the new state. It runs on the same thread as watchers, and must not
@@ -19,6 +123,10 @@ class Held {
   explicit Held(zkc_held_t *held) : held_(held) {}
   /* Returns the fencing token, which increases with each new holder. */
   std::int64_t token() const { return zkc_held_token(held_.get()); }
+  /* Returns the path of the holder's znode. */
+  std::string path() const { return zkc_held_path(held_.get()); }
+  /* Returns an operation that makes a multi fail with ZKC_NO_NODE once the lock is gone. */
+  Op check() const { return Op::check(path()); }
   /* Returns ZKC_HELD, ZKC_SUSPECT or ZKC_LOST. */
   std::int32_t state() const { return zkc_held_state(held_.get()); }
   /* Calls `listener` when state() changes, in place of any previous listener. Stop exclusive work
@@ -35,7 +143,7 @@ class Held {
   void release() { detail::must(zkc_release(held_.release())); }
 
  private:
-  std::unique_ptr<zkc_held_t, detail::Free<zkc_release>> held_;
+  std::unique_ptr<zkc_held_t, detail::Free<zkc_held_free>> held_;
 };
 
 /* The leader of an election. The term increases with each new leader. */
@@ -84,7 +192,7 @@ class Cache {
  public:
   /* A callback for cache updates. It receives ZKC_EVENT_CHANGED or ZKC_EVENT_DELETED with the
    * znode's path, or ZKC_EVENT_SESSION with an empty path once the entire subtree has been
-   * loaded. It runs on the same thread as watchers, and must not throw. */
+   * loaded. The rules for a RecipeListener apply. */
   using Listener = std::function<void(std::int32_t kind, const std::string &path)>;
 
   explicit Cache(zkc_cache_t *cache) : cache_(cache) {}
@@ -101,9 +209,17 @@ class Cache {
     if (code == ZKC_NO_NODE) return std::nullopt;
     return detail::take(code, raw);
   }
+  /* Returns the leader of the election at `path`, which must be inside the cached subtree. Call it
+   * from the listener to follow the leader. */
+  std::optional<Leader> leader(const std::string &path) const {
+    zkc_result_t *raw = nullptr;
+    if (!detail::in_time(zkc_cache_leader(cache_.get(), path.c_str(), &raw))) return std::nullopt;
+    const Result result = detail::take(ZKC_OK, raw);
+    return Leader{result.text(), result.number};
+  }
 
  private:
-  std::unique_ptr<zkc_cache_t, detail::Free<zkc_cache_free>> cache_;
+  detail::Listened<zkc_cache_t, zkc_cache_free> cache_;
 };
 
 }  // namespace zkc

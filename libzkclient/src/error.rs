@@ -235,7 +235,8 @@ impl std::fmt::Display for Error {
             Error::InCallback => {
                 write!(
                     f,
-                    "cannot make a blocking call inside a callback; use the asynchronous form"
+                    "cannot make a blocking call inside a callback or on a handle that your event \
+                     loop drives; use an asynchronous call or a contender, or a handle with threads"
                 )
             }
             Error::Forked => {

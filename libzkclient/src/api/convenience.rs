@@ -5,6 +5,7 @@ use zk_wire::{Code, Stat};
 use crate::api::calls::Mode;
 use crate::api::client::Client;
 use crate::api::multi::{Outcome, Write};
+use crate::api::parents::create_path;
 use crate::error::{Error, Result};
 
 /// A `version` argument that matches any version of the znode.
@@ -105,17 +106,7 @@ impl Client {
     ///
     /// Returns the errors of [`Client::create`], except that an existing znode is not an error.
     pub fn create_all(&self, path: &str) -> Result<()> {
-        self.server_path(path, false)?;
-        let ends = path.match_indices('/').map(|(index, _)| index).skip(1).chain([path.len()]);
-        for prefix in ends.map(|end| &path[..end]) {
-            match self.create(prefix, b"", Mode::Persistent) {
-                Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => {}
-                // The server checks the parent's ACL before it looks for the znode.
-                Err(Error::Server(Code::NO_AUTH)) if self.stat(prefix)?.is_some() => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
+        create_path(self, path, Mode::Persistent, |request| request(self.call_timeout_ms()))
     }
 
     /// Deletes a znode and all its descendants.

@@ -1,16 +1,18 @@
 //! The C functions for caches.
 
 use std::ffi::{c_char, c_void};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::boundary::{UserData, ffi_guard, str_arg};
-use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_OK};
+use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_NOTHING, ZKC_OK};
 use super::failure::record_error;
 use super::objects::{parse_wait, return_object, wait_result_code};
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
+use super::status::{StatusReport, ZKC_CURRENT, ZKC_FAILED, ZKC_STALE, zkc_status_fn};
 use super::types::{ZKC_EVENT_CHANGED, ZKC_EVENT_DELETED, ZKC_EVENT_SESSION, zkc_drop_fn};
-use crate::api::recipes::{Cache, CacheEvent};
+use crate::api::recipes::{Cache, CacheEvent, CacheStatus};
 use crate::error::{Error, Result};
 
 /// An in-memory copy of a subtree, which any thread may read.
@@ -38,19 +40,57 @@ pub unsafe extern "C" fn zkc_cache_open(
         let data = UserData::new(user_data, drop);
         return_object(client, out, |client| {
             let path = str_arg("path", path)?;
-            let opened = Cache::with_listener(client, path, move |event| {
-                let Some(callback) = told else { return };
-                let (kind, path) = match event {
-                    CacheEvent::Changed(path, _) => (ZKC_EVENT_CHANGED, path.as_str()),
-                    CacheEvent::Removed(path) => (ZKC_EVENT_DELETED, path.as_str()),
-                    CacheEvent::Ready => (ZKC_EVENT_SESSION, ""),
-                };
-                let path = std::ffi::CString::new(path).unwrap_or_default();
-                // SAFETY: the application provided the callback, and its user data is still alive.
-                callback(kind, path.as_ptr(), data.get());
-            });
-            opened.map(|cache| Some(zkc_cache_t(cache)))
+            let listener = move |event: &CacheEvent| deliver_event(event, told, &data);
+            Ok(Some(zkc_cache_t(Cache::with_listener(client, path, listener)?)))
         })
+    }
+}
+
+/// Starts caching a subtree like `zkc_cache_open`, but returns without waiting for a server.
+///
+/// `on_status` is an optional callback that receives `ZKC_CURRENT`, `ZKC_STALE` or `ZKC_FAILED`.
+/// Both callbacks get `user_data`. Without `ZKC_OPEN_LOOP`, they can run before this call returns.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_cache_start(
+    client: *mut zkc_client_t,
+    path: *const c_char,
+    on_event: zkc_cache_fn,
+    on_status: zkc_status_fn,
+    user_data: *mut c_void,
+    drop: zkc_drop_fn,
+    out: *mut *mut zkc_cache_t,
+) -> i32 {
+    let event_data = Arc::new(UserData::new(user_data, drop));
+    let status_data = event_data.clone();
+    let listener = move |event: &CacheEvent| deliver_event(event, on_event, &event_data);
+    let status_listener =
+        move |status: &CacheStatus| report(status).deliver(on_status, &status_data);
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe {
+        return_object(client, out, |client| {
+            let cache = Cache::open(client, str_arg("path", path)?, listener, status_listener)?;
+            Ok(Some(zkc_cache_t(cache)))
+        })
+    }
+}
+
+fn deliver_event(event: &CacheEvent, callback: zkc_cache_fn, data: &UserData) {
+    let Some(callback) = callback else { return };
+    let (kind, path) = match event {
+        CacheEvent::Changed(path, _) => (ZKC_EVENT_CHANGED, path.as_str()),
+        CacheEvent::Removed(path) => (ZKC_EVENT_DELETED, path.as_str()),
+        CacheEvent::Ready => (ZKC_EVENT_SESSION, ""),
+    };
+    let path = std::ffi::CString::new(path).unwrap_or_default();
+    // SAFETY: the application provided the callback, and `data` keeps its user data alive.
+    unsafe { callback(kind, path.as_ptr(), data.get()) };
+}
+
+fn report(status: &CacheStatus) -> StatusReport {
+    match status {
+        CacheStatus::Current => StatusReport::new(ZKC_CURRENT),
+        CacheStatus::Stale => StatusReport::new(ZKC_STALE),
+        CacheStatus::Failed(error) => StatusReport::with_error(ZKC_FAILED, error.clone()),
     }
 }
 
@@ -91,7 +131,33 @@ pub unsafe extern "C" fn zkc_cache_get(
     })
 }
 
+/// Looks up the leader of the election at `path` like `zkc_leader`, but in a cache that contains
+/// that path. Call it from the cache's callback to follow the leader. Returns `ZKC_NOTHING` if no
+/// leader is known.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_cache_leader(
+    cache: *const zkc_cache_t,
+    path: *const c_char,
+    out: *mut *mut zkc_result_t,
+) -> i32 {
+    with_cache(cache, |cache| {
+        if out.is_null() {
+            return Ok(ZKC_BAD_ARGUMENTS);
+        }
+        // SAFETY: `out` is not NULL, and the C API requires every pointer argument to be valid.
+        unsafe {
+            out.write(std::ptr::null_mut());
+            let leader = cache.leader(str_arg("path", path)?);
+            let Some((name, term)) = leader else { return Ok(ZKC_NOTHING) };
+            Ok(zkc_result_t::with_bytes(name).and_number(term).return_to_c(out))
+        }
+    })
+}
+
 /// Frees a cache and removes its watch. Does nothing if `cache` is NULL.
+///
+/// Its callbacks are never called afterward. Outside a callback, this waits for a running callback
+/// to return, so do not hold a mutex that the callback needs.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_free(cache: *mut zkc_cache_t) {
     ffi_guard(|| {

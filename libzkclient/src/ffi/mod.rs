@@ -22,8 +22,11 @@ pub mod data;
 pub mod multi;
 pub mod watch;
 mod objects;
+pub mod status;
 pub mod cache;
 pub mod recipes;
+pub mod contender;
+pub mod registration;
 pub mod logs;
 
 // Earlier releases exposed these modules under other names.

@@ -57,3 +57,48 @@ pub(super) fn result_code(result: Result<()>) -> i32 {
 pub(super) fn wait_result_code(done: bool) -> i32 {
     if done { ZKC_OK } else { ZKC_NOTHING }
 }
+
+/// Runs `call` on an object of the C API, and returns the result code.
+///
+/// # Safety
+/// `object` must be NULL, or an object from `return_object` that has not been freed.
+pub(super) unsafe fn with_object<T>(object: *const T, call: impl FnOnce(&T) -> Result<()>) -> i32 {
+    // SAFETY: the caller guarantees that the pointer is NULL or valid.
+    ffi_guard(|| match unsafe { object.as_ref() } {
+        Some(object) => result_code(call(object)),
+        None => ZKC_BAD_ARGUMENTS,
+    })
+}
+
+/// Runs `close` on an object and then frees it. The object stays in place until `close` has
+/// stopped its listener, which may still be using the pointer.
+///
+/// # Safety
+/// `object` must be NULL, or an object from `return_object` that is not used afterward.
+pub(super) unsafe fn close_object<T>(object: *mut T, close: impl FnOnce(&T) -> Result<()>) -> i32 {
+    ffi_guard(|| {
+        // SAFETY: the caller guarantees that the pointer is NULL or valid.
+        let Some(result) = (unsafe { object.as_ref() }).map(close) else {
+            return ZKC_BAD_ARGUMENTS;
+        };
+        // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
+        drop(unsafe { Box::from_raw(object) });
+        result_code(result)
+    })
+}
+
+/// Frees an object like `close_object`, but ignores NULL.
+///
+/// # Safety
+/// See `close_object`.
+pub(super) unsafe fn free_object<T>(object: *mut T, close: impl FnOnce(&T)) {
+    if !object.is_null() {
+        // SAFETY: both functions have the same requirements.
+        unsafe {
+            close_object(object, |object| {
+                close(object);
+                Ok(())
+            });
+        }
+    }
+}

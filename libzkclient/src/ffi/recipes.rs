@@ -3,41 +3,37 @@
 //! Blocking functions are rejected inside a callback. They wait up to `wait_ms` and then return
 //! `ZKC_NOTHING`. A `wait_ms` of -1 waits forever, and 0 does not wait.
 
-use std::ffi::{c_char, c_void};
+use std::ffi::{CString, c_char, c_void};
+use std::time::Duration;
 
 use super::boundary::{UserData, bytes_arg, ffi_guard, str_arg};
 use super::call::run_blocking;
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_OK};
 use super::failure::record_error;
-use super::objects::{parse_wait, result_code, return_object, wait_result_code};
+use super::objects::{
+    close_object, free_object, parse_wait, result_code, return_object, wait_result_code,
+};
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
 use super::types::zkc_drop_fn;
+use crate::api::client::CLOSE_WAIT_MS;
 use crate::api::recipes::{
-    Barrier, Claimed, Counter, DoubleBarrier, Election, Held, Holding, Leader, Lock, Queue, RwLock,
+    Barrier, Claimed, Counter, DoubleBarrier, Election, Held, Holding, Lock, Queue, RwLock,
     Semaphore,
 };
 use crate::error::Error;
 
-// Earlier releases defined the cache in this module.
+// Earlier releases defined the cache and the lock states in this module.
 #[doc(hidden)]
 pub use super::cache::*;
-
-/// The lock is held, as far as the client can tell.
-pub const ZKC_HELD: i32 = 1;
-/// The connection was lost. The lock is held until the session expires, which may already have
-/// happened, so stop any work that must be exclusive.
-pub const ZKC_SUSPECT: i32 = 2;
-/// The lock is no longer held, because the session ended or the lock's znode was deleted.
-pub const ZKC_LOST: i32 = 3;
+#[doc(hidden)]
+pub use super::status::{ZKC_HELD, ZKC_LOST, ZKC_SUSPECT};
 
 /// An acquired lock, semaphore permit or leadership, which the caller owns. It is held until you
 /// call `zkc_release` or the session ends.
-pub struct zkc_held_t(HeldLockOrLeadership);
-
-enum HeldLockOrLeadership {
-    Lock(Held),
-    Leader(Leader),
+pub struct zkc_held_t {
+    lock: Held,
+    path: CString,
 }
 
 /// A claimed queue item. Free it with `zkc_claim_done` or `zkc_claim_drop`.
@@ -51,7 +47,7 @@ pub struct zkc_double_barrier_t(DoubleBarrier);
 pub type zkc_held_fn = Option<unsafe extern "C" fn(state: i32, user_data: *mut c_void)>;
 
 fn wrap_lock(held: Option<Held>) -> Option<zkc_held_t> {
-    held.map(|held| zkc_held_t(HeldLockOrLeadership::Lock(held)))
+    held.map(|lock| zkc_held_t { path: CString::new(lock.path()).unwrap_or_default(), lock })
 }
 
 /// Acquires the exclusive lock at `path`. Clients get the lock in the order that they requested it.
@@ -139,9 +135,8 @@ pub unsafe extern "C" fn zkc_elect(
     unsafe {
         return_object(client, out, |client| {
             let name = bytes_arg("name", name, length)?.unwrap_or_default();
-            let election = Election::new(client, str_arg("path", path)?);
-            let leader = election.campaign(name, parse_wait(wait_ms)?)?;
-            Ok(leader.map(|leader| zkc_held_t(HeldLockOrLeadership::Leader(leader))))
+            let lock = Lock::new(client, str_arg("path", path)?);
+            lock.acquire_as(name, parse_wait(wait_ms)?).map(wrap_lock)
         })
     }
 }
@@ -167,11 +162,18 @@ pub unsafe extern "C" fn zkc_leader(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_held_token(held: *const zkc_held_t) -> i64 {
     // SAFETY: the C API requires `held` to be NULL or a lock that has not been released.
-    match unsafe { held.as_ref() } {
-        None => 0,
-        Some(zkc_held_t(HeldLockOrLeadership::Lock(held))) => held.token(),
-        Some(zkc_held_t(HeldLockOrLeadership::Leader(leader))) => leader.term(),
-    }
+    unsafe { held.as_ref() }.map_or(0, |held| held.lock.token())
+}
+
+/// Returns the path of the holder's znode, which is valid until `held` is freed, or an empty string
+/// if `held` is NULL.
+///
+/// To write only while you hold the lock, begin a `zkc_multi` with a `ZKC_OP_CHECK` of this path
+/// and version -1. That operation fails with `ZKC_NO_NODE` once the lock is gone.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_held_path(held: *const zkc_held_t) -> *const c_char {
+    // SAFETY: the C API requires `held` to be NULL or a lock that has not been released.
+    unsafe { held.as_ref() }.map_or(c"", |held| &held.path).as_ptr()
 }
 
 /// Returns `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. A NULL pointer is reported as `ZKC_LOST`.
@@ -179,11 +181,7 @@ pub unsafe extern "C" fn zkc_held_token(held: *const zkc_held_t) -> i64 {
 pub unsafe extern "C" fn zkc_held_state(held: *const zkc_held_t) -> i32 {
     ffi_guard(|| {
         // SAFETY: the C API requires `held` to be NULL or a lock that has not been released.
-        let holding = match unsafe { held.as_ref() } {
-            None => Holding::Lost,
-            Some(zkc_held_t(HeldLockOrLeadership::Lock(held))) => held.holding(),
-            Some(zkc_held_t(HeldLockOrLeadership::Leader(leader))) => leader.holding(),
-        };
+        let holding = unsafe { held.as_ref() }.map_or(Holding::Lost, |held| held.lock.holding());
         lock_state_code(holding)
     })
 }
@@ -223,28 +221,29 @@ pub unsafe extern "C" fn zkc_held_on_change(
         // SAFETY: the C API requires `held` to be NULL or a lock that has not been released.
         let registered = match unsafe { held.as_ref() } {
             None => Err(Error::argument("held", "NULL is not allowed")),
-            Some(zkc_held_t(HeldLockOrLeadership::Lock(held))) => held.on_change(listener),
-            Some(zkc_held_t(HeldLockOrLeadership::Leader(leader))) => leader.on_change(listener),
+            Some(held) => held.lock.on_change(listener),
         };
         result_code(registered)
     })
 }
 
-/// Releases and frees `held`. It is freed even on failure, in which case the lock may remain held
-/// until the session ends. Returns `ZKC_BAD_ARGUMENTS` if `held` is NULL.
+/// Releases and frees `held`, and waits for the server's confirmation. It is freed even on failure.
+/// After a timeout, the release continues in the background. Returns `ZKC_BAD_ARGUMENTS` if `held`
+/// is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_release(held: *mut zkc_held_t) -> i32 {
-    ffi_guard(|| {
-        if held.is_null() {
-            return ZKC_BAD_ARGUMENTS;
-        }
-        // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
-        let released = match unsafe { Box::from_raw(held) }.0 {
-            HeldLockOrLeadership::Lock(held) => held.release(),
-            HeldLockOrLeadership::Leader(leader) => leader.resign(),
-        };
-        result_code(released)
-    })
+    // SAFETY: the C API requires the pointer to be NULL or an object that is freed only once.
+    unsafe { close_object(held, |held| held.lock.recipe.close()) }
+}
+
+/// Releases and frees `held` like `zkc_release`, but never waits for a connection. Outside a
+/// callback, a connected client waits up to three seconds for the confirmation. Does nothing if
+/// `held` is NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_held_free(held: *mut zkc_held_t) {
+    let limit = Duration::from_millis(CLOSE_WAIT_MS);
+    // SAFETY: the C API requires the pointer to be NULL or an object that is freed only once.
+    unsafe { free_object(held, |held| held.lock.recipe.close_within(limit)) }
 }
 
 /// Adds an item to a queue. `priority` ranges from 0 (taken first) to 999, and is usually 100.

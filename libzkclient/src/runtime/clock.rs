@@ -15,3 +15,8 @@ pub fn now_ms() -> u64 {
 pub fn seed() -> u64 {
     zk_secure::process::random_u64()
 }
+
+/// Returns a random ID for the name of a znode.
+pub(crate) fn random_id() -> u128 {
+    (u128::from(seed()) << 64) | u128::from(seed())
+}

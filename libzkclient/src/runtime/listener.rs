@@ -36,6 +36,10 @@ impl<E> ListenerSlot<E> {
         drop(previous);
     }
 
+    pub(crate) fn is_set(&self) -> bool {
+        self.listener().is_some()
+    }
+
     /// Calls the listener, if there is one. This must run as a callback of the client, and never
     /// inside the listener itself.
     pub(crate) fn notify(&self, event: &E) {

@@ -29,7 +29,8 @@ const SECTIONS: &[(&str, &str)] = &[
     ("#define ZKC_OPEN_READ_ONLY ", "Flags of a handle"),
     ("#define ZKC_OP_CREATE ", "Operations of a multi"),
     ("#define ZKC_WATCH_PERSISTENT ", "Kinds of watches"),
-    ("#define ZKC_HELD ", "States of a lock"),
+    ("#define ZKC_HELD ", "States of locks, contenders, registrations and caches"),
+    ("#define ZKC_LOCK_EXCLUSIVE ", "Kinds of contenders"),
     ("#define ZKC_LOG_OFF ", "Levels of the log"),
     ("typedef struct zkc_cache_t ", "Handles, structs and callbacks"),
     ("zkc_strerror(int", "Error texts and the version"),
@@ -44,6 +45,8 @@ const SECTIONS: &[(&str, &str)] = &[
     ("int32_t zkc_lock(", "Locks, semaphores and elections"),
     ("int32_t zkc_queue_put(", "Queues"),
     ("int32_t zkc_counter_add(", "Counters and barriers"),
+    ("int32_t zkc_contender_open(", "Locks and elections without blocking"),
+    ("int32_t zkc_registration_open(", "Service registrations"),
     ("int32_t zkc_cache_open(", "Caches of a subtree"),
     ("int32_t zkc_set_log(", "Logging"),
 ];
@@ -70,8 +73,23 @@ fn make_header(root: &Path) -> Result<String, String> {
     let mut builder = cbindgen::Builder::new().with_config(config);
     // The modules are listed in the order in which they should appear in the header.
     for name in [
-        "codes", "failure", "types", "result", "registry", "options", "client", "call", "data",
-        "multi", "watch", "recipes", "cache", "logs",
+        "codes",
+        "failure",
+        "types",
+        "result",
+        "registry",
+        "options",
+        "client",
+        "call",
+        "data",
+        "multi",
+        "watch",
+        "status",
+        "recipes",
+        "contender",
+        "registration",
+        "cache",
+        "logs",
     ] {
         builder = builder.with_src(folder.join(format!("src/ffi/{name}.rs")));
     }

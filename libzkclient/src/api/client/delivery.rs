@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use zk_wire::{Code, Zxid};
 
+use super::Coordinator;
 use super::settings::Watcher;
 use crate::api::call::strip;
 use crate::error::{Error, Result};
@@ -104,6 +105,8 @@ pub struct ClientKind {
     pub(super) observers: Mutex<HashSet<Watcher>>,
     /// The observers that are also notified when the client leaves its server for another one.
     pub(super) move_observers: Mutex<HashSet<Watcher>>,
+    /// The contenders and registrations, once the first one is opened.
+    pub(super) coordinator: OnceLock<Box<Coordinator>>,
     /// Whether an expired session is replaced.
     pub(super) recreates: bool,
     /// The queue for callbacks. If this is `None`, callbacks run on the reactor's thread.
@@ -201,6 +204,13 @@ impl ApiFrontend for ClientKind {
     type Watcher = Watcher;
 
     fn deliver(&self, bytes: &[u8], outcomes: &mut Vec<SessionOutcome<ReplyHandler, Watcher>>) {
+        // The recipes come first, so that their listeners learn of a close before it completes.
+        if let Some(coordinator) = self.coordinator.get()
+            && let Some(handle) = self.handle.get().and_then(Weak::upgrade)
+        {
+            coordinator.take_outcomes(&handle, bytes, outcomes);
+        }
+
         let mut batch = Vec::new();
         let mut has_replies = false;
         for outcome in outcomes.drain(..) {
@@ -270,6 +280,10 @@ impl ApiFrontend for ClientKind {
                 }
             });
         }
+    }
+
+    fn on_turn(&self, handle: &Handle<ClientKind>) -> u64 {
+        self.coordinator.get().map_or(u64::MAX, |coordinator| coordinator.on_turn(handle))
     }
 
     fn holds_back(&self) -> bool {

@@ -11,6 +11,8 @@ mod explain;
 mod auth;
 mod background;
 mod close;
+mod coordinator;
+mod recipe_handle;
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
@@ -31,9 +33,11 @@ use crate::runtime::resolver::ResolvedServer;
 use crate::session::hosts::ConnectString;
 use crate::session::{Counters, Identity, QueueLimitPolicy, RequestOptions, Stats, Ticket};
 use crate::state::State;
+use coordinator::Coordinator;
 pub use delivery::{ClientKind, RawReply, ReplyHandler, ReplyWaiter};
 use delivery::{OwnedReply, locked, wait};
 pub use open::ClientBuilder;
+pub(crate) use recipe_handle::RecipeHandle;
 pub use settings::{Settings, Watcher};
 
 // Earlier releases used these names.
@@ -103,6 +107,12 @@ impl Client {
     /// Returns how long a call waits for its reply, in milliseconds. Zero means no limit.
     pub fn call_timeout_ms(&self) -> u64 {
         self.shared.call_timeout_ms.load(Ordering::Relaxed)
+    }
+
+    /// Returns how long a call waits for its reply, or `None` if there is no limit.
+    pub(crate) fn call_timeout(&self) -> Option<Duration> {
+        let timeout_ms = self.call_timeout_ms();
+        (timeout_ms > 0).then(|| Duration::from_millis(timeout_ms))
     }
 
     /// Changes the timeout of later calls for all clones. This is public only for zkctl's shell.

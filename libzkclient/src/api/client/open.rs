@@ -160,6 +160,7 @@ impl ClientBuilder {
             watcher: settings.watcher,
             observers: Mutex::default(),
             move_observers: Mutex::default(),
+            coordinator: OnceLock::new(),
             recreates: settings.recreate,
             lane,
             lease: Mutex::new(lease),

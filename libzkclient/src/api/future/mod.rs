@@ -5,6 +5,7 @@
 
 mod reply;
 mod events;
+mod acquire;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -327,19 +328,17 @@ impl AsyncClient {
 
     /// Runs blocking code, such as a [recipe](crate::api::recipes), on a separate thread.
     ///
-    /// If the future is dropped, the code still runs to completion. Its result is then dropped,
-    /// which releases any lock that it returned.
+    /// If the future is dropped, the code still runs to completion, and its result is dropped. To
+    /// wait for a lock, use [`AsyncClient::acquire`], which can be canceled.
     ///
     /// ```
     /// # let (doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
     /// # let client = zkclient::AsyncClient::from(client);
-    /// use zkclient::recipes::{FOREVER, Lock};
+    /// use zkclient::recipes::Counter;
     ///
     /// # doc.block_on(async {
-    /// let held = client.unblock(|client| Lock::new(client, "/lock").acquire(FOREVER)).await?;
-    /// assert!(held.is_some());
-    /// // Dropping a lock releases it without blocking.
-    /// drop(held);
+    /// let orders = client.unblock(|client| Counter::new(client, "/orders").add(1)).await?;
+    /// assert_eq!(orders, 1);
     /// # Ok(()) });
     /// ```
     ///

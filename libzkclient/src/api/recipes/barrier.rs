@@ -7,16 +7,15 @@ use std::time::Duration;
 use zk_wire::Code;
 
 use super::waiting::{
-    RetryDeadline, WatchWaiter, create_container, ensure_znode, is_request_lost, is_unanswered,
+    CLEANUP_WAIT_MS, RetryDeadline, WatchWaiter, create_container, ensure_znode, is_request_lost,
+    is_unanswered,
 };
 use crate::api::calls::{self, Mode};
 use crate::api::client::Client;
+use crate::coordination::lock_queue::format_id;
 use crate::error::{Error, Result};
+use crate::runtime::clock::random_id;
 use crate::runtime::sync::{Mutex, MutexGuard};
-
-/// How long a participant that has timed out waits for the deletion of its znode. The deletion then
-/// continues in the background.
-const CLEANUP_WAIT_MS: u64 = 1000;
 
 /// A barrier that blocks clients for as long as its znode exists.
 ///
@@ -135,7 +134,7 @@ impl DoubleBarrier {
         if count == 0 {
             return Err(Error::argument("count", "must be at least 1, not 0"));
         }
-        let own = format!("{path}/{}", super::contender::random_id());
+        let own = format!("{path}/{}", format_id(random_id()));
         Ok(DoubleBarrier {
             client: client.clone(),
             dir: path.to_owned(),

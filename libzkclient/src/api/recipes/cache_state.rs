@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use zk_wire::{Code, Stat};
 
-use super::contender::sorted_contenders;
 use super::waiting::is_request_lost;
 use crate::api::calls::Data;
+use crate::coordination::lock_queue::sorted_contenders;
 use crate::error::{Error, Result};
 
 /// The maximum number of reads that one cache has in flight. Further reads wait in its queue.
@@ -156,7 +156,7 @@ impl CacheState {
         let prefix = child_path(path, "");
         let mut names = self.children(path);
         names.extend(child_names(&prefix, self.unread.range(prefix.clone()..)));
-        self.get(&child_path(path, &sorted_contenders(names).first()?.name))
+        self.get(&child_path(path, sorted_contenders(names).first()?))
     }
 
     /// Returns whether the watch is still needed. If so, the caller must request it.

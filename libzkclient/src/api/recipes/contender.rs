@@ -1,232 +1,169 @@
-//! Creates, orders and removes the ephemeral sequential znodes that contend for a lock.
-//!
-//! Names follow Curator's format, `_c_<id>-<label>-<number>`, so that both libraries can share an
-//! exclusive lock. The ID is chosen before the znode is created. If the reply is lost, the client
-//! uses the ID to find out whether the znode exists.
+//! Defines [`Contender`], which waits for a lock or a leadership without blocking a thread.
 
-use zk_wire::Code;
-
-use super::waiting::{RetryDeadline, delete_later, is_request_lost};
-use crate::api::calls::{self, Mode};
-use crate::api::client::Client;
+use crate::api::call::strip;
+use crate::api::client::{Client, RecipeHandle};
+use crate::api::convenience::ANY_VERSION;
+use crate::api::multi::Write;
+use crate::coordination::{LockKind, RecipeCommand, RecipeStatus};
 use crate::error::{Error, Result};
+use crate::runtime::clock::random_id;
 
-/// Creates `path` as a container if the server supports containers, and creates its ancestors as
-/// persistent znodes.
-pub(super) fn ensure_container(client: &Client, path: &str) -> Result<()> {
-    let deadline = RetryDeadline::default_for_step();
-    let create = |path: &str, mode| deadline.retry(|| client.create(path, b"", mode));
-    let ends = path.match_indices('/').map(|(index, _)| index).skip(1).chain([path.len()]);
-    for end in ends.filter(|end| *end > 1) {
-        let prefix = &path[..end];
-        let mode = if end == path.len() { Mode::Container } else { Mode::Persistent };
-        match create(prefix, mode) {
-            Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => {}
-            // Servers older than ZooKeeper 3.5 do not support containers.
-            Err(Error::Server(Code::UNIMPLEMENTED)) => match create(prefix, Mode::Persistent) {
-                Ok(_) | Err(Error::Server(Code::NODE_EXISTS)) => {}
-                Err(error) => return Err(error),
-            },
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
-}
-
-/// Returns a random ID that is formatted like a UUID.
-pub(super) fn random_id() -> String {
-    let high = crate::runtime::clock::seed();
-    let low = crate::runtime::clock::seed();
-    format!(
-        "{:08x}-{:04x}-{:04x}-{:04x}-{:012x}",
-        high >> 32,
-        (high >> 16) & 0xffff,
-        high & 0xffff,
-        low >> 48,
-        low & 0xffff_ffff_ffff
-    )
-}
-
-/// The znode of a client that holds a lock or is waiting for it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct LockContender {
-    pub(super) name: String,
-    pub(super) number: i64,
-}
-
-impl LockContender {
-    fn parse(name: String) -> Option<LockContender> {
-        let digits_start = name.len() - name.bytes().rev().take_while(u8::is_ascii_digit).count();
-        let number = name[digits_start..].parse().ok()?;
-        Some(LockContender { name, number })
-    }
-
-    /// Returns whether the name has this label. Curator's read-write locks omit the dash before the
-    /// number.
-    pub(super) fn has_label(&self, label: &str) -> bool {
-        let stem = self.name.trim_end_matches(|c: char| c.is_ascii_digit());
-        stem.strip_suffix('-').unwrap_or(stem).ends_with(label)
-    }
-}
-
-/// Returns the contenders under `dir` in order of arrival, ignoring names without a number.
-pub(super) fn list_contenders(client: &Client, dir: &str) -> Result<Vec<LockContender>> {
-    let names = client.children(dir, false)?;
-    Ok(sorted_contenders(names))
-}
-
-pub(super) fn sorted_contenders(names: Vec<String>) -> Vec<LockContender> {
-    let mut contenders: Vec<_> = names.into_iter().filter_map(LockContender::parse).collect();
-    contenders.sort_by(|a, b| a.number.cmp(&b.number).then_with(|| a.name.cmp(&b.name)));
-    contenders
-}
-
-/// The contender znode that this client created.
-#[derive(Clone, Debug)]
-pub(super) struct OwnContender {
-    pub(super) path: String,
-    pub(super) name: String,
-    /// The znode's czxid, which is larger for every later contender of any lock.
-    pub(super) token: i64,
-    /// The session that owns the znode.
-    pub(super) session: i64,
-}
-
-impl OwnContender {
-    /// Creates a contender znode at the end of the wait queue.
-    pub(super) fn create(
-        client: &Client,
-        dir: &str,
-        label: &str,
-        data: &[u8],
-        deadline: RetryDeadline,
-    ) -> Result<OwnContender> {
-        let id = random_id();
-        let mut maybe_created = false;
-        let prefix = format!("{dir}/_c_{id}-{label}-");
-        let result = deadline.retry(|| {
-            if maybe_created && let Some(node) = OwnContender::find(client, dir, &id)? {
-                return Ok(node);
-            }
-            loop {
-                match client.create(&prefix, data, Mode::EphemeralSequential) {
-                    Ok((path, stat)) => {
-                        return Ok(OwnContender::new(path, stat.czxid, stat.ephemeral_owner));
-                    }
-                    Err(Error::Server(Code::NO_NODE)) => ensure_container(client, dir)?,
-                    Err(error) => {
-                        maybe_created |= error.maybe_executed();
-                        return Err(error);
-                    }
-                }
-            }
-        });
-
-        if result.is_err() && maybe_created {
-            delete_by_id_later(client, dir.to_owned(), id);
-        }
-        result
-    }
-
-    fn new(path: String, czxid: i64, session: i64) -> OwnContender {
-        let name = zk_wire::path::name(&path).to_owned();
-        OwnContender { path, name, token: czxid, session }
-    }
-
-    fn find(client: &Client, dir: &str, id: &str) -> Result<Option<OwnContender>> {
-        // Sync first, because a lagging server may not have the znode yet.
-        match client.sync(dir).and_then(|()| client.children(dir, false)) {
-            Ok(names) => {
-                for name in names.into_iter().filter(|name| name.contains(id)) {
-                    let path = format!("{dir}/{name}");
-                    match client.exists(&path, false) {
-                        Ok(stat) => {
-                            return Ok(Some(OwnContender::new(
-                                path,
-                                stat.czxid,
-                                stat.ephemeral_owner,
-                            )));
-                        }
-                        Err(Error::Server(Code::NO_NODE)) => {}
-                        Err(error) => return Err(error),
-                    }
-                }
-                Ok(None)
-            }
-            Err(Error::Server(Code::NO_NODE)) => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Deletes the znode if it still exists. After an error, this keeps retrying in the background.
-    pub(super) fn delete(&self, client: &Client) -> Result<()> {
-        match RetryDeadline::default_for_step().retry(|| client.delete(&self.path, -1)) {
-            Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
-            Err(error) => {
-                self.delete_later(client);
-                Err(error)
-            }
-        }
-    }
-
-    /// Deletes the znode in the background.
-    pub(super) fn delete_later(&self, client: &Client) {
-        delete_later(client, vec![self.path.clone()]);
-    }
-}
-
-/// Deletes the znode with this ID in the background, if it exists.
+/// A place in the queue of a lock, a semaphore or an election.
 ///
-/// A leftover znode would block the lock until the session ends, so the search is retried after a
-/// connection loss.
-fn delete_by_id_later(client: &Client, dir: String, id: String) {
-    let retry_client = client.clone();
-    let path = dir.clone();
-    // Sync first, because a lagging server may not have the znode yet.
-    client.start_background(calls::sync(&path), None, move |synced| {
-        if synced.is_err_and(|error| is_request_lost(&error)) {
-            delete_by_id_later(&retry_client, dir, id);
-            return;
-        }
-
-        let client = retry_client.clone();
-        let path = dir.clone();
-        let call = calls::children(&path, false);
-        client.start_background(call, None, move |names| match names {
-            Ok(names) => {
-                for name in names.iter().filter(|name| name.contains(&id)) {
-                    delete_later(&retry_client, vec![format!("{dir}/{name}")]);
-                }
-            }
-            Err(error) if is_request_lost(&error) => delete_by_id_later(&retry_client, dir, id),
-            Err(_) => {}
-        });
-    });
+/// A contender needs no thread, and can be used in callbacks and with a [`Driver`](crate::Driver).
+/// It waits through outages without a time limit, and keeps its place for as long as its session
+/// lives. Dropping it leaves the queue or releases the lock in the background.
+///
+/// All contenders of a lock must be allowed to read each other's znodes.
+///
+/// ```
+/// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
+/// use zkclient::recipes::{Contender, ContenderState, LockKind};
+///
+/// let contender = Contender::open(&client, "/scheduler", LockKind::Exclusive, b"host-1")?;
+/// let (sender, states) = std::sync::mpsc::channel();
+/// contender.on_change(move |state| drop(sender.send(state)))?;
+/// for state in states {
+///     match state {
+///         ContenderState::Held(grant) => {
+///             println!("leading in term {}", grant.token());
+/// #           break;
+///         }
+///         ContenderState::Lost(_) => contender.rejoin()?,
+///         _ => println!("not leading"),
+///     }
+/// }
+/// # Ok::<(), zkclient::Error>(())
+/// ```
+#[derive(Debug)]
+#[must_use = "the contender leaves the queue when this value is dropped"]
+pub struct Contender {
+    pub(crate) recipe: RecipeHandle,
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// The state of a [`Contender`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ContenderState {
+    /// The contender is joining the queue or waiting in it.
+    Waiting,
+    /// The contender holds the lock, as far as the client knows.
+    Held(Grant),
+    /// The holder's connection is lost, so its session may expire unnoticed. Stop any work that
+    /// must be exclusive.
+    Suspect,
+    /// The contender has left the queue, and stays out until you call [`Contender::rejoin`].
+    ///
+    /// The reason is [`Error::SessionExpired`], `NO_NODE` if another client deleted the znode, or
+    /// the error of a request, such as `NO_AUTH`.
+    Lost(Error),
+}
 
-    #[test]
-    fn a_line_is_ordered_by_its_numbers() {
-        let names = ["_c_b-lock-0000000002", "_c_a-lock-0000000010", "x", "_c_c-read-0000000001"];
-        let line = sorted_contenders(names.iter().map(|name| name.to_string()).collect());
-        let numbers: Vec<i64> = line.iter().map(|contender| contender.number).collect();
-        assert_eq!(numbers, [1, 2, 10]);
-        assert!(
-            line[0].has_label("read") && !line[0].has_label("lock") && line[2].has_label("lock")
-        );
-        assert_ne!(random_id(), random_id());
-        assert_eq!(random_id().len(), 36);
+/// One period of holding a lock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grant {
+    token: i64,
+    path: String,
+}
+
+impl Contender {
+    /// Joins the queue of the lock at `path`, and returns immediately.
+    ///
+    /// `data` is stored in the contender's znode. In an election, it is the candidate's name.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the path is invalid, a semaphore has no permits, the session has ended, or the
+    /// process has forked.
+    pub fn open(client: &Client, path: &str, kind: LockKind, data: &[u8]) -> Result<Contender> {
+        if path == "/" {
+            return Err(Error::argument(
+                "path",
+                "the root cannot be a lock; choose a znode below it",
+            ));
+        }
+        let path = client.server_path(path, false)?;
+        let id = random_id();
+        RecipeHandle::open(client, |engine, session| engine.contend(session, &path, kind, data, id))
+            .map(|recipe| Contender { recipe })
     }
 
-    #[test]
-    fn the_writers_of_both_libraries_are_recognized() {
-        let is_writer =
-            |name: &str| LockContender::parse(name.to_owned()).unwrap().has_label("__WRIT__");
-        assert!(is_writer("_c_a-__WRIT__0000000001"));
-        assert!(is_writer("_c_a-__WRIT__-0000000002"));
-        assert!(!is_writer("_c_a-__READ__0000000003"));
+    /// Returns the current state.
+    pub fn state(&self) -> ContenderState {
+        let client = self.recipe.client();
+        match client.check_same_process() {
+            Ok(()) => ContenderState::new(self.recipe.status(), client.chroot()),
+            Err(error) => ContenderState::Lost(error),
+        }
+    }
+
+    /// Calls `listener` with the current state, and then whenever the state changes.
+    ///
+    /// A state that ends before the listener can run is skipped. The rules of
+    /// [`Held::on_change`](super::Held::on_change) for threads and lifetimes apply.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::Closing`] if the client is closed, or [`Error::Forked`] after a fork.
+    pub fn on_change(
+        &self,
+        listener: impl Fn(ContenderState) + Send + Sync + 'static,
+    ) -> Result<()> {
+        let chroot = self.recipe.client().chroot().to_owned();
+        self.recipe.listen(None, move |status| listener(ContenderState::new(status, &chroot)))
+    }
+
+    /// Joins the end of the queue with a new znode and token, if the state is
+    /// [`ContenderState::Lost`]. Call it once your previous work has stopped.
+    ///
+    /// If it is called repeatedly, the attempts slow down to one every two seconds.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the session has ended and is not [recreated](crate::Settings::recreate), or after a
+    /// fork.
+    pub fn rejoin(&self) -> Result<()> {
+        self.recipe.command(RecipeCommand::Rejoin)
+    }
+
+    /// Leaves the queue or releases the lock, and waits for the server's confirmation.
+    ///
+    /// # Errors
+    ///
+    /// See [`Held::release`](super::Held::release).
+    pub fn release(self) -> Result<()> {
+        self.recipe.close()
+    }
+}
+
+impl ContenderState {
+    pub(super) fn new(status: RecipeStatus, chroot: &str) -> ContenderState {
+        match status {
+            RecipeStatus::Joining | RecipeStatus::Blocked => ContenderState::Waiting,
+            RecipeStatus::Held { token, path } => {
+                ContenderState::Held(Grant { token, path: strip(chroot, path.to_string()) })
+            }
+            RecipeStatus::Suspect => ContenderState::Suspect,
+            RecipeStatus::Failed { error, .. } => ContenderState::Lost(error),
+            _ => ContenderState::Lost(Error::Closing),
+        }
+    }
+}
+
+impl Grant {
+    /// Returns the fencing token, which is larger for every later holder.
+    pub fn token(&self) -> i64 {
+        self.token
+    }
+
+    /// Returns the path of the holder's znode.
+    pub fn path(&self) -> &str {
+        &self.path
+    }
+
+    /// Returns an operation that makes a [`multi`](Client::multi) fail with `NO_NODE` once the lock
+    /// is gone. Put it before the writes that only the holder may make.
+    pub fn check(&self) -> Write<'_> {
+        Write::Check(&self.path, ANY_VERSION)
     }
 }

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
-use super::contender::list_contenders;
-use super::holding::Holding;
-use super::lock::{Held, Lock};
+use super::holding::{Held, Holding};
+use super::lock::Lock;
 use super::waiting::RetryDeadline;
 use crate::api::client::Client;
+use crate::api::multi::Write;
+use crate::coordination::lock_queue::sorted_contenders;
 use crate::error::{Error, Result};
 
 /// A leader election in which candidates lead one at a time, in order of arrival.
@@ -73,16 +74,16 @@ impl Election {
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn candidates(&self, max: usize) -> Result<Vec<(Vec<u8>, i64)>> {
         let deadline = RetryDeadline::default_for_step();
-        let contenders = match deadline.retry(|| list_contenders(&self.client, &self.dir)) {
+        let contenders = match deadline.retry(|| self.client.children(&self.dir, false)) {
             Err(Error::Server(Code::NO_NODE)) => return Ok(Vec::new()),
-            contenders => contenders?,
+            children => sorted_contenders(children?),
         };
         let mut candidates = Vec::new();
         for contender in contenders {
             if candidates.len() == max {
                 break;
             }
-            let path = format!("{}/{}", self.dir, contender.name);
+            let path = format!("{}/{contender}", self.dir);
             match deadline.retry(|| self.client.get(&path, false)) {
                 Ok((name, stat)) => candidates.push((name.unwrap_or_default(), stat.czxid)),
                 Err(Error::Server(Code::NO_NODE)) => {}
@@ -98,6 +99,16 @@ impl Leader {
     /// resources that the leader controls.
     pub fn term(&self) -> i64 {
         self.0.token()
+    }
+
+    /// Returns the path of the leader's znode.
+    pub fn path(&self) -> &str {
+        self.0.path()
+    }
+
+    /// Returns an operation that makes a multi depend on this leadership. See [`Held::check`].
+    pub fn check(&self) -> Write<'_> {
+        self.0.check()
     }
 
     /// Returns whether this candidate is still the leader.

@@ -1,22 +1,17 @@
-//! Tracks whether a lock is still held, and reports changes to the holder's listener.
-//!
-//! The listener runs as a callback of the client. It never gets the same state twice in a row, and
-//! it may release the lock or replace itself.
+//! Defines [`Held`], and the blocking wait that turns a contender into a holder.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use zk_wire::Code;
-use zk_wire::watch::event::DELETED;
 
-use super::contender::OwnContender;
-use super::waiting::is_request_lost;
-use crate::api::calls;
-use crate::api::client::{Client, Watcher};
+use super::contender::{Contender, ContenderState, Grant};
+use super::waiting::{CLEANUP_WAIT_MS, FIRST_ATTEMPT_MIN};
+use crate::api::call::join;
+use crate::api::client::{Client, RecipeHandle};
+use crate::api::multi::Write;
+use crate::coordination::{LockKind, RecipeStatus};
 use crate::error::{Error, Result};
-use crate::runtime::dispatch;
-use crate::runtime::sync::{Mutex, MutexGuard};
-use crate::state::{State, WatchEvent};
+use crate::state::State;
 
 /// The status of an acquired lock, permit or leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,47 +26,91 @@ pub enum Holding {
     Lost,
 }
 
-type LockListener = Arc<dyn Fn(Holding) + Send + Sync>;
-
-/// A monitor for the znode and the session of one lock holder.
-pub(super) struct LockMonitor {
-    client: Client,
-    path: String,
-    session: i64,
-    is_deleted: AtomicBool,
-    /// This mutex is never locked while a listener runs or is dropped.
-    subscription: Mutex<Option<LockSubscription>>,
-    /// Locked while the listener runs, so that other threads can wait for it to return. It guards
-    /// no data, so poisoning by a listener that panics is harmless.
-    running: Mutex<()>,
+/// A guard for an acquired lock or semaphore permit.
+///
+/// The lock is released when you call `release` or drop the guard, when the session ends, or when
+/// the process dies.
+#[derive(Debug)]
+#[must_use = "the lock or permit is released when this value is dropped"]
+pub struct Held {
+    pub(crate) recipe: RecipeHandle,
+    grant: Grant,
 }
 
-struct LockSubscription {
-    listener: LockListener,
-    /// Receives the state changes of the session.
-    observer: Watcher,
-    /// The last state that the listener knows about.
-    reported: Holding,
-}
-
-impl LockMonitor {
-    pub(super) fn start(client: &Client, node: &OwnContender) -> Arc<LockMonitor> {
-        let monitor = Arc::new(LockMonitor {
-            client: client.clone(),
-            path: node.path.clone(),
-            session: node.session,
-            is_deleted: AtomicBool::new(false),
-            subscription: Mutex::new(None),
-            running: Mutex::new(()),
-        });
-        monitor.watch_znode();
-        monitor
+impl Held {
+    pub(crate) fn new(contender: Contender, grant: Grant) -> Held {
+        Held { recipe: contender.recipe, grant }
     }
 
-    pub(super) fn holding(&self) -> Holding {
-        let state = self.client.state();
-        let has_session_ended = state.is_final() || self.client.identity().id != self.session;
-        if has_session_ended || self.is_deleted.load(Ordering::Acquire) {
+    /// Opens a contender and waits for it. See [`Lock::acquire`](super::Lock::acquire).
+    pub(super) fn acquire(
+        client: &Client,
+        path: &str,
+        kind: LockKind,
+        data: &[u8],
+        wait: Option<Duration>,
+    ) -> Result<Option<Held>> {
+        client.check_may_block()?;
+        if client.state() == State::ReadOnly {
+            return Err(Error::Server(Code::NOT_READ_ONLY));
+        }
+        let started = Instant::now();
+        let contender = Contender::open(client, path, kind, data)?;
+        let recipe = &contender.recipe;
+        let mut status = recipe.wait_while(started, wait, |status| {
+            !matches!(status, RecipeStatus::Held { .. } | RecipeStatus::Failed { .. })
+        });
+
+        // Even the shortest wait must be able to acquire a free lock.
+        let is_single_attempt = wait == Some(Duration::ZERO);
+        if status == RecipeStatus::Joining {
+            let limit =
+                if is_single_attempt { client.call_timeout() } else { Some(FIRST_ATTEMPT_MIN) };
+            status = recipe.wait_while(started, limit, |status| *status == RecipeStatus::Joining);
+        }
+        if is_single_attempt && status == RecipeStatus::Joining {
+            let waited_ms = client.call_timeout_ms();
+            return Err(Error::Timeout {
+                waited_ms,
+                maybe_executed: client.state().is_connected(),
+            });
+        }
+
+        match ContenderState::new(status, client.chroot()) {
+            ContenderState::Held(grant) => Ok(Some(Held::new(contender, grant))),
+            ContenderState::Lost(error) => Err(error),
+            ContenderState::Waiting | ContenderState::Suspect => {
+                recipe.close_within(Duration::from_millis(CLEANUP_WAIT_MS));
+                Ok(None)
+            }
+        }
+    }
+
+    /// Returns the fencing token, which you should pass to the protected resource with each
+    /// request.
+    ///
+    /// The token is the znode's czxid, so it is larger for every later holder of any lock in the
+    /// ensemble.
+    pub fn token(&self) -> i64 {
+        self.grant.token()
+    }
+
+    /// Returns the path of the holder's znode.
+    pub fn path(&self) -> &str {
+        self.grant.path()
+    }
+
+    /// Returns an operation that makes a multi depend on this lock. See [`Grant::check`].
+    pub fn check(&self) -> Write<'_> {
+        self.grant.check()
+    }
+
+    /// Returns whether the lock is still held.
+    pub fn holding(&self) -> Holding {
+        // Session watchers may ask before the holder has read its znode on the new connection.
+        let client = self.recipe.client();
+        let state = client.state();
+        if state.is_final() || matches!(self.recipe.status(), RecipeStatus::Failed { .. }) {
             Holding::Lost
         } else if state == State::Connected {
             Holding::Held
@@ -80,114 +119,39 @@ impl LockMonitor {
         }
     }
 
-    /// Replaces the listener. This takes its own reference to the monitor, because the listener may
-    /// free the holder before this function returns.
-    pub(super) fn listen(self: Arc<Self>, listener: LockListener) -> Result<()> {
-        self.client.check_same_process()?;
-        if self.client.state() == State::Closed {
-            return Err(Error::Closing);
-        }
-        let monitor = Arc::clone(&self);
-        let observer = Watcher::new(move |_| monitor.report());
-        self.client.observe_with_moves(observer.clone());
-        self.replace(Some(LockSubscription { listener, observer, reported: Holding::Held }));
-        // The state may have changed before there was a listener.
-        let monitor = Arc::clone(&self);
-        self.client.handle().kind.queue_callback(move || monitor.report());
-        Ok(())
+    /// Calls `listener` with the new state when [`Held::holding`] changes.
+    ///
+    /// Stop exclusive work at [`Holding::Suspect`]: a client that cannot reach a server does not
+    /// learn that its session has expired. [`Holding::Lost`] is final. If the lock is already
+    /// suspect or lost, the listener gets that state first. Releasing the lock is not reported.
+    ///
+    /// The listener replaces any previous one. It runs on the library's callback thread and must
+    /// not block. Outside a callback, replacing the listener and releasing or dropping the lock
+    /// wait for a running listener to return, so do not hold a mutex that the listener needs.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Error::Closing`] if the client is closed, or [`Error::Forked`] after a fork.
+    pub fn on_change(&self, listener: impl Fn(Holding) + Send + Sync + 'static) -> Result<()> {
+        let path = join(self.recipe.client().chroot(), self.path()).into();
+        let known = RecipeStatus::Held { token: self.token(), path };
+        self.recipe.listen(Some(known), move |status| {
+            listener(match status {
+                RecipeStatus::Held { .. } => Holding::Held,
+                RecipeStatus::Suspect => Holding::Suspect,
+                _ => Holding::Lost,
+            });
+        })
     }
 
-    /// Removes the listener. Outside a callback, this waits for a running listener to return.
-    pub(super) fn stop_listening(&self) {
-        // After a fork, the mutexes may belong to a thread that no longer exists.
-        if self.client.check_same_process().is_ok() {
-            self.replace(None);
-        }
-    }
-
-    fn replace(&self, subscription: Option<LockSubscription>) {
-        let previous = std::mem::replace(&mut *self.subscription(), subscription);
-        if let Some(previous) = &previous {
-            self.client.unobserve(&previous.observer);
-        }
-        if !dispatch::in_callback() {
-            drop(self.running.lock());
-        }
-    }
-
-    /// Calls the listener if the state has changed since its last call.
-    fn report(&self) {
-        let _running = self.running.lock();
-        let holding = self.holding();
-        let listener = match &mut *self.subscription() {
-            Some(subscription) if subscription.reported != holding => {
-                subscription.reported = holding;
-                Arc::clone(&subscription.listener)
-            }
-            _ => return,
-        };
-        listener(holding);
-    }
-
-    /// Watches for the deletion of the znode. A change of its data only renews the watch.
-    fn watch_znode(self: &Arc<Self>) {
-        let monitor = Arc::clone(self);
-        let watcher = Watcher::new(move |event| match event {
-            WatchEvent::Node { kind: DELETED, .. } => monitor.on_deleted(),
-            WatchEvent::Node { .. } => monitor.watch_znode(),
-            WatchEvent::Session(_) => {}
-        });
-        let monitor = Arc::clone(self);
-        // Unlike `exists`, `get` does not leave a watch behind if the znode is gone.
-        let call = calls::get(&self.path, true);
-        self.client.start_background(call, Some(watcher), move |result| match result {
-            Err(Error::Server(Code::NO_NODE)) => monitor.on_deleted(),
-            Err(error) if is_request_lost(&error) => monitor.watch_znode(),
-            _ => {}
-        });
-    }
-
-    fn on_deleted(&self) {
-        self.is_deleted.store(true, Ordering::Release);
-        self.report();
-    }
-
-    fn subscription(&self) -> MutexGuard<'_, Option<LockSubscription>> {
-        self.subscription.lock().expect("no listener runs while the subscription is locked")
-    }
-}
-
-impl std::fmt::Debug for LockMonitor {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "HoldMonitor({:?})", self.holding())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::api::client::Settings;
-    use crate::api::driver::Driver;
-
-    #[test]
-    fn a_lock_is_watched_and_released_when_the_queue_is_full() {
-        for settings in [
-            Settings { pending_max: 1, ..Settings::new("127.0.0.1:1") },
-            Settings { queued_bytes_max: 1, ..Settings::new("127.0.0.1:1") },
-        ] {
-            // The driver never runs, so it does not connect and all requests stay queued.
-            let driver = Driver::open(settings).unwrap();
-            let client = driver.client();
-            client.start(calls::sync("/"), |_| ()).unwrap();
-            let node =
-                OwnContender { path: "/lock/a".into(), name: "a".into(), token: 1, session: 1 };
-
-            let _monitor = LockMonitor::start(client, &node);
-            assert_eq!(client.outstanding(), 2);
-            node.delete_later(client);
-            assert_eq!(client.outstanding(), 3);
-            let refused = client.start(calls::sync("/"), |_| ());
-            assert!(matches!(refused, Err(Error::Busy { .. })));
-        }
+    /// Releases the lock and waits for the server's confirmation.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the server refuses the delete, the session has ended, or the confirmation does not
+    /// arrive in time. After a timeout or [`Error::InCallback`], the delete continues in the
+    /// background.
+    pub fn release(self) -> Result<()> {
+        self.recipe.close()
     }
 }

@@ -1,7 +1,9 @@
-//! Common coordination patterns: locks, elections, queues, barriers, counters and a subtree cache.
+//! Common coordination patterns: locks, elections, registrations, queues, barriers, counters and a
+//! subtree cache.
 //!
-//! All recipes use blocking calls. Each type documents what happens when a process dies, a
-//! connection is lost or a session expires.
+//! A [`Contender`], a [`Registration`] and a [`Cache`] run in the background, which suits a
+//! long-running service. The other recipes use blocking calls. Each type documents what happens
+//! when a process dies, a connection is lost or a session expires.
 //!
 //! Each lock holder gets a *fencing token*, a number that increases with every new holder. A
 //! protected resource should remember the largest token that it has seen and reject smaller ones.
@@ -13,6 +15,7 @@ mod contender;
 mod holding;
 mod lock;
 mod election;
+mod registration;
 mod queue;
 mod barrier;
 mod counter;
@@ -21,14 +24,18 @@ mod cache;
 
 use std::time::Duration;
 
+#[doc(inline)]
+pub use crate::coordination::LockKind;
 pub use barrier::{Barrier, DoubleBarrier};
 pub use cache::Cache;
 pub use cache_state::{CacheEvent, CacheStatus, Cached};
+pub use contender::{Contender, ContenderState, Grant};
 pub use counter::Counter;
 pub use election::{Election, Leader};
-pub use holding::Holding;
-pub use lock::{Held, Lock, RwLock, Semaphore};
+pub use holding::{Held, Holding};
+pub use lock::{Lock, RwLock, Semaphore};
 pub use queue::{Claimed, Queue};
+pub use registration::{Registration, RegistrationState};
 
 /// A `wait` argument that waits without a time limit.
 pub const FOREVER: Option<Duration> = None;

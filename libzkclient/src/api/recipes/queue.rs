@@ -14,12 +14,13 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
-use super::contender::random_id;
 use super::waiting::{RetryDeadline, WatchWaiter, delete_later, ensure_znode, is_unanswered};
 use crate::api::calls::{self, Mode};
 use crate::api::client::Client;
 use crate::api::multi::{Outcome, Write, multi};
+use crate::coordination::lock_queue::format_id;
 use crate::error::{Error, Result};
+use crate::runtime::clock::random_id;
 
 /// A queue of small items, kept in persistent znodes, which outlive all sessions.
 ///
@@ -174,7 +175,7 @@ impl Queue {
     /// Returns the error of a failed request, such as [`Error::SessionExpired`], or `NO_AUTH` if
     /// the server denies the claim.
     pub fn claim(&self, wait: Option<Duration>) -> Result<Option<Claimed>> {
-        let claim_id = random_id();
+        let claim_id = format_id(random_id());
         let deadline = RetryDeadline::new(wait);
         let claimed = self.first_available(deadline, |path, claims| {
             self.try_claim(path, &claim_id, claims, deadline)

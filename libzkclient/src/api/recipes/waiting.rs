@@ -18,7 +18,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long to retry a step for which the caller gave no time limit.
 const STEP_LIMIT: Duration = Duration::from_secs(30);
 /// The time that requests get even if the wait is shorter, so that the first attempt can succeed.
-const FIRST_ATTEMPT_MIN: Duration = Duration::from_secs(1);
+pub(super) const FIRST_ATTEMPT_MIN: Duration = Duration::from_secs(1);
+/// How long a client that has timed out waits for the deletion of its znode. The deletion then
+/// continues in the background.
+pub(super) const CLEANUP_WAIT_MS: u64 = 1000;
 
 /// Returns whether a request or its reply was lost. This includes timeouts, which is how requests
 /// to an unresponsive server fail.

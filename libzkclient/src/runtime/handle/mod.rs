@@ -56,6 +56,12 @@ pub trait ApiFrontend: Send + Sync + Sized + 'static {
     /// A move to another server produces no state outcome, so this is the only sign of it.
     fn on_hang_up(&self) {}
 
+    /// Called at the end of each turn, under the same conditions as `deliver`. Returns the time by
+    /// which the frontend needs another turn.
+    fn on_turn(&self, _handle: &Handle<Self>) -> u64 {
+        u64::MAX
+    }
+
     /// Returns whether to defer writes because this thread is running one of the handle's
     /// callbacks. `Handle::flush` runs after each batch of callbacks and sends their requests
     /// together.
@@ -193,6 +199,14 @@ impl<K: ApiFrontend> Handle<K> {
         let result = change(now_ms(), &mut inner.session);
         self.request_turn(&mut inner, true);
         result
+    }
+
+    /// Changes the session's requests or watches. The caller arranges for the output to be written.
+    pub(crate) fn change_without_turn<R>(
+        &self,
+        change: impl FnOnce(u64, &mut Session<K::Done, K::Watcher>) -> R,
+    ) -> R {
+        change(now_ms(), &mut self.inner().session)
     }
 
     fn request_turn(&self, inner: &mut HandleState<K>, wake: bool) {
@@ -495,6 +509,7 @@ impl<K: ApiFrontend> ReactorTask for Handle<K> {
             }
             WakeReason::Token(step_result) => self.inner().on_sasl_step(turn.now_ms, *step_result),
         }
-        self.run_until_idle(turn)
+        let due_ms = self.run_until_idle(turn)?;
+        Some(due_ms.min(self.kind.on_turn(self)))
     }
 }
