@@ -12,5 +12,6 @@ mod fuzz_smoke;
 mod history;
 mod conventions;
 mod past_states;
+mod recipes;
 mod schedules;
 mod seeds;
