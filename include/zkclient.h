@@ -44,23 +44,26 @@
  *    6. Flags of a handle
  *    7. Operations of a multi
  *    8. Kinds of watches
- *    9. States of a lock
- *   10. Levels of the log
- *   11. Handles, structs and callbacks
- *   12. Error texts and the version
- *   13. Results
- *   14. Connecting and sessions
- *   15. The program's own event loop
- *   16. Completions and cancelling
- *   17. Znodes and their ACLs
- *   18. Identities and the members of the ensemble
- *   19. Several operations at once
- *   20. Persistent watches
- *   21. Locks, semaphores and elections
- *   22. Queues
- *   23. Counters and barriers
- *   24. Caches of a subtree
- *   25. Logging
+ *    9. States of locks, contenders, registrations and caches
+ *   10. Kinds of contenders
+ *   11. Levels of the log
+ *   12. Handles, structs and callbacks
+ *   13. Error texts and the version
+ *   14. Results
+ *   15. Connecting and sessions
+ *   16. The program's own event loop
+ *   17. Completions and cancelling
+ *   18. Znodes and their ACLs
+ *   19. Identities and the members of the ensemble
+ *   20. Several operations at once
+ *   21. Persistent watches
+ *   22. Locks, semaphores and elections
+ *   23. Queues
+ *   24. Counters and barriers
+ *   25. Locks and elections without blocking
+ *   26. Service registrations
+ *   27. Caches of a subtree
+ *   28. Logging
  *
  * Functions return 0 (ZKC_OK) or a negative result code. zkc_strerror describes each code, and
  * zkc_last_error explains the most recent failure. Session states (ZKC_STATE_*) are not result
@@ -76,8 +79,9 @@
  *   wait_ms of locks, elections,    does not wait       no limit    ZKC_NOTHING
  *     queues, barriers and caches
  *
- * For an unsigned timeout, -1 converts to the maximum value, which is effectively unlimited. A
- * recipe contacts the server even if wait_ms is 0, and call_timeout_ms applies to each request.
+ * For an unsigned timeout, -1 converts to the maximum value, which is effectively unlimited. If
+ * wait_ms is 0, a recipe makes one attempt within call_timeout_ms. Any other wait_ms covers the
+ * whole operation, even during an outage, but allows at least one second for the first attempt.
  *
  * Every pointer must be valid or NULL. If a required pointer is NULL, the function returns
  * ZKC_BAD_ARGUMENTS. Strings are NUL-terminated UTF-8, and data is passed as a pointer and a
@@ -385,21 +389,57 @@
 #define ZKC_WATCHES_RECURSIVE 5
 
 // ==========================================================================================
-// 9. States of a lock
+// 9. States of locks, contenders, registrations and caches
 // ==========================================================================================
 
 // The lock is held, as far as the client can tell.
 #define ZKC_HELD 1
 
 // The connection was lost. The lock is held until the session expires, which may already have
-// happened, so stop any work that must be exclusive.
+// happened, so stop any work that must be exclusive. A registration also has this state while its
+// znode is being created.
 #define ZKC_SUSPECT 2
 
-// The lock is no longer held, because the session ended or the lock's znode was deleted.
+// The lock is no longer held, because the session ended or the lock's znode was deleted. A
+// contender also has this state after the server has rejected one of its requests.
 #define ZKC_LOST 3
 
+// The contender is joining the queue or waiting in it.
+#define ZKC_WAITING 4
+
+// The registration's znode exists and belongs to this session.
+#define ZKC_REGISTERED 5
+
+// Another session owns the registration's path. The registration waits until the path is free.
+#define ZKC_CONFLICT 6
+
+// The registration has stopped for good, or the cache cannot read its subtree.
+#define ZKC_FAILED 7
+
+// The cache has loaded its subtree over the current connection.
+#define ZKC_CURRENT 8
+
+// The cache is disconnected or is loading its subtree.
+#define ZKC_STALE 9
+
 // ==========================================================================================
-// 10. Levels of the log
+// 10. Kinds of contenders
+// ==========================================================================================
+
+// An exclusive lock, or the leadership of an election.
+#define ZKC_LOCK_EXCLUSIVE 0
+
+// Shared access to a read-write lock.
+#define ZKC_LOCK_READ 1
+
+// Exclusive access to a read-write lock.
+#define ZKC_LOCK_WRITE 2
+
+// One permit of a semaphore.
+#define ZKC_LOCK_SEMAPHORE 3
+
+// ==========================================================================================
+// 11. Levels of the log
 // ==========================================================================================
 
 // Disables logging.
@@ -418,7 +458,7 @@
 #define ZKC_LOG_DEBUG 4
 
 // ==========================================================================================
-// 11. Handles, structs and callbacks
+// 12. Handles, structs and callbacks
 // ==========================================================================================
 
 // An in-memory copy of a subtree, which any thread may read.
@@ -431,12 +471,18 @@ typedef struct zkc_claim_t zkc_claim_t;
 // thread-safe, and every function rejects a handle that has been closed.
 typedef struct zkc_client_t zkc_client_t;
 
+// A place in the queue of a lock, semaphore or election. Free it with `zkc_contender_free`.
+typedef struct zkc_contender_t zkc_contender_t;
+
 // A participant in a double barrier. Free it with `zkc_double_barrier_free`.
 typedef struct zkc_double_barrier_t zkc_double_barrier_t;
 
 // An acquired lock, semaphore permit or leadership, which the caller owns. It is held until you
 // call `zkc_release` or the session ends.
 typedef struct zkc_held_t zkc_held_t;
+
+// An ephemeral znode that lists a service instance. Free it with `zkc_registration_free`.
+typedef struct zkc_registration_t zkc_registration_t;
 
 // The result of a call.
 //
@@ -664,6 +710,25 @@ typedef struct zkc_op_t {
 // the same thread as watchers.
 typedef void (*zkc_held_fn)(int32_t state, void *user_data);
 
+// The state of a contender, registration or cache. The struct and its strings are valid only
+// during the callback, and the strings are never NULL.
+typedef struct zkc_status_t {
+  // The state, such as `ZKC_HELD`.
+  int32_t state;
+  // The reason for `ZKC_LOST` or `ZKC_FAILED` as a result code, and otherwise `ZKC_OK`.
+  int32_t code;
+  // A description of that reason, or an empty string.
+  const char *message;
+  // The fencing token for `ZKC_HELD`, and otherwise 0.
+  int64_t token;
+  // The holder's znode for `ZKC_HELD`, and otherwise an empty string. See `zkc_held_path`.
+  const char *path;
+} zkc_status_t;
+
+// A callback that receives the new state of a contender, registration or cache. It runs on the
+// same thread as watchers.
+typedef void (*zkc_status_fn)(const struct zkc_status_t *status, void *user_data);
+
 // A callback for cache updates, which runs on the same thread as watchers. It receives
 // `ZKC_EVENT_CHANGED` or `ZKC_EVENT_DELETED` with the znode's path, or `ZKC_EVENT_SESSION` with an
 // empty path once the entire subtree has been loaded.
@@ -684,7 +749,7 @@ extern "C" {
 #endif // __cplusplus
 
 // ==========================================================================================
-// 12. Error texts and the version
+// 13. Error texts and the version
 // ==========================================================================================
 
 // Returns a static string that describes a result code. Accepts any value, and never returns NULL.
@@ -701,7 +766,7 @@ const char *zkc_version(void);
 const char *zkc_last_error(void);
 
 // ==========================================================================================
-// 13. Results
+// 14. Results
 // ==========================================================================================
 
 // Frees the result of a blocking call, or does nothing if `result` is NULL. Do not free a result
@@ -752,7 +817,7 @@ const struct zkc_result_t *zkc_result_item(const struct zkc_result_t *result,
                                            size_t index);
 
 // ==========================================================================================
-// 14. Connecting and sessions
+// 15. Connecting and sessions
 // ==========================================================================================
 
 // Initializes `options` with the defaults. Pass `sizeof(zkc_options_t)` as `size`.
@@ -832,7 +897,7 @@ int32_t zkc_stats(const struct zkc_client_t *client,
                   size_t size);
 
 // ==========================================================================================
-// 15. The program's own event loop
+// 16. The program's own event loop
 // ==========================================================================================
 
 // Retrieves the file descriptor that your event loop must poll for readability.
@@ -858,7 +923,7 @@ int32_t zkc_process(struct zkc_client_t *client,
                     uint64_t wait_ms);
 
 // ==========================================================================================
-// 16. Completions and cancelling
+// 17. Completions and cancelling
 // ==========================================================================================
 
 // Initializes `call` with the default options.
@@ -874,7 +939,7 @@ int32_t zkc_cancel(struct zkc_client_t *client,
                    uint64_t ticket);
 
 // ==========================================================================================
-// 17. Znodes and their ACLs
+// 18. Znodes and their ACLs
 // ==========================================================================================
 
 // Creates a znode. The result contains its path and stat.
@@ -976,7 +1041,7 @@ int32_t zkc_all_children_number(struct zkc_client_t *client,
                                 struct zkc_result_t **out);
 
 // ==========================================================================================
-// 18. Identities and the members of the ensemble
+// 19. Identities and the members of the ensemble
 // ==========================================================================================
 
 // Lists the session's authenticated identities. Read each scheme and ID with `zkc_result_acl`.
@@ -1015,7 +1080,7 @@ int32_t zkc_add_auth(struct zkc_client_t *client,
                      struct zkc_result_t **out);
 
 // ==========================================================================================
-// 19. Several operations at once
+// 20. Several operations at once
 // ==========================================================================================
 
 // Executes several operations atomically. Use `zkc_result_item` to read the result of each.
@@ -1037,7 +1102,7 @@ int32_t zkc_multi_read(struct zkc_client_t *client,
                        struct zkc_result_t **out);
 
 // ==========================================================================================
-// 20. Persistent watches
+// 21. Persistent watches
 // ==========================================================================================
 
 // Adds a persistent watch, whose callback you must set in `call`. Requires a server that is
@@ -1066,7 +1131,7 @@ int32_t zkc_check_watches(struct zkc_client_t *client,
                           struct zkc_result_t **out);
 
 // ==========================================================================================
-// 21. Locks, semaphores and elections
+// 22. Locks, semaphores and elections
 // ==========================================================================================
 
 // Acquires the exclusive lock at `path`. Clients get the lock in the order that they requested it.
@@ -1116,6 +1181,13 @@ int32_t zkc_leader(struct zkc_client_t *client,
 // Returns the fencing token, which increases with each new holder, or 0 if `held` is NULL.
 int64_t zkc_held_token(const struct zkc_held_t *held);
 
+// Returns the path of the holder's znode, which is valid until `held` is freed, or an empty string
+// if `held` is NULL.
+//
+// To write only while you hold the lock, begin a `zkc_multi` with a `ZKC_OP_CHECK` of this path
+// and version -1. That operation fails with `ZKC_NO_NODE` once the lock is gone.
+const char *zkc_held_path(const struct zkc_held_t *held);
+
 // Returns `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. A NULL pointer is reported as `ZKC_LOST`.
 int32_t zkc_held_state(const struct zkc_held_t *held);
 
@@ -1134,12 +1206,18 @@ int32_t zkc_held_on_change(const struct zkc_held_t *held,
                            void *user_data,
                            zkc_drop_fn drop);
 
-// Releases and frees `held`. It is freed even on failure, in which case the lock may remain held
-// until the session ends. Returns `ZKC_BAD_ARGUMENTS` if `held` is NULL.
+// Releases and frees `held`, and waits for the server's confirmation. It is freed even on failure.
+// After a timeout, the release continues in the background. Returns `ZKC_BAD_ARGUMENTS` if `held`
+// is NULL.
 int32_t zkc_release(struct zkc_held_t *held);
 
+// Releases and frees `held` like `zkc_release`, but never waits for a connection. Outside a
+// callback, a connected client waits up to three seconds for the confirmation. Does nothing if
+// `held` is NULL.
+void zkc_held_free(struct zkc_held_t *held);
+
 // ==========================================================================================
-// 22. Queues
+// 23. Queues
 // ==========================================================================================
 
 // Adds an item to a queue. `priority` ranges from 0 (taken first) to 999, and is usually 100.
@@ -1180,7 +1258,7 @@ int32_t zkc_claim_done(struct zkc_claim_t *claim);
 void zkc_claim_drop(struct zkc_claim_t *claim);
 
 // ==========================================================================================
-// 23. Counters and barriers
+// 24. Counters and barriers
 // ==========================================================================================
 
 // Adds `difference` to a counter and writes the new total to `value`, which may be NULL. Pass 0 to
@@ -1219,7 +1297,94 @@ int32_t zkc_double_barrier_leave(struct zkc_double_barrier_t *barrier,
 void zkc_double_barrier_free(struct zkc_double_barrier_t *barrier);
 
 // ==========================================================================================
-// 24. Caches of a subtree
+// 25. Locks and elections without blocking
+// ==========================================================================================
+
+// Joins the queue of the lock at `path`, and returns immediately. This works in callbacks and with
+// `ZKC_OPEN_LOOP`. Call `zkc_contender_on_change` next to learn when the lock is granted.
+//
+// `kind` is one of `ZKC_LOCK_*`. `permits` is the size of a semaphore, and must otherwise be 0.
+// `data` is stored in the contender's znode. In an election, it is the candidate's name.
+//
+// The contender waits through outages without a time limit. All contenders of a lock must be
+// allowed to read each other's znodes.
+int32_t zkc_contender_open(struct zkc_client_t *client,
+                           const char *path,
+                           int32_t kind,
+                           uint32_t permits,
+                           const void *data,
+                           size_t length,
+                           struct zkc_contender_t **out);
+
+// Calls `callback` with the current state, and then whenever the state changes. A state that ends
+// before the callback can run is skipped.
+//
+// Do exclusive work only in the state `ZKC_HELD`. The rules of `zkc_held_on_change` for threads
+// and for `user_data` apply, so the callback never runs after the contender is freed.
+int32_t zkc_contender_on_change(const struct zkc_contender_t *contender,
+                                zkc_status_fn callback,
+                                void *user_data,
+                                zkc_drop_fn drop);
+
+// Returns `ZKC_WAITING`, `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. NULL is reported as `ZKC_LOST`.
+int32_t zkc_contender_state(const struct zkc_contender_t *contender);
+
+// Joins the end of the queue with a new znode and token, if the state is `ZKC_LOST`. Call it once
+// your previous work has stopped. Repeated attempts slow down to one every two seconds.
+//
+// After a session expiry, this fails unless the handle uses `ZKC_OPEN_RECREATE`.
+int32_t zkc_contender_rejoin(const struct zkc_contender_t *contender);
+
+// Frees the contender like `zkc_contender_free`, but blocks until the server has confirmed the
+// deletion of its znode. The contender is freed even on failure.
+int32_t zkc_contender_release(struct zkc_contender_t *contender);
+
+// Frees the contender, and leaves the queue or releases the lock in the background. Does nothing
+// if `contender` is NULL.
+void zkc_contender_free(struct zkc_contender_t *contender);
+
+// ==========================================================================================
+// 26. Service registrations
+// ==========================================================================================
+
+// Starts keeping an ephemeral znode with `data` at `path`, and returns immediately. This works in
+// callbacks and with `ZKC_OPEN_LOOP`.
+//
+// The znode and its missing parents are created again if they are deleted. With
+// `ZKC_OPEN_RECREATE`, the same happens after a session expiry.
+int32_t zkc_registration_open(struct zkc_client_t *client,
+                              const char *path,
+                              const void *data,
+                              size_t length,
+                              struct zkc_registration_t **out);
+
+// Calls `callback` with the current state unless that is `ZKC_SUSPECT`, and then whenever the
+// state changes. The rules of `zkc_held_on_change` for threads and for `user_data` apply.
+int32_t zkc_registration_on_change(const struct zkc_registration_t *registration,
+                                   zkc_status_fn callback,
+                                   void *user_data,
+                                   zkc_drop_fn drop);
+
+// Returns `ZKC_REGISTERED`, `ZKC_SUSPECT`, `ZKC_CONFLICT` or `ZKC_FAILED`. NULL is reported as
+// `ZKC_FAILED`.
+int32_t zkc_registration_state(const struct zkc_registration_t *registration);
+
+// Changes the znode's data in the background. After an outage, only the latest value is written.
+// If the registration has failed, this returns the reason.
+int32_t zkc_registration_set_data(const struct zkc_registration_t *registration,
+                                  const void *data,
+                                  size_t length);
+
+// Frees the registration like `zkc_registration_free`, but blocks until the server has confirmed
+// the deletion of its znode. The registration is freed even on failure.
+int32_t zkc_registration_close(struct zkc_registration_t *registration);
+
+// Frees the registration, and deletes its znode in the background. Does nothing if `registration`
+// is NULL.
+void zkc_registration_free(struct zkc_registration_t *registration);
+
+// ==========================================================================================
+// 27. Caches of a subtree
 // ==========================================================================================
 
 // Starts caching the subtree at `path`. `told` is an optional callback for updates. `drop` frees
@@ -1231,6 +1396,18 @@ int32_t zkc_cache_open(struct zkc_client_t *client,
                        zkc_drop_fn drop,
                        struct zkc_cache_t **out);
 
+// Starts caching a subtree like `zkc_cache_open`, but returns without waiting for a server.
+//
+// `on_status` is an optional callback that receives `ZKC_CURRENT`, `ZKC_STALE` or `ZKC_FAILED`.
+// Both callbacks get `user_data`. Without `ZKC_OPEN_LOOP`, they can run before this call returns.
+int32_t zkc_cache_start(struct zkc_client_t *client,
+                        const char *path,
+                        zkc_cache_fn on_event,
+                        zkc_status_fn on_status,
+                        void *user_data,
+                        zkc_drop_fn drop,
+                        struct zkc_cache_t **out);
+
 // Waits until the cache has loaded the entire subtree over the current connection.
 // Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 int32_t zkc_cache_wait(const struct zkc_cache_t *cache, int64_t wait_ms);
@@ -1241,11 +1418,21 @@ int32_t zkc_cache_get(const struct zkc_cache_t *cache,
                       const char *path,
                       struct zkc_result_t **out);
 
+// Looks up the leader of the election at `path` like `zkc_leader`, but in a cache that contains
+// that path. Call it from the cache's callback to follow the leader. Returns `ZKC_NOTHING` if no
+// leader is known.
+int32_t zkc_cache_leader(const struct zkc_cache_t *cache,
+                         const char *path,
+                         struct zkc_result_t **out);
+
 // Frees a cache and removes its watch. Does nothing if `cache` is NULL.
+//
+// Its callbacks are never called afterward. Outside a callback, this waits for a running callback
+// to return, so do not hold a mutex that the callback needs.
 void zkc_cache_free(struct zkc_cache_t *cache);
 
 // ==========================================================================================
-// 25. Logging
+// 28. Logging
 // ==========================================================================================
 
 // Sets the log level and the log callback `told` for all handles in this process. A NULL callback
