@@ -120,6 +120,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.out_offset = 0;
         self.stream_bytes = 0;
         self.pending.clear();
+        self.exempt_count = self.waiting.iter().filter(|pending| pending.is_exempt).count();
         self.auth_pending.clear();
         self.probe_ms = u64::MAX;
     }

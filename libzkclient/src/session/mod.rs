@@ -296,6 +296,8 @@ pub struct Session<T, W> {
     canceled_count: usize,
     /// The number of bytes that the canceled requests still occupy in `queued`.
     canceled_bytes: usize,
+    /// The number of outstanding requests that do not count toward `pending_max`.
+    exempt_count: usize,
     auths: Vec<AuthEntry<T>>,
     /// The indices in `auths` of the unanswered auth requests, in the order in which they were
     /// sent.
@@ -353,6 +355,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             queued: Vec::new(),
             canceled_count: 0,
             canceled_bytes: 0,
+            exempt_count: 0,
             auths: Vec::new(),
             auth_pending: VecDeque::new(),
             watches: WatchRegistry::default(),

@@ -26,6 +26,8 @@ pub(super) struct PendingRequest<T, W> {
     pub(super) op: Op,
     /// The ticket number, or 0 for the session's internal requests.
     pub(super) seq: u64,
+    /// Whether the request is included in the session's `exempt_count`.
+    pub(super) is_exempt: bool,
     /// The offset of the frame in the connection's output stream. It is not meaningful while the
     /// request is waiting for a connection.
     pub(super) stream_offset: u64,
@@ -111,10 +113,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let seq = self.next_seq;
         self.next_seq += 1;
         self.counters.requests += 1;
+        let is_exempt = matches!(limits, QueueLimitPolicy::Exempt);
+        self.exempt_count += usize::from(is_exempt);
         let pending = PendingRequest {
             xid,
             op,
             seq,
+            is_exempt,
             stream_offset: self.stream_bytes,
             bytes: u32::try_from(bytes).expect("a frame is smaller than 2 GiB"),
             submitted_ms: now_ms,
@@ -144,7 +149,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     fn check_limits(&self) -> Result<(), Error> {
-        if self.outstanding() >= self.config.pending_max {
+        if self.outstanding() - self.exempt_count >= self.config.pending_max {
             return Err(Error::Busy { limit: "pending_max", max: self.config.pending_max });
         }
         let bytes = self.out.len() - self.out_offset + self.queued.len() - self.canceled_bytes;
@@ -180,6 +185,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
                 xid,
                 op,
                 seq: 0,
+                is_exempt: false,
                 stream_offset,
                 bytes,
                 submitted_ms: now_ms,
@@ -264,6 +270,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.canceled_count = 0;
         self.canceled_bytes = 0;
         for pending in std::mem::take(&mut self.waiting) {
+            self.exempt_count -= usize::from(pending.is_exempt);
             forget_deadline(&mut self.deadlines, &pending);
             if let Some(done) = pending.done {
                 self.outcomes.push(SessionOutcome::Failed { done, error: error(false) });
@@ -315,6 +322,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             let Some(done) = pending.done.take() else { return false };
             pending.watch = None;
             self.canceled_count += 1;
+            self.exempt_count -= usize::from(std::mem::take(&mut pending.is_exempt));
             self.canceled_bytes += pending.bytes as usize;
             forget_deadline(&mut self.deadlines, pending);
             let error = error(false, pending.submitted_ms);

@@ -160,6 +160,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
 
         let pending = self.pending.pop_front().expect("the queue was checked above");
+        self.exempt_count -= usize::from(pending.is_exempt);
         forget_deadline(&mut self.deadlines, &pending);
         if header.zxid.0 > 0 {
             self.identity.last_zxid = self.identity.last_zxid.max(header.zxid);

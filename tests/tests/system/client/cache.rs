@@ -62,7 +62,7 @@ fn a_drop_waits_for_the_listener_and_stops_the_load() {
 fn a_small_request_limit_stops_neither_a_load_nor_a_burst() {
     let server = fixture::server();
     let writer = settings(&server).connect().unwrap();
-    let client = Settings { pending_max: 100, ..settings(&server) }.connect().unwrap();
+    let client = Settings { pending_max: 1, ..settings(&server) }.connect().unwrap();
     add_children(&writer, 1000);
     let (cache, _) = open(&client, "/c");
     for count in [1001, 2001] {
