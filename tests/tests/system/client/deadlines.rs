@@ -1,4 +1,4 @@
-//! Tests queues, barriers and counters in an outage and with restricted permissions.
+//! Tests locks, queues, barriers and counters in an outage and with restricted permissions.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,14 +8,15 @@ use zk_tests::lossy::{LossyProxy, ProxyFault, for_each_message};
 use zk_tests::server::TestServer;
 use zk_tests::wait::{self, DEADLINE};
 use zkclient::calls::WatcherType;
-use zkclient::recipes::{Barrier, Counter, DoubleBarrier, FOREVER, NO_WAIT, Queue};
+use zkclient::recipes::{Barrier, Counter, DoubleBarrier, FOREVER, Lock, NO_WAIT, Queue};
 use zkclient::{Acl, Client, Code, Error, Result, Settings, perms};
 
 const SHORT_WAIT: Option<Duration> = Some(Duration::from_millis(1));
 
 type TimedOperation = fn(&Client, Option<Duration>) -> Result<bool>;
 
-const OPERATIONS: [TimedOperation; 5] = [
+const OPERATIONS: [TimedOperation; 6] = [
+    |client, wait| Ok(Lock::new(client, "/lock").acquire(wait)?.is_some()),
     |client, wait| Ok(Queue::new(client, "/take").take(wait)?.is_some()),
     |client, wait| Ok(Queue::new(client, "/claim").claim(wait)?.is_some()),
     |client, wait| Barrier::new(client, "/gate").wait(wait),

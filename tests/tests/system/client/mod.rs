@@ -9,4 +9,6 @@ mod lost_messages;
 mod options;
 mod recipes;
 mod secure;
+mod secured_server;
+mod services;
 mod subtrees;

@@ -1,69 +1,37 @@
 //! The recipes of the client library against a real server: their promises, and what becomes of
-//! them when a holder dies or the server goes away.
+//! them when a holder dies or the server goes away. The clients are ordinary users with TLS.
 
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::Duration;
 
-use zk_tests::fixture::{self, RawSession};
-use zk_tests::server::TestServer;
 use zk_tests::wait;
 use zk_tests::wait::DEADLINE;
-use zk_wire::connect::ConnectResponse;
-use zk_wire::{Code, Op};
+use zk_wire::Code;
+use zkclient::Error;
 use zkclient::calls::Mode;
 use zkclient::recipes::{
     Barrier, Cache, CacheEvent, Counter, DoubleBarrier, Election, Holding, Lock, Queue, RwLock,
     Semaphore,
 };
-use zkclient::{Client, Error, Settings};
+
+use super::secured_server::SecuredServer;
 
 const WAIT: Option<Duration> = Some(DEADLINE);
 const NOW: Option<Duration> = Some(Duration::ZERO);
 
-fn connect(server: &TestServer) -> Client {
-    let servers = server.address().to_string();
-    Client::connect(Settings { servers, ..Settings::default() }).expect("a session")
-}
-
-/// A client that replaces its session when it expires.
-fn recreating(server: &TestServer) -> Client {
-    let servers = server.address().to_string();
-    Client::connect(Settings { servers, recreate: true, ..Settings::default() }).expect("a session")
-}
-
-/// Ends the session of a client from outside, and waits until the client has a new one.
-fn expire(server: &TestServer, client: &Client) {
-    let identity = client.identity();
-    let old = ConnectResponse {
-        protocol_version: 0,
-        timeout_ms: 30_000,
-        session_id: identity.id,
-        password: identity.password,
-        read_only: Some(false),
-    };
-    // The client may take its session back before the close arrives.
-    wait::until("the session is replaced", || {
-        if let Some(mut second) = RawSession::reattach(server.address(), &old, 30_000) {
-            second.send(Op::CLOSE_SESSION, &[]);
-            while second.receive_or_end().is_some() {}
-        }
-        client.identity().id != identity.id && client.state().is_connected()
-    });
-}
-
 /// Goal: at most one of many holds the lock, tokens only grow, and every client gets it.
 #[test]
 fn one_holds_the_lock() {
-    let server = fixture::server();
+    let server = SecuredServer::start();
     let inside = AtomicUsize::new(0);
     let newest = AtomicI64::new(0);
     let rounds = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {
-                let client = connect(&server);
-                let lock = Lock::new(&client, "/locks/one");
+                let client = server.connect();
+                let lock = Lock::new(&client, "/app/locks/one");
                 for _ in 0..10 {
                     let held = lock.acquire(WAIT).unwrap().expect("in time");
                     assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0, "two are inside");
@@ -82,23 +50,23 @@ fn one_holds_the_lock() {
 
 #[test]
 fn a_lock_is_lost_with_its_znode_and_passed_on_with_its_session() {
-    let server = fixture::server();
-    let one = connect(&server);
-    let other = connect(&server);
-    let held = Lock::new(&one, "/l").acquire(WAIT).unwrap().unwrap();
-    let lock = Lock::new(&other, "/l");
+    let server = SecuredServer::start();
+    let one = server.connect();
+    let other = server.connect();
+    let held = Lock::new(&one, "/app/l").acquire(WAIT).unwrap().unwrap();
+    let lock = Lock::new(&other, "/app/l");
     assert!(lock.acquire(NOW).unwrap().is_none(), "it is taken");
-    assert_eq!(other.children("/l", false).unwrap().len(), 1, "who gave up has left the line");
+    assert_eq!(other.children("/app/l", false).unwrap().len(), 1, "who gave up has left the line");
     other.set(held.path(), Some(b"x"), -1).unwrap();
     assert_eq!(held.holding(), Holding::Held);
     other.delete(held.path(), -1).unwrap();
     wait::until("the loss is noticed", || held.holding() == Holding::Lost);
     let next = lock.acquire(NOW).unwrap().expect("it is free");
     assert!(next.token() > held.token());
-    let waiting = Lock::new(&one, "/l");
+    let waiting = Lock::new(&one, "/app/l");
     std::thread::scope(|scope| {
         let waiter = scope.spawn(move || waiting.acquire(WAIT).unwrap().is_some());
-        wait::until("two stand in line", || other.children("/l", false).unwrap().len() == 2);
+        wait::until("two stand in line", || other.children("/app/l", false).unwrap().len() == 2);
         other.close().unwrap();
         assert!(waiter.join().unwrap());
     });
@@ -107,17 +75,17 @@ fn a_lock_is_lost_with_its_znode_and_passed_on_with_its_session() {
 
 #[test]
 fn a_lock_outlives_a_restart_of_the_server() {
-    let mut server = fixture::server();
-    let client = connect(&server);
-    let held = Lock::new(&client, "/l").acquire(WAIT).unwrap().unwrap();
+    let mut server = SecuredServer::start();
+    let client = server.connect();
+    let held = Lock::new(&client, "/app/l").acquire(WAIT).unwrap().unwrap();
     let token = held.token();
-    server.kill();
+    server.process.kill();
     wait::until("the loss of the connection is noticed", || held.holding() == Holding::Suspect);
-    server.restart();
+    server.process.restart();
     wait::until("it is held again", || held.holding() == Holding::Held);
     assert_eq!(client.exists(held.path(), false).unwrap().czxid, token);
     held.release().unwrap();
-    assert_eq!(client.children("/l", false).unwrap().len(), 0);
+    assert_eq!(client.children("/app/l", false).unwrap().len(), 0);
 }
 
 /// Returns a listener, and the states that it is called with.
@@ -133,14 +101,14 @@ fn state_recorder() -> (impl Fn(Holding) + Send + Sync + 'static, Receiver<Holdi
 
 #[test]
 fn a_listener_follows_the_connection_and_the_znode() {
-    let mut server = fixture::server();
-    let client = connect(&server);
-    let held = Lock::new(&client, "/l").acquire(WAIT).unwrap().unwrap();
+    let mut server = SecuredServer::start();
+    let client = server.connect();
+    let held = Lock::new(&client, "/app/l").acquire(WAIT).unwrap().unwrap();
     let (listener, states) = state_recorder();
     held.on_change(listener).unwrap();
-    server.kill();
+    server.process.kill();
     assert_eq!(states.recv_timeout(DEADLINE), Ok(Holding::Suspect));
-    server.restart();
+    server.process.restart();
     assert_eq!(states.recv_timeout(DEADLINE), Ok(Holding::Held));
     client.set(held.path(), Some(b"x"), -1).unwrap();
     client.delete(held.path(), -1).unwrap();
@@ -156,10 +124,10 @@ fn a_listener_follows_the_connection_and_the_znode() {
 
 #[test]
 fn a_listener_gets_the_end_of_the_session_but_not_a_release() {
-    let server = fixture::server();
-    let client = recreating(&server);
+    let server = SecuredServer::start();
+    let client = server.recreating();
     let lead = || {
-        let leader = Election::new(&client, "/e").campaign(b"me", WAIT).unwrap().unwrap();
+        let leader = Election::new(&client, "/app/e").campaign(b"me", WAIT).unwrap().unwrap();
         let (listener, states) = state_recorder();
         leader.on_change(listener).unwrap();
         (leader, states)
@@ -169,7 +137,7 @@ fn a_listener_gets_the_end_of_the_session_but_not_a_release() {
     assert_eq!(states.try_recv(), Err(TryRecvError::Disconnected));
 
     let (_expired, states) = lead();
-    expire(&server, &client);
+    server.expire(&client);
     while states.recv_timeout(DEADLINE).unwrap() != Holding::Lost {}
 
     let (leader, states) = lead();
@@ -180,9 +148,9 @@ fn a_listener_gets_the_end_of_the_session_but_not_a_release() {
 
 #[test]
 fn a_listener_is_warned_when_the_client_moves_to_an_unreachable_server() {
-    let server = fixture::server();
-    let client = connect(&server);
-    let held = Lock::new(&client, "/l").acquire(WAIT).unwrap().unwrap();
+    let server = SecuredServer::start();
+    let client = server.connect();
+    let held = Lock::new(&client, "/app/l").acquire(WAIT).unwrap().unwrap();
     let (listener, states) = state_recorder();
     held.on_change(listener).unwrap();
     // Callbacks run in order, so this completion follows the listener's initial check.
@@ -191,15 +159,15 @@ fn a_listener_is_warned_when_the_client_moves_to_an_unreachable_server() {
     synced.recv_timeout(DEADLINE).unwrap().unwrap();
     client.set_servers(&zk_tests::ports::free_address().to_string()).unwrap();
     assert_eq!(states.recv_timeout(DEADLINE), Ok(Holding::Suspect));
-    client.set_servers(&server.address().to_string()).unwrap();
+    client.set_servers(&server.settings().servers).unwrap();
     assert_eq!(states.recv_timeout(DEADLINE), Ok(Holding::Held));
 }
 
 #[test]
 fn a_listener_may_drop_its_own_lock() {
-    let server = fixture::server();
-    let client = connect(&server);
-    let held = Lock::new(&client, "/l").acquire(WAIT).unwrap().unwrap();
+    let server = SecuredServer::start();
+    let client = server.connect();
+    let held = Lock::new(&client, "/app/l").acquire(WAIT).unwrap().unwrap();
     let path = held.path().to_owned();
     let slot = std::sync::Arc::new(std::sync::Mutex::new(None));
     let listeners_slot = slot.clone();
@@ -216,14 +184,14 @@ fn a_listener_may_drop_its_own_lock() {
 
 #[test]
 fn readers_share_and_writers_do_not() {
-    let server = fixture::server();
-    let client = connect(&server);
-    let lock = RwLock::new(&client, "/rw");
+    let server = SecuredServer::start();
+    let client = server.connect();
+    let lock = RwLock::new(&client, "/app/rw");
     let readers = [lock.read(NOW).unwrap().unwrap(), lock.read(NOW).unwrap().unwrap()];
     assert!(lock.write(NOW).unwrap().is_none());
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| lock.write(WAIT).unwrap().unwrap());
-        wait::until("the writer waits", || client.children("/rw", false).unwrap().len() == 3);
+        wait::until("the writer waits", || client.children("/app/rw", false).unwrap().len() == 3);
         assert!(lock.read(NOW).unwrap().is_none(), "a reader does not pass a writer that waits");
         readers.into_iter().for_each(|reader| reader.release().unwrap());
         let writer = writer.join().unwrap();
@@ -235,16 +203,16 @@ fn readers_share_and_writers_do_not() {
 
 #[test]
 fn a_semaphore_has_so_many_permits() {
-    let server = fixture::server();
-    let client = connect(&server);
-    assert!(matches!(Semaphore::new(&client, "/s", 0), Err(Error::BadArgument { .. })));
-    let semaphore = Semaphore::new(&client, "/s", 2).unwrap();
+    let server = SecuredServer::start();
+    let client = server.connect();
+    assert!(matches!(Semaphore::new(&client, "/app/s", 0), Err(Error::BadArgument { .. })));
+    let semaphore = Semaphore::new(&client, "/app/s", 2).unwrap();
     let one = semaphore.acquire(NOW).unwrap().unwrap();
     let _other = semaphore.acquire(NOW).unwrap().unwrap();
     assert!(semaphore.acquire(NOW).unwrap().is_none());
     std::thread::scope(|scope| {
         let waiter = scope.spawn(|| semaphore.acquire(WAIT).unwrap().is_some());
-        wait::until("three stand in line", || client.children("/s", false).unwrap().len() == 3);
+        wait::until("three stand in line", || client.children("/app/s", false).unwrap().len() == 3);
         one.release().unwrap();
         assert!(waiter.join().unwrap());
     });
@@ -252,14 +220,14 @@ fn a_semaphore_has_so_many_permits() {
 
 #[test]
 fn a_leader_is_followed_by_the_next_candidate() {
-    let server = fixture::server();
-    let one = connect(&server);
-    let other = connect(&server);
-    let election = Election::new(&one, "/e");
+    let server = SecuredServer::start();
+    let one = server.connect();
+    let other = server.connect();
+    let election = Election::new(&one, "/app/e");
     assert_eq!(election.leader().unwrap(), None);
     let first = election.campaign(b"one", WAIT).unwrap().unwrap();
     assert_eq!(election.leader().unwrap(), Some((b"one".to_vec(), first.term())));
-    let second = Election::new(&other, "/e");
+    let second = Election::new(&other, "/app/e");
     std::thread::scope(|scope| {
         let candidate = scope.spawn(move || second.campaign(b"other", WAIT).unwrap().unwrap());
         wait::until("both stand", || election.candidates(9).unwrap().len() == 2);
@@ -273,9 +241,9 @@ fn a_leader_is_followed_by_the_next_candidate() {
 
 #[test]
 fn items_leave_a_queue_in_order_and_once() {
-    let server = fixture::server();
-    let client = connect(&server);
-    let queue = Queue::new(&client, "/jobs/queue");
+    let server = SecuredServer::start();
+    let client = server.connect();
+    let queue = Queue::new(&client, "/app/jobs/queue");
     assert!(queue.take(NOW).unwrap().is_none() && queue.is_empty().unwrap());
     for number in 0..50u8 {
         queue.put(&[number]).unwrap();
@@ -290,8 +258,8 @@ fn items_leave_a_queue_in_order_and_once() {
             let server = &server;
             let send = send.clone();
             scope.spawn(move || {
-                let client = connect(server);
-                let queue = Queue::new(&client, "/jobs/queue");
+                let client = server.connect();
+                let queue = Queue::new(&client, "/app/jobs/queue");
                 while let Some(item) = queue.take(NOW).unwrap() {
                     send.send(item).unwrap();
                 }
@@ -312,11 +280,11 @@ fn items_leave_a_queue_in_order_and_once() {
 
 #[test]
 fn a_claim_ends_with_its_session_and_the_item_stays() {
-    let server = fixture::server();
-    let one = connect(&server);
-    let other = connect(&server);
-    let first = Queue::new(&one, "/q");
-    let second = Queue::new(&other, "/q");
+    let server = SecuredServer::start();
+    let one = server.connect();
+    let other = server.connect();
+    let first = Queue::new(&one, "/app/q");
+    let second = Queue::new(&other, "/app/q");
     first.put(b"x").unwrap();
     let claimed = first.claim(NOW).unwrap().unwrap();
     assert!(second.claim(NOW).unwrap().is_none(), "it is claimed");
@@ -338,21 +306,21 @@ fn a_claim_ends_with_its_session_and_the_item_stays() {
 /// Method: the claims go with the session, or are deleted as an operator would delete them.
 #[test]
 fn a_lost_claim_leaves_the_next_claim_alone() {
-    let server = fixture::server();
-    let one = recreating(&server);
-    let other = connect(&server);
-    let first = Queue::new(&one, "/q");
-    let second = Queue::new(&other, "/q");
+    let server = SecuredServer::start();
+    let one = server.recreating();
+    let other = server.connect();
+    let first = Queue::new(&one, "/app/q");
+    let second = Queue::new(&other, "/app/q");
     for by_expiry in [true, false] {
         first.put(b"x").unwrap();
         first.put(b"y").unwrap();
         let [finished, dropped] = [(); 2].map(|()| first.claim(NOW).unwrap().unwrap());
         if by_expiry {
-            expire(&server, &one);
+            server.expire(&one);
         } else {
-            let names = other.children("/q", false).unwrap();
+            let names = other.children("/app/q", false).unwrap();
             for name in names.iter().filter(|name| name.starts_with("entry-")) {
-                other.delete(&format!("/q/claims/{name}"), -1).unwrap();
+                other.delete(&format!("/app/q/claims/{name}"), -1).unwrap();
             }
         }
         let next = [(); 2].map(|()| second.claim(WAIT).unwrap().unwrap());
@@ -361,15 +329,19 @@ fn a_lost_claim_leaves_the_next_claim_alone() {
         assert_eq!(first.len().unwrap(), 2);
         assert!(first.claim(NOW).unwrap().is_none(), "both are still claimed");
         next.into_iter().for_each(|claimed| claimed.done().unwrap());
-        assert_eq!(other.all_children_number("/q").unwrap(), 1, "only the folder of claims stays");
+        assert_eq!(
+            other.all_children_number("/app/q").unwrap(),
+            1,
+            "only the folder of claims stays"
+        );
     }
 }
 
 #[test]
 fn barriers_hold_until_they_are_removed_or_enough_have_come() {
-    let server = fixture::server();
-    let client = connect(&server);
-    let barrier = Barrier::new(&client, "/gates/one");
+    let server = SecuredServer::start();
+    let client = server.connect();
+    let barrier = Barrier::new(&client, "/app/gates/one");
     assert!(barrier.wait(NOW).unwrap());
     barrier.set().unwrap();
     assert!(!barrier.wait(Some(Duration::from_millis(20))).unwrap());
@@ -378,14 +350,14 @@ fn barriers_hold_until_they_are_removed_or_enough_have_come() {
         barrier.remove().unwrap();
         assert!(waiter.join().unwrap());
     });
-    let alone = DoubleBarrier::new(&client, "/gates/two", 3).unwrap();
+    let alone = DoubleBarrier::new(&client, "/app/gates/two", 3).unwrap();
     assert!(!alone.enter(Some(Duration::from_millis(50))).unwrap(), "two are missing");
     let inside = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         for _ in 0..3 {
             scope.spawn(|| {
-                let client = connect(&server);
-                let barrier = DoubleBarrier::new(&client, "/gates/two", 3).unwrap();
+                let client = server.connect();
+                let barrier = DoubleBarrier::new(&client, "/app/gates/two", 3).unwrap();
                 inside.fetch_add(1, Ordering::SeqCst);
                 assert!(barrier.enter(WAIT).unwrap());
                 assert_eq!(inside.load(Ordering::SeqCst), 3, "all came before one went in");
@@ -397,15 +369,15 @@ fn barriers_hold_until_they_are_removed_or_enough_have_come() {
 
 #[test]
 fn a_counter_loses_nothing() {
-    let server = fixture::server();
-    let client = connect(&server);
-    let counter = Counter::new(&client, "/counters/c");
+    let server = SecuredServer::start();
+    let client = server.connect();
+    let counter = Counter::new(&client, "/app/counters/c");
     assert_eq!(counter.get().unwrap(), 0);
     std::thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {
-                let client = connect(&server);
-                let counter = Counter::new(&client, "/counters/c");
+                let client = server.connect();
+                let counter = Counter::new(&client, "/app/counters/c");
                 for _ in 0..25 {
                     counter.add(2).unwrap();
                 }
@@ -416,67 +388,70 @@ fn a_counter_loses_nothing() {
     assert!(!counter.compare_and_set(1, 2).unwrap());
     assert!(counter.compare_and_set(200, i64::MAX).unwrap());
     assert!(matches!(counter.add(1), Err(Error::BadArgument { .. })));
-    client.set("/counters/c", Some(b"many"), -1).unwrap();
+    client.set("/app/counters/c", Some(b"many"), -1).unwrap();
     assert!(matches!(counter.get(), Err(Error::BadArgument { .. })));
 }
 
 /// Goal: the copy is the subtree, before and after a lost connection, whatever changed meanwhile.
 #[test]
 fn a_cache_follows_its_subtree() {
-    let mut server = fixture::server();
-    let client = connect(&server);
-    let writer = connect(&server);
-    writer.create("/c", b"root", Mode::Persistent).unwrap();
-    writer.create("/c/a", b"1", Mode::Persistent).unwrap();
-    writer.create("/d", b"", Mode::Persistent).unwrap();
+    let mut server = SecuredServer::start();
+    let client = server.connect();
+    let writer = server.connect();
+    writer.create("/app/c", b"root", Mode::Persistent).unwrap();
+    writer.create("/app/c/a", b"1", Mode::Persistent).unwrap();
+    writer.create("/app/d", b"", Mode::Persistent).unwrap();
     let (send, told) = channel();
-    let cache = Cache::with_listener(&client, "/c", move |event| {
+    let cache = Cache::with_listener(&client, "/app/c", move |event| {
         let _ = send.send(event.clone());
     })
     .unwrap();
     assert!(cache.wait_ready(DEADLINE).unwrap());
-    assert_eq!(cache.paths(), ["/c", "/c/a"]);
-    writer.set("/c/a", Some(b"2"), -1).unwrap();
-    writer.create("/c/b", b"", Mode::Persistent).unwrap();
-    writer.create("/c/b/deep", b"x", Mode::Persistent).unwrap();
+    assert_eq!(cache.paths(), ["/app/c", "/app/c/a"]);
+    writer.set("/app/c/a", Some(b"2"), -1).unwrap();
+    writer.create("/app/c/b", b"", Mode::Persistent).unwrap();
+    writer.create("/app/c/b/deep", b"x", Mode::Persistent).unwrap();
     let data = |path: &str| cache.get(path).and_then(|cached| cached.data).map(|d| d.to_vec());
     wait::until("changes arrive", || {
-        data("/c/b/deep").is_some() && data("/c/a") == Some(b"2".into())
+        data("/app/c/b/deep").is_some() && data("/app/c/a") == Some(b"2".into())
     });
-    assert_eq!(cache.children("/c"), ["a", "b"]);
-    server.kill();
+    assert_eq!(cache.children("/app/c"), ["a", "b"]);
+    server.process.kill();
     wait::until("the loss is noticed", || !cache.is_current());
-    server.restart();
+    server.process.restart();
     // Either client may reconnect first, so the change may come before the cache is back.
-    wait::until("the writer is back", || writer.delete("/c/a", -1).is_ok());
+    wait::until("the writer is back", || writer.delete("/app/c/a", -1).is_ok());
     assert!(cache.wait_ready(DEADLINE).unwrap());
-    wait::until("what went is gone", || cache.get("/c/a").is_none());
-    assert_eq!(cache.paths(), ["/c", "/c/b", "/c/b/deep"]);
+    wait::until("what went is gone", || cache.get("/app/c/a").is_none());
+    assert_eq!(cache.paths(), ["/app/c", "/app/c/b", "/app/c/b/deep"]);
     // The listener is called after the change itself, which may come before or after the second
     // reading.
     let mut events = Vec::new();
     wait::until("both readings and the removal are told", || {
         events.extend(told.try_iter());
         events.iter().filter(|event| **event == CacheEvent::Ready).count() >= 2
-            && events.contains(&CacheEvent::Removed("/c/a".to_owned()))
+            && events.contains(&CacheEvent::Removed("/app/c/a".to_owned()))
     });
     drop(cache);
     let watch = zkclient::calls::WatcherType::PersistentRecursive;
     wait::until("the watch is removed", || {
-        client.check_watches("/c", watch).is_err_and(|error| error.code() == Code::NO_WATCHER)
+        client.check_watches("/app/c", watch).is_err_and(|error| error.code() == Code::NO_WATCHER)
     });
 }
 
 #[test]
 fn a_cache_is_ready_again_on_a_new_session() {
-    let server = fixture::server();
-    let client = recreating(&server);
+    let server = SecuredServer::start();
+    let client = server.recreating();
     let (send, told) = channel();
-    let cache = Cache::with_listener(&client, "/c", move |event| drop(send.send(event.clone())));
+    let cache =
+        Cache::with_listener(&client, "/app/c", move |event| drop(send.send(event.clone())));
     let cache = cache.unwrap();
     assert_eq!(told.recv_timeout(DEADLINE), Ok(CacheEvent::Ready));
-    expire(&server, &client);
-    client.create("/c", b"new", Mode::Persistent).unwrap();
-    wait::until("it follows the new session", || cache.get("/c").is_some() && cache.is_current());
+    server.expire(&client);
+    client.create("/app/c", b"new", Mode::Persistent).unwrap();
+    wait::until("it follows the new session", || {
+        cache.get("/app/c").is_some() && cache.is_current()
+    });
     assert_eq!(cache.wait_ready(DEADLINE), Ok(true));
 }
