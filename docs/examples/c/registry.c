@@ -1,52 +1,56 @@
-/* A service registry: each instance is an ephemeral znode, and a watcher sees the changes.
+/* A service registry: each instance sees the others, and is listed again after a session expiry.
  *
  *   cc registry.c $(pkg-config --cflags --libs zkclient) && ./a.out localhost:2181 10.0.0.7:80
  */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <zkclient.h>
 
-static void changed(const zkc_event_t *event, void *data) {
+#define REGISTRY "/examples/registry"
+
+static void check(int32_t code) {
+  if (code == ZKC_OK) return;
+  fprintf(stderr, "registry: %s\n", zkc_last_error());
+  exit(1);
+}
+
+/* Both listeners run on the library's callback thread. */
+static void print_status(const zkc_status_t *status, void *data) {
   (void)data;
-  if (event->kind == ZKC_EVENT_CHILDREN) printf("instances have changed\n");
+  if (status->state == ZKC_REGISTERED) puts("registered");
+  if (status->state == ZKC_CONFLICT) puts("waiting for another instance with this address");
+  if (status->state == ZKC_FAILED) fprintf(stderr, "registry: %s\n", status->message);
+}
+
+static void print_instance(int32_t kind, const char *path, void *data) {
+  (void)data;
+  if (kind == ZKC_EVENT_SESSION || strcmp(path, REGISTRY) == 0) return;
+  printf("%s is %s\n", path, kind == ZKC_EVENT_DELETED ? "down" : "up");
 }
 
 int main(int argc, char **argv) {
-  const char *address = argc > 2 ? argv[2] : "127.0.0.1:8080";
+  char path[512];
   zkc_options_t options;
-  zkc_call_t call;
-  zkc_client_t *client = NULL;
-  zkc_result_t *instances = NULL;
-  int code;
+  zkc_client_t *client;
+  zkc_registration_t *registration;
+  zkc_cache_t *instances;
 
+  setvbuf(stdout, NULL, _IOLBF, 0);
+  snprintf(path, sizeof path, REGISTRY "/%s", argc > 2 ? argv[2] : "127.0.0.1:8080");
   zkc_options_init(&options, sizeof options);
   options.servers = argc > 1 ? argv[1] : "localhost:2181";
-  if ((code = zkc_connect(&options, &client)) != ZKC_OK) {
-    fprintf(stderr, "%s\n", zkc_last_error());
-    return 1;
-  }
-  zkc_call_init(&call, sizeof call);
-  call.watcher = changed;
-  code = zkc_create(client, "/examples-services", NULL, 0, NULL, 0, ZKC_PERSISTENT, 0, NULL, NULL);
-  if (code == ZKC_NODE_EXISTS) code = ZKC_OK;
-  if (code == ZKC_OK) code = zkc_children(client, "/examples-services", &call, NULL);
-  if (code == ZKC_OK) {
-    /* The znode is deleted when this process ends. */
-    code = zkc_create(client, "/examples-services/web-", address, strlen(address), NULL, 0,
-                      ZKC_EPHEMERAL_SEQUENTIAL, 0, NULL, NULL);
-  }
-  if (code == ZKC_OK &&
-      (code = zkc_children(client, "/examples-services", NULL, &instances)) == ZKC_OK) {
-    for (size_t i = 0; i < zkc_result_count(instances); i++) {
-      printf("instance %s\n", zkc_result_string(instances, i));
-    }
-    zkc_result_free(instances);
-  }
+  options.flags = ZKC_OPEN_RECREATE;
+  check(zkc_connect(&options, &client));
+  puts("press Enter to stop");
+  check(zkc_registration_open(client, path, NULL, 0, &registration));
+  check(zkc_registration_on_change(registration, print_status, NULL, NULL));
+  check(zkc_cache_start(client, REGISTRY, print_instance, print_status, NULL, NULL, &instances));
+
+  getchar();
+  zkc_cache_free(instances);
+  zkc_registration_free(registration);
   zkc_close(client);
-  if (code != ZKC_OK) {
-    fprintf(stderr, "registry: %s\n", zkc_last_error());
-    return 1;
-  }
   puts("done");
   return 0;
 }

@@ -1,32 +1,50 @@
-//! Leader election: the first candidate leads until it resigns or dies.
+//! Leader election: candidates lead one at a time, and rejoin after a session expiry.
 //!
-//!     cargo run -p zkclient --example election -- localhost:2181
+//!     cargo run -p zkclient --example election -- localhost:2181 my-name
 
 use std::process::ExitCode;
+use std::sync::Arc;
 
-use zkclient::recipes::{Election, FOREVER, Holding};
-use zkclient::{Client, Result};
+use zkclient::recipes::{Contender, ContenderState, LockKind};
+use zkclient::{Client, Result, Settings};
 
-pub fn run(servers: &str) -> Result<()> {
-    let client = Client::connect_to(servers)?;
-    let election = Election::new(&client, "/examples/election");
-    if let Some((name, term)) = election.leader()? {
-        println!("waiting for {}, the leader of term {term}", String::from_utf8_lossy(&name));
-    }
-    let name = format!("process {}", std::process::id());
-    if let Some(leader) = election.campaign(name.as_bytes(), FOREVER)? {
-        // A leader checks before each piece of work that it still leads.
-        if leader.holding() == Holding::Held {
-            println!("{name} leads in term {}", leader.term());
+const ELECTION: &str = "/examples/election";
+
+/// Takes part in the election until `serve` returns.
+pub fn run(servers: &str, name: &str, serve: impl FnOnce()) -> Result<()> {
+    let settings = Settings { servers: servers.to_owned(), recreate: true, ..Settings::default() };
+    let client = Client::connect(settings)?;
+    let contender =
+        Arc::new(Contender::open(&client, ELECTION, LockKind::Exclusive, name.as_bytes())?);
+    // The contender owns its listener, so a strong reference would keep both alive forever.
+    let weak_contender = Arc::downgrade(&contender);
+    contender.on_change(move |state| {
+        match &state {
+            ContenderState::Held(grant) => println!("leading in term {}", grant.token()),
+            // Stop the leader's work here.
+            _ => println!("not leading"),
         }
-        leader.resign()?;
-    }
+        if let (ContenderState::Lost(reason), Some(contender)) = (state, weak_contender.upgrade()) {
+            eprintln!("rejoining: {reason}");
+            if let Err(error) = contender.rejoin() {
+                eprintln!("election: {error}");
+            }
+        }
+    })?;
+
+    serve();
+    drop(contender);
     client.close()
 }
 
 fn main() -> ExitCode {
     let servers = std::env::args().nth(1).unwrap_or_else(|| "localhost:2181".to_owned());
-    match run(&servers) {
+    let name = std::env::args().nth(2).unwrap_or_else(|| "one".to_owned());
+    let wait_for_enter = || {
+        println!("press Enter to stop");
+        std::io::stdin().lines().next();
+    };
+    match run(&servers, &name, wait_for_enter) {
         Ok(()) => {
             println!("done");
             ExitCode::SUCCESS

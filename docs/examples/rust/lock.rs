@@ -6,16 +6,21 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use zkclient::multi::Write;
 use zkclient::recipes::Lock;
-use zkclient::{Client, Result};
+use zkclient::{ANY_VERSION, Client, Result};
 
 pub fn run(servers: &str) -> Result<()> {
     let client = Client::connect_to(servers)?;
+    client.create_all("/examples/report")?;
     let lock = Lock::new(&client, "/examples/lock");
     match lock.acquire(Some(Duration::from_secs(30)))? {
         Some(held) => {
             // Send the token with each request, so that the resource can reject former holders.
             println!("held, token {}", held.token());
+            // The check makes the server reject the write if the lock has been lost.
+            let write = Write::Set("/examples/report", Some(b"ready"), ANY_VERSION);
+            client.multi(&[held.check(), write])?;
             held.release()?;
         }
         None => println!("the lock is still taken after 30 s"),

@@ -1,38 +1,40 @@
-//! A service registry: each instance is an ephemeral znode, and a watcher sees the changes.
+//! A service registry: each instance sees the others, and is listed again after a session expiry.
 //!
-//!     cargo run -p zkclient --example registry -- localhost:2181
+//!     cargo run -p zkclient --example registry -- localhost:2181 10.0.0.7:80
 
 use std::process::ExitCode;
 
-use zkclient::{AddWatchMode, Client, Code, Error, EventKind, Mode, Result, Watcher};
+use zkclient::recipes::{Cache, CacheEvent, Registration};
+use zkclient::{Client, Result, Settings};
 
-const SERVICES: &str = "/examples-services";
+const REGISTRY: &str = "/examples/registry";
 
-pub fn run(servers: &str) -> Result<()> {
-    let client = Client::connect_to(servers)?;
-    client.create_all(SERVICES)?;
-    let watcher = Watcher::new(|event| {
-        if event.kind() == EventKind::ChildrenChanged {
-            println!("instances have changed");
-        }
-    });
-    client.watch(SERVICES, AddWatchMode::Persistent, watcher)?;
-    // The znode is deleted when this session ends.
-    client.create(&format!("{SERVICES}/web-"), b"127.0.0.1:8080", Mode::EphemeralSequential)?;
-    for name in client.list(SERVICES)? {
-        match client.read(&format!("{SERVICES}/{name}")) {
-            Ok(address) => println!("{name} at {}", String::from_utf8_lossy(&address)),
-            // The instance stopped after the children were listed.
-            Err(Error::Server(Code::NO_NODE)) => {}
-            Err(error) => return Err(error),
-        }
-    }
+/// Keeps `address` registered until `serve` returns.
+pub fn run(servers: &str, address: &str, serve: impl FnOnce()) -> Result<()> {
+    let settings = Settings { servers: servers.to_owned(), recreate: true, ..Settings::default() };
+    let client = Client::connect(settings)?;
+    let registration = Registration::open(&client, &format!("{REGISTRY}/{address}"), b"")?;
+    registration.on_change(|state| println!("registration: {state:?}"))?;
+    let instances = Cache::with_listener(&client, REGISTRY, |event| match event {
+        CacheEvent::Changed(path, _) if path != REGISTRY => println!("{path} is up"),
+        CacheEvent::Removed(path) if path != REGISTRY => println!("{path} is down"),
+        _ => {}
+    })?;
+
+    serve();
+    drop(instances);
+    drop(registration);
     client.close()
 }
 
 fn main() -> ExitCode {
     let servers = std::env::args().nth(1).unwrap_or_else(|| "localhost:2181".to_owned());
-    match run(&servers) {
+    let address = std::env::args().nth(2).unwrap_or_else(|| "127.0.0.1:8080".to_owned());
+    let wait_for_enter = || {
+        println!("press Enter to stop");
+        std::io::stdin().lines().next();
+    };
+    match run(&servers, &address, wait_for_enter) {
         Ok(()) => {
             println!("done");
             ExitCode::SUCCESS

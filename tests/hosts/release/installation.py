@@ -19,7 +19,7 @@ COMMAND_TIMEOUT_S = 300
 
 def run(*command: str | Path) -> str:
     """Returns the output of a command, which must succeed."""
-    result = subprocess.run(command, capture_output=True, text=True, timeout=COMMAND_TIMEOUT_S)
+    result = subprocess.run(command, input="", capture_output=True, text=True, timeout=COMMAND_TIMEOUT_S)
     assert result.returncode == 0, f"{command} exited with {result.returncode}:\n{result.stdout}{result.stderr}"
     return result.stdout
 

@@ -15,21 +15,52 @@ mod queue;
 #[path = "../../../../docs/examples/rust/registry.rs"]
 mod registry;
 
-use zk_tests::fixture;
+use std::process::Command;
+
+use zk_tests::ports::free_address;
+use zk_tests::program::{self, zkctl_binary};
+use zk_tests::{fixture, wait};
 use zkclient::Client;
 
 #[test]
 fn each_example_runs_twice() {
     let server = fixture::server();
     let servers = server.address().to_string();
-    for run in [lock::run, queue::run, election::run, config::run, registry::run] {
+    for run in [lock::run, queue::run, config::run] {
         assert_eq!([run(&servers), run(&servers)], [Ok(()), Ok(())]);
     }
     let client = Client::connect_to(&servers).unwrap();
     assert_eq!(client.read("/examples-config/color").unwrap(), b"blue");
     assert_eq!(client.list("/examples/queue").unwrap(), ["claims"], "every job is done");
-    let services = client.stat("/examples-services").unwrap().unwrap();
-    assert_eq!((services.cversion, services.num_children), (4, 0), "two came and went");
-    // The folders of the lock and of the election may have been deleted as empty containers.
-    assert!(client.stat("/examples").unwrap().unwrap().cversion >= 3);
+    assert_eq!(client.stat("/examples/report").unwrap().unwrap().version, 2);
+}
+
+#[test]
+fn the_election_and_the_registry_survive_an_expiry() {
+    let admin = free_address();
+    let server = fixture::server_with(|options| {
+        options.lines(&["admin.enableServer=true", &format!("admin.serverPort={}", admin.port())])
+    });
+    let servers = server.address().to_string();
+    let observer = Client::connect_to(&servers).unwrap();
+    let child_owner = |parent: &str| {
+        let name = observer.list(parent).ok()?.pop()?;
+        Some(observer.stat(&format!("{parent}/{name}")).unwrap()?.ephemeral_owner)
+    };
+    let check_recovery = |parent: &str| {
+        let session = wait::value("the example's znode", || child_owner(parent));
+        program::run(
+            Command::new(zkctl_binary())
+                .args(["--servers", &servers, "--admin", &admin.to_string()])
+                .args(["sessions", "--end", &format!("{session:#x}")]),
+        );
+        wait::until("a znode of the new session", || {
+            child_owner(parent).is_some_and(|owner| owner != session)
+        });
+    };
+
+    election::run(&servers, "ann", || check_recovery("/examples/election")).unwrap();
+    assert_eq!(child_owner("/examples/election"), None);
+    registry::run(&servers, "web1:80", || check_recovery("/examples/registry")).unwrap();
+    assert_eq!(child_owner("/examples/registry"), None);
 }
