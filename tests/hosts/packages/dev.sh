@@ -40,10 +40,13 @@ programs_are_built() {
     for name in lock queue election config registry; do
         check "$name.c by pkg-config" in_root sh -c "cd /srv && cc -std=c99 -Wall -Wextra -Werror \
             \$(pkg-config --cflags zkclient) examples/c/$name.c \$(pkg-config --libs zkclient) -o $name"
-        check "... runs" says '^done$' in_root /srv/$name "$address"
+        check "... runs" says '^done$' in_root /srv/$name "$address" < /dev/null
         check "$name.cpp" in_root sh -c "cd /srv && c++ -std=c++17 -Wall -Wextra -Werror \
             examples/cpp/$name.cpp \$(pkg-config --cflags --libs zkclient) -o $name-cpp"
-        check "... runs" says '^done$' in_root /srv/$name-cpp "$address"
+        check "... runs" says '^done$' in_root /srv/$name-cpp "$address" < /dev/null
+    done
+    for name in c/libuv_service.c cpp/service.cpp cpp/test_server.cpp cmake/CMakeLists.txt; do
+        check "$name is packaged" says "/examples/$name" in_root dpkg -L libzkclient-dev
     done
     check "lock.c with the static library" in_root sh -c 'cd /srv && cc -std=c99 examples/c/lock.c \
         -l:libzkclient.a $(pkg-config --static --libs-only-other zkclient) -lpthread -ldl -lm -o lock-static'
