@@ -29,6 +29,14 @@ void use(zkc::Client &client, const std::string &path, const std::string &recipe
     must(barrier && barrier->leave(patience), "the only participant passes");
   } else if (recipe == "cache") {
     must(client.cache(path + "/queue").wait_ready(patience), "the cache is filled");
+  } else if (recipe == "registration") {
+    const zkc::Registration registration = client.registration(path + "/peers/name");
+    const auto end = std::chrono::steady_clock::now() + patience;
+    while (registration.state() == ZKC_SUSPECT) {
+      must(std::chrono::steady_clock::now() < end, "the registration finishes");
+      std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    }
+    must(registration.state() != ZKC_CONFLICT, "a registration recognizes its own znode");
   } else {
     must(recipe == "queue", "the recipe is known");
     auto claim = client.queue_claim(path + "/queue", patience);
@@ -59,7 +67,9 @@ int main(int, char **argv) try {
     must(may_expire || is_lost, error.what());
   }
   // The session is still open here, unless it has expired.
-  for (const char *name : {"/lock", "/election", "/queue/claims"}) wait_empty(other, path + name);
+  for (const char *name : {"/lock", "/election", "/queue/claims", "/peers"}) {
+    wait_empty(other, path + name);
+  }
   must(other.queue_take(path + "/queue", patience) == "job", "the item is back in the queue");
   std::cout << "done" << std::endl;
 } catch (const std::exception &error) {

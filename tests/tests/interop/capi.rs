@@ -9,7 +9,7 @@
 use std::io::Write;
 use std::net::TcpListener;
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use zk_tests::credentials::TestCredentials;
@@ -189,6 +189,18 @@ fn a_loop_of_the_callers_own_needs_no_thread() {
 }
 
 #[test]
+fn service_recipes_work_with_threads_and_in_an_event_loop() {
+    for under in ALL {
+        for mode in ["threads", "loop"] {
+            let server = fixture::server_with(|options| options.line("enforceQuota=true"));
+            let arguments =
+                [server.address().to_string(), free_address().to_string(), mode.to_owned()];
+            program("service_recipes", *under, &arguments);
+        }
+    }
+}
+
+#[test]
 fn a_thousand_handles_cost_two_threads() {
     with_server("handles", &[Under::Nothing], &["1000"]);
 }
@@ -270,7 +282,8 @@ fn examples_are_what_they_show() {
             let server = fixture::server();
             let source = root().join("docs/examples").join(folder).join(format!("{name}.{folder}"));
             let path = compile(&scratch, &[source], &[]);
-            let text = run(Command::new(path).arg(server.address().to_string()));
+            let text =
+                run(Command::new(path).stdin(Stdio::null()).arg(server.address().to_string()));
             let last = text.lines().last().unwrap_or_default();
             assert_eq!(last, "done", "{folder}/{name}: {text}");
         }

@@ -39,6 +39,9 @@ fn discarding_a_result_warns_only_if_that_undoes_the_call() {
         "client.elect(path, path)",
         "client.queue_claim(path)",
         "client.cache(path)",
+        "client.start_cache(path)",
+        "client.contender(path)",
+        "client.registration(path)",
         "zkc::Client::open({})",
     ];
     let lasting = [
@@ -51,7 +54,7 @@ fn discarding_a_result_warns_only_if_that_undoes_the_call() {
         "client.barrier_wait(path)",
         "client.double_barrier(path, 2)",
     ];
-    let calls = [undone, lasting].concat();
+    let calls = [undone.as_slice(), lasting.as_slice()].concat();
     let scratch = ScratchDir::new("client-cpp");
     let source = scratch.path().join("calls.cpp");
     let head = "#include <zkclient.hpp>\nvoid work(zkc::Client &client, const char *path) {";
@@ -99,13 +102,25 @@ fn what_fails_is_an_exception_and_frees_once() {
     assert_eq!(text, "done\n");
 }
 
+#[test]
+fn service_recipes_follow_the_lifetime_rules() {
+    let server = fixture::server();
+    let scratch = ScratchDir::new("client-cpp");
+    let text = run(Command::new(build(&scratch, "service_recipes"))
+        .env("ASAN_OPTIONS", "detect_leaks=1")
+        .arg(server.address().to_string())
+        .arg(free_address().to_string()));
+    assert_eq!(text, "done\n");
+}
+
 /// Runs each recipe of C++, and that of C below it, with a mishap at each message, or at each pair.
 fn disturb_recipes(mishaps: &[(ProxyFault, &str)], pairs: bool) {
     let server = fixture::server();
     let scratch = ScratchDir::new("client-cpp");
     let program = build(&scratch, "lost_messages");
     for (mishap, name) in mishaps {
-        for recipe in ["lock", "read-lock", "election", "barrier", "cache", "queue"] {
+        for recipe in ["lock", "read-lock", "election", "barrier", "cache", "queue", "registration"]
+        {
             for_each_message(pairs, |chosen| {
                 let proxy = LossyProxy::start(&[server.address()], chosen, mishap.clone());
                 let [near, far] = [proxy.address, server.address()].map(|it| it.to_string());

@@ -10,15 +10,18 @@ use std::process::Command;
 
 use zk_tests::fake_server::start_hostile;
 use zk_tests::fixture;
+use zk_tests::ports::free_address;
 use zk_tests::program::{profile_dir, root, run};
 use zk_tests::rng::Rng;
 use zk_tests::scratch::ScratchDir;
 
 /// What the sanitizer cannot see of the standard library, which is not compiled with it: the last
 /// owner of an `Arc` frees after a fence, and a thread's own record goes the same way. So does a
-/// channel whose sender was in an `Arc`, if its last message was never received.
+/// channel whose sender was in an `Arc`, if its last message was never received. The store that
+/// publishes the value of a `OnceLock` is invisible too.
 const UNSEEN: &str = "race:alloc::sync::Arc<*>::drop_slow\nrace:<alloc::sync::Arc<std::thread::*\n\
-                      race:<std::sync::mpmc::counter::Receiver<*>>::release\n";
+                      race:<std::sync::mpmc::counter::Receiver<*>>::release\n\
+                      race:<std::sys::sync::once::futex::Once>::call\n";
 
 /// What is linked: the two archives, and the sanitizer's own code.
 struct Parts {
@@ -62,7 +65,7 @@ fn link(
     let mut command = Command::new("cc");
     command.arg("-o").arg(&program).args(&objects).arg(parts.archives.join(archive));
     command.arg("-Wl,--whole-archive").arg(&parts.runtime).arg("-Wl,--no-whole-archive");
-    run(command.args(["-lgcc_s", "-lpthread", "-ldl", "-lm"]));
+    run(command.args(["-lstdc++", "-lgcc_s", "-lpthread", "-ldl", "-lm"]));
     program
 }
 
@@ -100,6 +103,31 @@ fn the_c_library_has_no_races() {
         let program = own(&parts, &scratch, name);
         let text = run(watched(&scratch, &program).arg(server.address().to_string()));
         assert!(text.starts_with("done"), "{name}: {text}");
+    }
+}
+
+#[test]
+fn the_service_recipes_have_no_races() {
+    let scratch = ScratchDir::new("races");
+    let program = own(&parts(), &scratch, "service_recipes");
+    for mode in ["threads", "loop"] {
+        let server = fixture::server_with(|options| options.line("enforceQuota=true"));
+        let addresses = [server.address().to_string(), free_address().to_string()];
+        assert_eq!(run(watched(&scratch, &program).args(addresses).arg(mode)), "done\n");
+    }
+}
+
+#[test]
+fn the_cpp_layer_has_no_races() {
+    let parts = parts();
+    for name in ["service_recipes", "client_cpp"] {
+        let scratch = ScratchDir::new("races");
+        let source = format!("tests/clients/c/{name}.cpp");
+        let flags = ["-std=c++17", "-O0", "-Iinclude"];
+        let program = link(&parts, &scratch, &[&source], &flags, "libzkcapi.a");
+        let server = fixture::server();
+        let addresses = [server.address().to_string(), free_address().to_string()];
+        assert_eq!(run(watched(&scratch, &program).args(addresses)), "done\n", "{name}");
     }
 }
 
