@@ -224,7 +224,7 @@ release() {
 everything() {
     gate
     local clients=(javac=default-jdk-headless go=golang-go golang-github-samuel-go-zookeeper-dev python3-dev zsh fish
-        krb5-kdc krb5-admin-server krb5-user libkrb5-dev libssl-dev libsasl2-dev libsasl2-modules)
+        krb5-kdc krb5-admin-server krb5-user libkrb5-dev libssl-dev libsasl2-dev libsasl2-modules libuv1-dev)
     local faults=(btrfs-progs nftables strace util-linux-extra valgrind)
     local packaging=(debhelper lintian rpm rpmlint cpio debugedit elfutils apt-utils createrepo-c gnupg squashfs-tools)
     local hosts=(docker.io docker-compose debootstrap systemd-container ansible cloud-init prometheus)

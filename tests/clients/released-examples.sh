@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # released-examples.sh - takes the examples in Rust, C and C++ of each release from git, compiles them against today's
-# libraries, and runs each against an empty server. The releases are the folders of tests/fixtures/offers.
+# libraries, and runs each against an empty server. The C and C++ examples are also compiled with their release's own
+# headers, like a program that was not rebuilt after an upgrade. The releases are listed in tests/releases.txt.
 #   ZK_AGENT_BIN  our server        ZK_C_LIBRARIES  directory above capi/ (.ci/run build-c)
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -13,8 +14,8 @@ need cc "$capi/include/zkclient.h"
 temp_dir
 cargo build --locked -p zkclient
 
-compile() { # compile SOURCE PROGRAM
-    local link=(-I "$capi/include" -L "$capi/lib" "-Wl,-rpath,$capi/lib" -lzkclient -lpthread)
+compile() { # compile SOURCE PROGRAM HEADERS
+    local link=(-I "$3" -L "$capi/lib" "-Wl,-rpath,$capi/lib" -lzkclient -lpthread)
     case $1 in
     *.c) cc -std=c99 -pedantic -Wall -Wextra -Werror -o "$2" "$1" "${link[@]}" ;;
     *.cpp) c++ -std=c++17 -pedantic -Wall -Wextra -Werror -o "$2" "$1" "${link[@]}" ;;
@@ -25,20 +26,30 @@ compile() { # compile SOURCE PROGRAM
     esac
 }
 
-for folder in tests/fixtures/offers/*/; do
-    release=$(basename "$folder")
+check_example() { # check_example DESCRIPTION SOURCE HEADERS
+    local output
+    compile "$2" "$work/example" "$3" || fail "$1 does not compile"
+    # shellcheck disable=SC2016  # with-server.sh sets the variable
+    output=$("$here/with-server.sh" ours sh -c 'timeout 60 "$0" "$ZK_ADDRESS"' "$work/example" < /dev/null) ||
+        fail "$1 has failed: $output"
+    [ "${output##*$'\n'}" = "done" ] || fail "$1 did not finish: $output"
+    echo "ok: $1"
+}
+
+mapfile -t releases < tests/releases.txt
+for release in "${releases[@]}"; do
     git ls-tree -r --name-only "$release" {,docs/}examples/{c,cpp,rust} > "$work/list" ||
         fail "git does not have the release $release; fetch the whole history"
-    mapfile -t files < "$work/list"
+    git archive --prefix "$release/" "$release" include | tar --extract --directory "$work"
+    # These examples need only a server address, and stop by themselves.
+    mapfile -t files < <(grep -E '/(lock|queue|election|config|registry)\.' "$work/list")
     [ ${#files[@]} -gt 0 ] || fail "the release $release has no examples"
     for file in "${files[@]}"; do
         source=$work/$(basename "$file")
         git show "$release:$file" > "$source"
-        compile "$source" "$work/example" || fail "$release: $file does not compile"
-        # shellcheck disable=SC2016  # with-server.sh sets the variable
-        said=$("$here/with-server.sh" ours sh -c 'timeout 60 "$0" "$ZK_ADDRESS"' "$work/example") ||
-            fail "$release: $file has failed: $said"
-        [ "${said##*$'\n'}" = "done" ] || fail "$release: $file has not come to its end: $said"
-        echo "$release: ok: $file"
+        check_example "$file of $release" "$source" "$capi/include"
+        if [[ $file != *.rs ]]; then
+            check_example "$file of $release with its own headers" "$source" "$work/$release/include"
+        fi
     done
 done
