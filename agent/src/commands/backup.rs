@@ -52,13 +52,14 @@ pub fn run(
     let past_state = before.map(|moment| state_before(settings, moment)).transpose()?;
     let is_newest = past_state.is_none();
     let committed = if is_newest { committed_log(settings) } else { None };
+    let is_incomplete = committed.is_some_and(|log| log.warning().is_some());
     let options = BackupOptions {
         data_dir: &settings.data_dir,
         log_dir: &settings.log_dir,
         through: committed.map(|log| log.through),
         to,
         // A backup that is known to be incomplete must not displace others.
-        keep: keep.filter(|_| committed.is_none_or(|log| log.warning().is_none())),
+        keep: if is_incomplete { None } else { keep },
         now_ms: clock::now().wall_ms,
     };
     let BackupSummary { path, zxid, znodes, removed, member_id } = if to_stdout {

@@ -141,7 +141,7 @@ impl MemberRole {
         let is_refusing = replica.peers.members.refuses_clients();
         if is_refusing != was_refusing {
             replica.clients.set_refusing(&mut replica.cx, is_refusing);
-            if let Some(warning) = replica.peers.members.warning().filter(|_| is_refusing) {
+            if is_refusing && let Some(warning) = replica.peers.members.warning() {
                 replica.cx.log(LogLevel::Warn, format!("ensemble: note {warning}"));
             }
         }

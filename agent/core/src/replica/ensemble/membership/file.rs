@@ -22,9 +22,14 @@ impl MembershipState {
         self.track_voter_edit(&file, read_at);
         self.track_staleness(ListEvent::Read(&file));
         // A regenerated template differs from a dynamic file even if nobody has edited it.
-        let template =
-            self.template.clone().filter(|_| file.version == 0 && self.is_reconfigured());
-        let previous = template.unwrap_or_else(|| self.file.clone());
+        let previous = if file.version == 0
+            && self.is_reconfigured()
+            && let Some(template) = &self.template
+        {
+            template.clone()
+        } else {
+            self.file.clone()
+        };
         self.file = file;
         self.remember_template();
 

@@ -11,6 +11,7 @@ mod file;
 mod stored;
 mod warning;
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
@@ -284,8 +285,11 @@ impl MembershipState {
         }
         let writes_file = self.was_member && is_newer && self.is_dynamic;
         // A foreign list stays in the file, so that the server still refuses after a restart.
+        // The comparison needs to know about the rewrite, or it would treat a member that has just
+        // been removed as an outsider.
         self.is_file_rewritten |= writes_file && !self.refuses_clients;
         self.compare_list();
+        // The comparison may have ended a refusal, in which case the file is rewritten after all.
         let kept = writes_file && !self.refuses_clients;
         self.is_file_rewritten |= kept;
 
@@ -336,19 +340,33 @@ impl MembershipState {
         pipeline: &mut CommitPipeline,
         payload: &[u8],
     ) -> bool {
-        self.learn_addresses(cx, voting, pipeline, payload);
-        self.follow_own_move(cx, voting, pipeline, payload);
+        let Some(text) = notification::config(payload) else { return false };
+        // Most notifications are handled without parsing their membership.
+        let theirs = LazyCell::new(|| EnsembleMembership::parse(text));
+        if self.known.committed.servers.values().any(MemberEntry::lacks_address)
+            && let Ok(theirs) = &*theirs
+        {
+            self.learn_addresses(cx, voting, pipeline, theirs);
+        }
+        if self.is_moved_in_template()
+            && let Ok(theirs) = &*theirs
+        {
+            self.follow_own_move(cx, voting, pipeline, theirs);
+        }
 
         let own_version = self.known.committed.version;
         let trailer = NotificationTrailer::decode(payload);
-        let text = notification::config(payload).filter(|text| match trailer {
+        let may_adopt = match trailer {
             Some(trailer) if trailer.version == own_version => {
                 trailer.is_binding && self.source == MembershipSource::File
             }
             Some(trailer) => trailer.version > own_version,
             None => self.is_dynamic && may_be_newer(text, own_version),
-        });
-        let Some(Ok(members)) = text.map(EnsembleMembership::parse) else { return false };
+        };
+        if !may_adopt {
+            return false;
+        }
+        let Ok(members) = &*theirs else { return false };
         let version = trailer.map_or(members.version, |trailer| trailer.version);
         if trailer.is_none() && version <= own_version {
             return false;
@@ -405,6 +423,13 @@ impl MembershipState {
         members
     }
 
+    /// Returns whether the file is a stale template that gives this server a different address.
+    fn is_moved_in_template(&self) -> bool {
+        self.is_reconfigured()
+            && self.file.version == 0
+            && list::moved_members(&self.file, &self.known.committed).any(|sid| sid == self.me)
+    }
+
     /// Takes this server's address from a stale template if the sender of a notification has
     /// already applied that address from its own template. The sender could otherwise never follow
     /// this server.
@@ -413,16 +438,10 @@ impl MembershipState {
         cx: &mut StepContext,
         voting: &mut ElectionDriver,
         pipeline: &mut CommitPipeline,
-        payload: &[u8],
+        theirs: &EnsembleMembership,
     ) {
         let active = &self.known.committed;
-        if self.is_reconfigured()
-            && self.file.version == 0
-            && list::moved_members(&self.file, active).any(|sid| sid == self.me)
-            && let Some(Ok(theirs)) = notification::config(payload).map(EnsembleMembership::parse)
-            && theirs.version == active.version
-            && list::describes(&self.file, &theirs)
-        {
+        if theirs.version == active.version && list::describes(&self.file, theirs) {
             self.replace(cx, voting, active.with_addresses(&self.file, |sid| sid == self.me));
             pipeline.update_config_znode(&self.known.committed, cx.now);
         }
@@ -435,20 +454,16 @@ impl MembershipState {
         cx: &mut StepContext,
         voting: &mut ElectionDriver,
         pipeline: &mut CommitPipeline,
-        payload: &[u8],
+        theirs: &EnsembleMembership,
     ) {
         let active = &self.known.committed;
-        if active.servers.values().any(MemberEntry::lacks_address)
-            && let Some(Ok(theirs)) = notification::config(payload).map(EnsembleMembership::parse)
-        {
-            let completed = active.with_addresses(&theirs, |sid| {
-                active.servers.get(&sid).is_some_and(MemberEntry::lacks_address)
-                    && !theirs.servers[&sid].has_wildcard()
-            });
-            if completed != *active {
-                pipeline.update_config_znode(&completed, cx.now);
-                self.replace(cx, voting, completed);
-            }
+        let completed = active.with_addresses(theirs, |sid| {
+            active.servers.get(&sid).is_some_and(MemberEntry::lacks_address)
+                && !theirs.servers[&sid].has_wildcard()
+        });
+        if completed != *active {
+            pipeline.update_config_znode(&completed, cx.now);
+            self.replace(cx, voting, completed);
         }
     }
 

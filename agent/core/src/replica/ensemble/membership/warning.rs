@@ -15,7 +15,8 @@ impl MembershipState {
     }
 
     fn difference(&self) -> String {
-        let (file, active) = (&self.file, &self.known.committed);
+        let file = &self.file;
+        let active = &self.known.committed;
         let observers = |members: &EnsembleMembership| {
             Vec::from_iter(members.servers.keys().copied().filter(|sid| !members.is_voter(*sid)))
         };
@@ -41,7 +42,8 @@ impl MembershipState {
     }
 
     fn remedy(&self) -> Option<&'static str> {
-        let (file, active) = (&self.file, &self.known.committed);
+        let file = &self.file;
+        let active = &self.known.committed;
         let is_member = active.servers.contains_key(&self.me);
         let is_superseded =
             !self.is_file_rewritten && self.supersedes(file) && !describes(file, active);
