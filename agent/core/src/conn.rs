@@ -225,6 +225,9 @@ pub struct ClientConn {
     pub sasl_xid: Option<i32>,
     /// Whether the session has a newer connection to another server.
     pub has_moved: bool,
+    /// Whether a request was ignored because the session was closing. No later request may be
+    /// executed, even if the close is never committed.
+    pub has_ignored_request: bool,
     pub paused: bool,
     pub stats: ConnStats,
 }
@@ -259,6 +262,7 @@ impl ClientConn {
             outstanding: 0,
             sasl_xid: None,
             has_moved: false,
+            has_ignored_request: false,
             paused: false,
             stats,
         }

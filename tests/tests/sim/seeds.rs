@@ -214,3 +214,10 @@ fn a_late_watch_event_does_not_renew_an_upgraded_session() {
 fn a_leader_that_cannot_hear_its_only_follower_has_no_quorum() {
     passes_with_all_faults(7_301_658);
 }
+
+/// A leader ignores the requests of an expiring session, and then discards the expiry with its
+/// rollover.
+#[test]
+fn a_session_that_survives_its_expiry_skips_no_reply() {
+    passes_with_all_faults(9_115_419);
+}

@@ -215,7 +215,8 @@ impl ClientManager {
             let is_settled = matches!(conn.phase, ConnPhase::Open | ConnPhase::Listing)
                 && conn.scope == SessionScope::Global
                 && conn.throttled == 0
-                && !conn.has_moved;
+                && !conn.has_moved
+                && !conn.has_ignored_request;
             if !is_settled {
                 self.close(cx, id);
                 continue;

@@ -183,7 +183,7 @@ impl ClientManager {
             return;
         }
 
-        if conn.phase != ConnPhase::Open || !self.touch(server.pipeline, id) {
+        if conn.phase != ConnPhase::Open || !self.admit_request(server.pipeline, id) {
             return;
         }
         if self.must_throttle(server.cx, server.pipeline) {
@@ -191,6 +191,17 @@ impl ClientManager {
             return;
         }
         self.execute(server, id, frame);
+    }
+
+    /// Renews the session for a new request. Returns false if the request must be ignored, because
+    /// the session is closing or an earlier request was ignored.
+    #[inline(always)]
+    fn admit_request(&mut self, pipeline: &mut CommitPipeline, id: ConnId) -> bool {
+        if !self.conns[id].has_ignored_request && self.touch(pipeline, id) {
+            return true;
+        }
+        self.conns[id].has_ignored_request = true;
+        false
     }
 
     /// Handles the requests that were parked while a connection was not open.
@@ -477,7 +488,7 @@ impl ClientManager {
             self.close(cx, id);
             return;
         };
-        if !self.touch(pipeline, id) {
+        if !self.admit_request(pipeline, id) {
             return;
         }
 

@@ -1,8 +1,11 @@
 //! From one epoch to the next without an election.
 
-use zk_wire::{Code, Zxid};
+use zk_wire::connect::ConnectRequest;
+use zk_wire::{Code, Op, Zxid};
 
-use super::testbed::TestEnsemble;
+use super::testbed::{NEW_SESSION, TestEnsemble};
+use crate::event::Event;
+use crate::ids::ConnId;
 use crate::members::Sid;
 
 /// Three servers under server 3, whose epochs have few txns.
@@ -183,6 +186,46 @@ fn nobody_holds_it_up_for_long() {
     bed.release(2);
     bed.advance_time(6_000);
     assert!((1..=3).all(|sid| bed.nodes[&sid].serves && !bed.has(sid, "/b")));
+}
+
+/// Goal: a connection never skips a reply, even if its session survives an expiry.
+///
+/// Method: a session expires during a rollover, so the leader ignores the client's next request.
+/// The leader then loses its followers, discards the expiry and is elected again. A client that has
+/// sent nothing in the meantime keeps its connection.
+#[test]
+fn a_connection_with_an_ignored_request_is_not_held() {
+    let [silent, ordinary, oversized] = [1, 2, 3].map(ConnId);
+    let mut bed = short_epochs();
+    for conn in [silent, ordinary, oversized] {
+        bed.connect_client(3, conn, &ConnectRequest { timeout_ms: 10_000, ..NEW_SESSION });
+    }
+    bed.advance_time(9_800);
+    bed.slow.insert(3);
+    for number in 0..12 {
+        bed.create(3, &format!("/a{number}"));
+    }
+    bed.advance_time(1_500);
+    assert_eq!(lines(&bed, "session: expired"), 3, "{}", bed.logs());
+
+    bed.send(3, ordinary, 1, Op::WHO_AM_I, &[]);
+    let head = [1, Op::SET_DATA.0].map(i32::to_be_bytes).concat();
+    bed.step(3, Event::ClientOversized { conn: oversized, head: &head });
+    bed.crash(1);
+    bed.crash(2);
+    bed.advance_time(600);
+    bed.resume_disk(3);
+    bed.start(1);
+    bed.start(2);
+    bed.advance_time(1_000);
+
+    let outcomes = [silent, ordinary, oversized].map(|conn| {
+        bed.send(3, conn, 2, Op::WHO_AM_I, &[]);
+        bed.advance_time(100);
+        let client = &bed.nodes[&3].extra_clients[&conn];
+        (client.replies.len(), client.closed)
+    });
+    assert_eq!(outcomes, [(1, false), (0, true), (0, true)], "{}", bed.logs());
 }
 
 /// Goal: a server that has promised a newer epoch to a forgotten leader is admitted by a rollover.
