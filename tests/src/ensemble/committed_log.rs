@@ -9,7 +9,7 @@ use zk_agent::disk::DiskError;
 use zk_agent::disk::apache::file_names::ZooKeeperFiles;
 use zk_agent::disk::apache::log::{NextRecord, ZooKeeperLogReader};
 use zk_agent::disk::directory::layout::{list_segments, list_snapshots};
-use zk_agent::disk::log::segment_set::{LogItem, SegmentSet};
+use zk_agent::disk::log::segment_set::{ListedSegment, LogItem, SegmentSet};
 use zk_agent::disk::source::MappedFile;
 use zk_core::txn::{Txn, TxnBody, TxnHeader};
 use zk_wire::{Code, Op, Reader};
@@ -25,7 +25,8 @@ pub struct MemberLog {
     /// The transactions that are still on disk.
     pub log: TxnMap,
     /// The zxid of the newest zk-agent snapshot that precedes the entire log, such as one received
-    /// from the leader. The log continues directly after this snapshot.
+    /// from the leader. The log continues directly after this snapshot. The base is 0 if the log
+    /// starts from the empty database.
     pub base: Option<i64>,
     /// Whether any of the log files were written by ZooKeeper. ZooKeeper keeps its old log when it
     /// receives a snapshot, so the log may contain gaps and uncommitted transactions.
@@ -47,9 +48,13 @@ impl MemberLog {
             read_zookeeper_log(path, &mut log);
         }
         let agent_dir = data_dir.join("zk-agent");
-        read_agent_log(&log_dir.join("zk-agent"), 0, &mut log)
-            .expect("cannot read the zk-agent log");
-        MemberLog { base: base(&agent_dir, &log), log, has_zookeeper_files: !files.logs.is_empty() }
+        let segment_dir = log_dir.join("zk-agent");
+        read_agent_log(&segment_dir, 0, &mut log).expect("cannot read the zk-agent log");
+        MemberLog {
+            base: base(&agent_dir, &segment_dir, &log),
+            log,
+            has_zookeeper_files: !files.logs.is_empty(),
+        }
     }
 
     /// Reads the log of a zk-agent server that may be modifying its files concurrently.
@@ -66,7 +71,7 @@ impl MemberLog {
             return MemberLog::read_running(data_dir, log_dir, 0);
         }
 
-        let base = if seen > 0 { None } else { base(&agent_dir, &log) };
+        let base = if seen > 0 { None } else { base(&agent_dir, &segment_dir, &log) };
         // If the directory changed during the read, the result could mix old and new files.
         let is_unchanged =
             list_segments(&segment_dir).ok()? == before && !agent_dir.join("rewrite").exists();
@@ -184,10 +189,16 @@ fn read_agent_log(dir: &Path, first: i64, log: &mut TxnMap) -> Result<(), DiskEr
     })
 }
 
-fn base(dir: &Path, log: &TxnMap) -> Option<i64> {
+fn base(snapshot_dir: &Path, segment_dir: &Path, log: &TxnMap) -> Option<i64> {
     let first = *log.first_key_value()?.0;
-    let snapshots = list_snapshots(dir).ok()?.into_iter().map(|(zxid, _)| zxid.0);
-    snapshots.filter(|zxid| *zxid < first).max()
+    let snapshots = list_snapshots(snapshot_dir).ok()?.into_iter().map(|(zxid, _)| zxid.0);
+    if let Some(snapshot) = snapshots.filter(|zxid| *zxid < first).max() {
+        return Some(snapshot);
+    }
+
+    let (serial, path) = list_segments(segment_dir).ok()?.into_iter().next()?;
+    let oldest = ListedSegment::read(&path, Some(serial)).ok()?;
+    (oldest.after()? == zk_wire::Zxid::ZERO).then_some(0)
 }
 
 fn epoch(zxid: i64) -> i64 {

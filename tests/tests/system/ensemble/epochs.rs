@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use zk_tests::ensemble::committed_log::{LogArchive, MemberLog};
 use zk_tests::ensemble::{TestEnsemble, compare};
 use zk_tests::fixture::RawSession;
 use zk_tests::record;
@@ -71,4 +72,25 @@ fn epochs_change_under_clients_that_write() {
     assert!(changes.len() as i64 >= EPOCHS && changes.iter().all(|l| l.contains("took_ms=")));
     assert!(!said.contains("looking for a leader"), "{}", output());
     compare::assert_equal(&places);
+}
+
+/// Goal: the log archive discards the proposals of a first leader that committed nothing.
+///
+/// Method: a real log starts in the second epoch, and no snapshot precedes it. The archive has also
+/// seen a log with a proposal from the first epoch.
+#[test]
+fn the_archive_discards_a_first_epoch_that_committed_nothing() {
+    let mut ensemble = TestEnsemble::start(&[(ServerKind::Ours, "participant"); 2], &[]);
+    let first_leader = ensemble.wait_serving(2);
+    ensemble.respawn(first_leader);
+    let leader = ensemble.wait_serving(2);
+    ensemble.first_write(&[leader], "/a");
+    ensemble.servers[leader].terminate();
+
+    let stored = MemberLog::read(&ensemble.data_dir(leader));
+    let committed = stored.log.clone();
+    let proposals = [(0x1_0000_0001, Vec::new())].into();
+    let mut archive = LogArchive::default();
+    archive.add(&MemberLog { log: proposals, base: None, has_zookeeper_files: false });
+    assert_eq!(archive.finish(&[stored]), committed);
 }
