@@ -13,10 +13,10 @@ from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
 from workload import LOST, ROOT, SETTLE_S, Broken, Workload, make
 
 
-def seen(run, name, look):
+def seen(run, name, look, user=None):
     """What each server shows once it has everything."""
     for host in run.hosts:
-        client = run.client(host)
+        client = run.client(host, user)
 
         def attempt():
             client.sync(ROOT)
@@ -36,18 +36,13 @@ class Curtain(Workload):
         owner = make_digest_acl("owner", "secret", all=True)
         return [owner, make_digest_acl(name, "secret", read=True)]
 
-    def known_as(self, name, hosts=None):
-        client = self.all.client(hosts)
-        self.all.insist("curtain", lambda: client.add_auth("digest", f"{name}:secret"))
-        return client
-
     def prepare(self):
         self.done = self.unknown = self.number = 0
         self.client.stop()
-        self.client = self.known_as("owner")
+        self.client = self.all.client(user="owner")
         make(self.all, self.client, self.PATH, b"nobody 0")
         self.all.insist("curtain", lambda: self.set_acl("ann"))
-        self.readers = {name: [self.known_as(name, host) for host in self.all.hosts]
+        self.readers = {name: [self.all.client(host, name) for host in self.all.hosts]
                         for name in self.NAMES}
 
     def set_acl(self, name):
@@ -99,9 +94,8 @@ class Curtain(Workload):
         self.all.insist("curtain", lambda: self.set_acl("bob"))
 
         def look(client):
-            client.add_auth("digest", "owner:secret")
             return client.get_acls(self.PATH)
-        for host, (acl, stat) in seen(self.all, "curtain", look):
+        for host, (acl, stat) in seen(self.all, "curtain", look, "owner"):
             if not self.done <= stat.aversion <= self.done + self.unknown:
                 raise Broken(f"{host}: {stat.aversion} ACLs were set, {self.done} for sure and "
                              f"{self.unknown} perhaps")

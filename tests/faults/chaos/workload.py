@@ -37,10 +37,12 @@ class Run:
         self.clients = []
         self.sessions = set()
 
-    def client(self, hosts=None):
+    def client(self, hosts=None, user=None):
+        # kazoo's add_auth() fails if its reply overtakes the sync that starts each session.
+        auth_data = {("digest", f"{user}:secret")} if user else None
         retry = {"max_tries": -1, "delay": 0.05, "backoff": 2, "max_delay": 0.5}
         client = KazooClient(hosts=hosts or ",".join(self.hosts), timeout=TIMEOUT_S,
-                             connection_retry=retry)
+                             connection_retry=retry, auth_data=auth_data)
 
         def listen(_state):
             # The client keeps the id of an ended session until it has a new one.
