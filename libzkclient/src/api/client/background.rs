@@ -1,7 +1,7 @@
-//! Starts the background requests with which recipes delete and watch their own znodes.
+//! Starts the background requests with which caches load and queues and barriers clean up.
 //!
-//! No caller could retry these requests, so a full queue must not reject them. Each one follows a
-//! request that the queue has admitted, which bounds their number.
+//! No caller could retry these requests, so a full queue must not reject them. Their number is
+//! still bounded: a cache limits its reads in flight, and each cleanup follows an admitted request.
 
 use super::{Client, Watcher};
 use crate::api::call::{Call, Encode};

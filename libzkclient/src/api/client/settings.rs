@@ -32,8 +32,9 @@ pub struct Settings {
     pub shuffle: bool,
     /// The maximum number of calls that can be waiting for a reply.
     ///
-    /// The background requests that release or watch a recipe's znode may exceed this limit and
-    /// `queued_bytes_max`.
+    /// The background requests of recipes do not count toward this limit, and neither this limit
+    /// nor `queued_bytes_max` rejects them. They include all requests of locks, contenders and
+    /// registrations, and the reads of caches.
     pub pending_max: usize,
     /// The maximum total size of unsent requests, in bytes.
     pub queued_bytes_max: usize,
