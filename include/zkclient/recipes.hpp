@@ -140,10 +140,10 @@ class Held {
                                     detail::drop<Listener>));
   }
   /* Releases the lock now, and throws on failure. */
-  void release() { detail::must(zkc_release(held_.release())); }
+  void release() { held_.close(zkc_release); }
 
  private:
-  std::unique_ptr<zkc_held_t, detail::Free<zkc_held_free>> held_;
+  detail::Listened<zkc_held_t, zkc_held_free> held_;
 };
 
 /* The leader of an election. The term increases with each new leader. */

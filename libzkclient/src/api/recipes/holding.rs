@@ -105,10 +105,13 @@ impl Held {
         self.grant.check()
     }
 
-    /// Returns whether the lock is still held.
+    /// Returns whether the lock is still held. A forked child does not hold its parent's locks.
     pub fn holding(&self) -> Holding {
-        // Session watchers may ask before the holder has read its znode on the new connection.
         let client = self.recipe.client();
+        if client.check_same_process().is_err() {
+            return Holding::Lost;
+        }
+        // Session watchers may ask before the holder has read its znode on the new connection.
         let state = client.state();
         if state.is_final() || matches!(self.recipe.status(), RecipeStatus::Failed { .. }) {
             Holding::Lost
