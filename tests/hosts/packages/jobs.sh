@@ -197,7 +197,6 @@ access_procedures() {
     job 'Add a user'
     job 'Restrict access to a znode with an ACL' "$ACCESS_DENIED"
     prints zk1 'zkctl --user bob --password-file bob.pw get /private' secret
-    on zk1 'zkctl create /private/lock --acl sasl:alice:cdrwa'
     on zk1 'zkctl --user alice --password-file alice.pw lock /private/lock -- true'
     host_copy "$ZKPEER"/kazoo-venv/lib/python3*/site-packages/{kazoo,puresasl} zk1:/srv
     code_blocks docs/guides/connect-with-tls-and-a-login.md python | host_exec zk1 tee /srv/example.py > /dev/null
