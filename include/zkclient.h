@@ -81,7 +81,8 @@
  *
  * For an unsigned timeout, -1 converts to the maximum value, which is effectively unlimited. If
  * wait_ms is 0, a recipe makes one attempt within call_timeout_ms. Any other wait_ms covers the
- * whole operation, even during an outage, but allows at least one second for the first attempt.
+ * whole operation, even during an outage. An attempt still gets one second for a connection and
+ * three seconds for each reply.
  *
  * Every pointer must be valid or NULL. If a required pointer is NULL, the function returns
  * ZKC_BAD_ARGUMENTS. Strings are NUL-terminated UTF-8, and data is passed as a pointer and a

@@ -260,6 +260,11 @@ impl RecipeMachine for ContenderMachine {
         }
     }
 
+    fn waits_for_space(&self, request: &RecipeRequest) -> bool {
+        // The application can rejoin after a failed create, but a leftover znode blocks the lock.
+        request.operation == Operation::Delete
+    }
+
     fn on_reply(&mut self, request: &RecipeRequest, reply: Result<RecipeReply<'_>>, session: i64) {
         match (&mut self.znode, &request.operation) {
             (_, Operation::CreateEphemeral { .. }) => self.on_create_reply(reply),

@@ -16,7 +16,9 @@ use super::contender::ContenderMachine;
 use super::lock_queue::LockKind;
 use super::machine::{RecipeCommand, RecipeId, RecipeMachine, RecipeStatus};
 use super::registration::RegistrationMachine;
-use super::request::{Operation, RecipeRequest, WatchKey, WatchType, is_missing, is_temporary};
+use super::request::{
+    Operation, RecipeReply, RecipeRequest, WatchKey, WatchType, is_missing, is_temporary,
+};
 use super::watches::{WatchUsers, is_watched};
 use crate::error::{Error, Result};
 use crate::session::{QueueLimitPolicy, RequestOptions, Session, Ticket};
@@ -64,9 +66,11 @@ struct Recipe {
     is_ready: bool,
     watches: Vec<WatchKey>,
     backoff: Backoff,
-    was_request_lost: bool,
-    /// The result of the cleanup so far, once the recipe is closed.
-    cleanup: Option<Result<()>>,
+    /// Whether the next request follows one that was lost or refused for a temporary reason.
+    is_retry: bool,
+    is_closed: bool,
+    /// The result that a close reports.
+    cleanup: Result<()>,
 }
 
 struct SentRequest {
@@ -150,8 +154,9 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
             is_ready: false,
             watches: Vec::new(),
             backoff: Backoff::default(),
-            was_request_lost: false,
-            cleanup: None,
+            is_retry: false,
+            is_closed: false,
+            cleanup: Ok(()),
         };
         self.recipes.insert(id, Box::new(recipe));
         self.update(id, |_| ());
@@ -171,7 +176,7 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
         command: RecipeCommand,
     ) -> Result<()> {
         self.observe(session);
-        if self.recipes.get(&id).is_none_or(|recipe| recipe.cleanup.is_some()) {
+        if self.recipes.get(&id).is_none_or(|recipe| recipe.is_closed) {
             return Ok(());
         }
         if matches!(command, RecipeCommand::Close) {
@@ -187,7 +192,7 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
     fn close(&mut self, now_ms: u64, session: &mut Session<T, W>, id: RecipeId) {
         let was_deleting = self.next_delete(id).is_some();
         self.update(id, |recipe| {
-            recipe.cleanup = Some(Ok(()));
+            recipe.is_closed = true;
             recipe.machine.on_command(RecipeCommand::Close);
         });
         if let Some(delete) = self.next_delete(id)
@@ -205,7 +210,7 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
 
     /// Handles the code and body of the reply to the engine's oldest request, or `None` if that
     /// request failed without a reply.
-    pub fn on_reply(&mut self, session: &Session<T, W>, reply: Option<(Code, &[u8])>) {
+    pub fn on_reply(&mut self, session: &mut Session<T, W>, reply: Option<(Code, &[u8])>) {
         self.observe(session);
         let sent = self.in_flight.pop_front().expect("each completion belongs to a request");
         let Some(id) = sent.sender else { return };
@@ -229,19 +234,9 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
         }
 
         self.update(id, |recipe| {
-            if recipe.awaited != Some(sent.ticket) {
-                return;
+            if recipe.awaited == Some(sent.ticket) {
+                recipe.on_result(session, request, result);
             }
-            recipe.awaited = None;
-            recipe.was_request_lost = result.is_none();
-            let Some(result) = result else { return recipe.machine.on_request_lost(request) };
-            if let (Operation::Delete, Err(error), Some(cleanup)) =
-                (&request.operation, &result, &mut recipe.cleanup)
-                && !is_missing(error)
-            {
-                *cleanup = Err(error.clone());
-            }
-            recipe.machine.on_reply(request, result, session.identity().id);
         });
     }
 
@@ -304,7 +299,7 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
         }
         let Some(request) = recipe.machine.next_request() else { return };
         let is_create = matches!(request.operation, Operation::CreateEphemeral { .. });
-        if is_create || recipe.was_request_lost {
+        if is_create || recipe.is_retry {
             let due_ms = recipe.backoff.due_ms();
             if now_ms < due_ms {
                 self.delayed.insert((due_ms, id));
@@ -393,9 +388,7 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
         self.update_all(|recipe| {
             recipe.awaited = None;
             recipe.machine.on_session_end(error, is_replaced);
-            if let Some(cleanup) = &mut recipe.cleanup {
-                *cleanup = Err(error.clone());
-            }
+            recipe.cleanup = if recipe.is_closed { Err(error.clone()) } else { Ok(()) };
         });
     }
 
@@ -415,12 +408,12 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
             self.watch_users.release(watch, id);
         }
 
-        let status = match &recipe.cleanup {
-            None => recipe.machine.status(),
-            Some(_) if recipe.awaited.is_some() || recipe.machine.next_request().is_some() => {
-                RecipeStatus::Closing { is_connected: self.connection.is_some() }
-            }
-            Some(result) => RecipeStatus::Closed(result.clone()),
+        let status = if !recipe.is_closed {
+            recipe.machine.status()
+        } else if recipe.awaited.is_some() || recipe.machine.next_request().is_some() {
+            RecipeStatus::Closing { is_connected: self.connection.is_some() }
+        } else {
+            RecipeStatus::Closed(recipe.cleanup.clone())
         };
         let has_finished = matches!(status, RecipeStatus::Closed(_));
         if recipe.status.as_ref() != Some(&status) {
@@ -436,6 +429,40 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
         } else if !recipe.is_ready {
             recipe.is_ready = true;
             self.ready.push_back(id);
+        }
+    }
+}
+
+impl Recipe {
+    /// Handles the result of the awaited request, or `None` if the request was lost.
+    fn on_result<T, W: Clone + Eq + Hash>(
+        &mut self,
+        session: &mut Session<T, W>,
+        request: &RecipeRequest,
+        result: Option<Result<RecipeReply<'_>>>,
+    ) {
+        self.awaited = None;
+        self.is_retry = true;
+        match result {
+            None => self.machine.on_request_lost(request),
+            // zk-agent sends this code while its disk is full or its memory limit is reached.
+            Some(Err(error @ Error::Server(Code::SYSTEM_ERROR)))
+                if self.machine.waits_for_space(request) =>
+            {
+                session.log_problem(format!("recipes: a write failed, trying again: {error}"));
+            }
+            Some(result) => {
+                self.is_retry = false;
+                if let (Operation::Delete, Err(error)) = (&request.operation, &result)
+                    && !is_missing(error)
+                {
+                    session.log_problem(format!(
+                        "recipes: a delete failed; the znode stays until the session ends: {error}"
+                    ));
+                    self.cleanup = Err(error.clone());
+                }
+                self.machine.on_reply(request, result, session.identity().id);
+            }
         }
     }
 }

@@ -68,6 +68,9 @@ pub(super) trait RecipeMachine: Send {
     /// Returns whether a watch that the machine has set on `path` is still useful.
     fn needs_watch(&self, path: &str) -> bool;
 
+    /// Returns whether to repeat `request` while the server lacks disk space or memory.
+    fn waits_for_space(&self, request: &RecipeRequest) -> bool;
+
     /// Handles the reply to a request of the current session. An error is permanent.
     fn on_reply(&mut self, request: &RecipeRequest, reply: Result<RecipeReply<'_>>, session: i64);
 

@@ -19,3 +19,4 @@ mod engine;
 pub use engine::RecipeEngine;
 pub use lock_queue::LockKind;
 pub use machine::{RecipeCommand, RecipeId, RecipeStatus};
+pub(crate) use watches::is_watched;

@@ -134,6 +134,10 @@ impl RecipeMachine for RegistrationMachine {
         self.failure.is_none() || matches!(self.znode, RegisteredZnode::Own { .. })
     }
 
+    fn waits_for_space(&self, _request: &RecipeRequest) -> bool {
+        true
+    }
+
     fn on_reply(&mut self, request: &RecipeRequest, reply: Result<RecipeReply<'_>>, session: i64) {
         if let RegisteredZnode::LacksParent(parents) = &mut self.znode {
             match parents.on_result(reply.map(drop)) {

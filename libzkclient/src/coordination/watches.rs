@@ -76,7 +76,7 @@ impl WatchType {
 ///
 /// The server has one watch for all of a session's watchers. Before ZooKeeper 3.9, it does not
 /// even keep one-time and persistent watches apart.
-pub(super) fn is_watched<T, W: Clone + Eq + Hash>(session: &Session<T, W>, path: &str) -> bool {
+pub(crate) fn is_watched<T, W: Clone + Eq + Hash>(session: &Session<T, W>, path: &str) -> bool {
     let kinds = [
         (WatchKind::Data, WatchWish::Data),
         (WatchKind::Exist, WatchWish::DataOrExist),

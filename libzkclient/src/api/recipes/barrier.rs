@@ -8,7 +8,7 @@ use zk_wire::Code;
 
 use super::waiting::{
     CLEANUP_WAIT_MS, RetryDeadline, WatchWaiter, create_container, ensure_znode, is_request_lost,
-    is_unanswered,
+    is_unanswered, remove_unused_watch,
 };
 use crate::api::calls::{self, Mode};
 use crate::api::client::Client;
@@ -161,21 +161,25 @@ impl DoubleBarrier {
         entered
     }
 
+    fn ready_path(&self) -> String {
+        format!("{}/{READY}", self.dir)
+    }
+
     fn join_and_wait(&self, deadline: RetryDeadline) -> Result<bool> {
         // In an outage, this fails before there is anything to clean up.
         create_container(&self.client, &self.dir, deadline)?;
         *lock_flag(&self.needs_cleanup) = true;
         // The names are fixed, so a retry after a lost reply finds its own znode.
         ensure_znode(&self.client, &self.own, Mode::Ephemeral, deadline)?;
+        let ready = self.ready_path();
         loop {
             let mut waiter = WatchWaiter::new(&self.client, deadline);
-            // A watch on `READY` itself would stay on the server if the group never completed.
-            let names = waiter.children(&self.dir)?;
-            if names.iter().any(|name| name == READY) {
-                return Ok(true);
+            match waiter.exists_or_watch_creation(&ready) {
+                Err(Error::Server(Code::NO_NODE)) => {}
+                result => return result.map(|_| true),
             }
-            if names.len() >= self.count {
-                let ready = format!("{}/{READY}", self.dir);
+            let names = deadline.run(&self.client, || calls::children(&self.dir, false))?;
+            if names.iter().filter(|name| *name != READY).count() >= self.count {
                 ensure_znode(&self.client, &ready, Mode::Ephemeral, deadline)?;
                 return Ok(true);
             }
@@ -191,6 +195,7 @@ impl DoubleBarrier {
             self.clean_up_later();
             return Ok(());
         }
+        remove_unused_watch(&self.client, &self.ready_path());
         let deleted = self.client.run_with(calls::delete(&self.own, -1), None, CLEANUP_WAIT_MS);
         match self.on_delete_result(deleted) {
             Err(error) if is_unanswered(&error) => Ok(()),

@@ -22,9 +22,9 @@ const WATCH_MODE: AddWatchMode = AddWatchMode::PersistentRecursive;
 
 /// An in-memory copy of a subtree, which can be read without contacting the server.
 ///
-/// The cache lags behind the server by the connection's latency. While the client is disconnected,
-/// the cache is not updated and [`Cache::is_current`] returns false. The subtree is read again
-/// after the client reconnects.
+/// The cache lags behind the server by the time that it needs to read the changes. While the client
+/// is disconnected, the cache is not updated and [`Cache::is_current`] returns false. The subtree is
+/// read again after the client reconnects.
 ///
 /// Changes to a znode are seen in order, but some may be skipped. If the session expires and is not
 /// recreated, the cache keeps its last contents. Subtrees that the client may not read are omitted,

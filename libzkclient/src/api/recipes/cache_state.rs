@@ -15,7 +15,7 @@ use crate::coordination::lock_queue::sorted_contenders;
 use crate::error::{Error, Result};
 
 /// The maximum number of reads that one cache has in flight. Further reads wait in its queue.
-const READS_IN_FLIGHT_MAX: usize = 64;
+const READS_IN_FLIGHT_MAX: usize = 2048;
 
 /// A cached copy of a znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -413,7 +413,7 @@ mod tests {
     #[test]
     fn a_burst_of_events_is_merged_and_read_in_portions() {
         let mut state = loaded_cache();
-        for number in (0..=READS_IN_FLIGHT_MAX).cycle().take(1000) {
+        for number in (0..=READS_IN_FLIGHT_MAX).cycle().take(3 * READS_IN_FLIGHT_MAX) {
             state.on_znode_event(&format!("/a/{number}"), false);
         }
         assert_eq!(answer_reads(&mut state, b""), READS_IN_FLIGHT_MAX);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use zk_wire::Code;
 
 use super::contender::{Contender, ContenderState, Grant};
-use super::waiting::{CLEANUP_WAIT_MS, FIRST_ATTEMPT_MIN};
+use super::waiting::{CLEANUP_WAIT_MS, STEP_LIMIT, request_wait_min};
 use crate::api::call::join;
 use crate::api::client::{Client, RecipeHandle};
 use crate::api::multi::Write;
@@ -57,25 +57,17 @@ impl Held {
         let started = Instant::now();
         let contender = Contender::open(client, path, kind, data)?;
         let recipe = &contender.recipe;
-        let mut status = recipe.wait_while(started, wait, |status| {
+        // Even the shortest wait must be able to acquire a free lock.
+        if wait != Some(Duration::ZERO) {
+            wait_while_server_answers(recipe, started);
+        } else if is_joining(&recipe.wait_while(started, client.call_timeout(), is_joining)) {
+            let maybe_executed = client.state().is_connected();
+            return Err(Error::Timeout { waited_ms: client.call_timeout_ms(), maybe_executed });
+        }
+
+        let status = recipe.wait_while(started, wait, |status| {
             !matches!(status, RecipeStatus::Held { .. } | RecipeStatus::Failed { .. })
         });
-
-        // Even the shortest wait must be able to acquire a free lock.
-        let is_single_attempt = wait == Some(Duration::ZERO);
-        if status == RecipeStatus::Joining {
-            let limit =
-                if is_single_attempt { client.call_timeout() } else { Some(FIRST_ATTEMPT_MIN) };
-            status = recipe.wait_while(started, limit, |status| *status == RecipeStatus::Joining);
-        }
-        if is_single_attempt && status == RecipeStatus::Joining {
-            let waited_ms = client.call_timeout_ms();
-            return Err(Error::Timeout {
-                waited_ms,
-                maybe_executed: client.state().is_connected(),
-            });
-        }
-
         match ContenderState::new(status, client.chroot()) {
             ContenderState::Held(grant) => Ok(Some(Held::new(contender, grant))),
             ContenderState::Lost(error) => Err(error),
@@ -156,5 +148,21 @@ impl Held {
     /// background.
     pub fn release(self) -> Result<()> {
         self.recipe.close()
+    }
+}
+
+fn is_joining(status: &RecipeStatus) -> bool {
+    *status == RecipeStatus::Joining
+}
+
+/// Waits for a contender to learn its position in the queue, for as long as replies keep arriving.
+fn wait_while_server_answers(recipe: &RecipeHandle, started: Instant) {
+    let client = recipe.client();
+    while started.elapsed() < STEP_LIMIT {
+        let replies = client.counters().replies;
+        let status = recipe.wait_while(Instant::now(), Some(request_wait_min(client)), is_joining);
+        if !is_joining(&status) || client.counters().replies == replies {
+            return;
+        }
     }
 }

@@ -40,7 +40,9 @@ impl Lock {
 
     /// Waits up to `wait` to acquire the lock, and returns `None` on timeout.
     ///
-    /// The limit also applies during an outage, but the first attempt gets at least one second.
+    /// The limit also applies during an outage, but a very short one is extended to allow one
+    /// second for a connection and three seconds for each reply of the first attempt.
+    ///
     /// A `wait` of `None` means no limit. Zero makes one attempt within the client's call timeout.
     /// In a callback or an event loop, use a [`Contender`](super::Contender) instead.
     ///

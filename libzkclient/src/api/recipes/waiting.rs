@@ -3,25 +3,36 @@
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use zk_wire::{Code, Stat};
+use zk_wire::request::encode_path_int;
+use zk_wire::{Code, Op, Stat};
 
 use crate::api::call::{Call, Encode};
-use crate::api::calls::{self, Mode};
-use crate::api::client::{Client, Watcher};
+use crate::api::calls::{self, Mode, WatcherType};
+use crate::api::client::{Client, ReplyHandler, Watcher};
 use crate::api::multi::{Write, multi};
 use crate::api::parents::create_path;
+use crate::coordination::is_watched;
 use crate::error::{Error, Result};
 use crate::session::watches::WatchKind;
+use crate::session::{QueueLimitPolicy, RequestOptions};
 
 /// How long a recipe waits between two attempts after a lost connection.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long to retry a step for which the caller gave no time limit.
-const STEP_LIMIT: Duration = Duration::from_secs(30);
-/// The time that requests get even if the wait is shorter, so that the first attempt can succeed.
-pub(super) const FIRST_ATTEMPT_MIN: Duration = Duration::from_secs(1);
+pub(super) const STEP_LIMIT: Duration = Duration::from_secs(30);
+/// The time that a connected server gets for each reply, even if the caller's wait ends sooner.
+const REPLY_WAIT_MIN: Duration = Duration::from_secs(3);
+/// The corresponding time for a client that is not connected.
+const CONNECTION_WAIT_MIN: Duration = Duration::from_secs(1);
 /// How long a client that has timed out waits for the deletion of its znode. The deletion then
 /// continues in the background.
 pub(super) const CLEANUP_WAIT_MS: u64 = 1000;
+
+/// Returns the minimum timeout of a request. Without it, a caller that polls with a short wait
+/// would never succeed over a slow link.
+pub(super) fn request_wait_min(client: &Client) -> Duration {
+    if client.state().is_connected() { REPLY_WAIT_MIN } else { CONNECTION_WAIT_MIN }
+}
 
 /// Returns whether a request or its reply was lost. This includes timeouts, which is how requests
 /// to an unresponsive server fail.
@@ -39,8 +50,8 @@ pub(super) fn is_unanswered(error: &Error) -> bool {
 pub(super) enum RetryDeadline {
     /// Each request is limited by the call timeout, and lost requests are retried until `end`.
     PerRequest { end: Instant },
-    /// Waiting for other clients stops at `end`, and requests are canceled at `requests_end`.
-    Overall { end: Instant, requests_end: Instant },
+    /// The operation stops at `end`, except that each request gets its minimum timeout.
+    Overall { end: Instant },
     /// The operation waits through any outage.
     Unlimited,
 }
@@ -52,9 +63,7 @@ impl RetryDeadline {
         match wait.and_then(|wait| now.checked_add(wait)) {
             None => RetryDeadline::Unlimited,
             Some(end) if end == now => RetryDeadline::PerRequest { end },
-            Some(end) => {
-                RetryDeadline::Overall { end, requests_end: end.max(now + FIRST_ATTEMPT_MIN) }
-            }
+            Some(end) => RetryDeadline::Overall { end },
         }
     }
 
@@ -65,7 +74,7 @@ impl RetryDeadline {
 
     fn end(self) -> Option<Instant> {
         match self {
-            RetryDeadline::PerRequest { end } | RetryDeadline::Overall { end, .. } => Some(end),
+            RetryDeadline::PerRequest { end } | RetryDeadline::Overall { end } => Some(end),
             RetryDeadline::Unlimited => None,
         }
     }
@@ -97,12 +106,10 @@ impl RetryDeadline {
         self.retry(|| match self {
             RetryDeadline::PerRequest { .. } => request(client.call_timeout_ms()),
             RetryDeadline::Unlimited => request(0),
-            RetryDeadline::Overall { requests_end, .. } => {
-                let remaining = requests_end.saturating_duration_since(Instant::now());
-                match remaining.as_nanos().div_ceil(1_000_000) {
-                    0 => Err(Error::Timeout { waited_ms: 0, maybe_executed: false }),
-                    timeout_ms => request(u64::try_from(timeout_ms).unwrap_or(u64::MAX)),
-                }
+            RetryDeadline::Overall { end } => {
+                let remaining = end.saturating_duration_since(Instant::now());
+                let timeout = remaining.max(request_wait_min(client));
+                request(u64::try_from(timeout.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX))
             }
         })
     }
@@ -183,9 +190,15 @@ impl<'a> WatchWaiter<'a> {
         // Unlike `exists`, `get` leaves no watch on a missing znode, whose name may never return.
         match self.watch(path, || calls::get(path, true)) {
             // Older versions of ZooKeeper allow `exists` without the READ permission.
-            Err(Error::Server(Code::NO_AUTH)) => self.watch(path, || calls::exists(path, true)),
+            Err(Error::Server(Code::NO_AUTH)) => self.exists_or_watch_creation(path),
             result => result.map(|(_, stat)| stat),
         }
+    }
+
+    /// Reads a znode's stat, and watches the znode even if it is missing. If the znode is never
+    /// created, the caller must use [`remove_unused_watch`].
+    pub(super) fn exists_or_watch_creation(&mut self, path: &str) -> Result<Stat> {
+        self.watch(path, || calls::exists(path, true))
     }
 
     /// Lists a znode's children, and watches them.
@@ -228,6 +241,22 @@ impl Drop for WatchWaiter<'_> {
             });
         }
     }
+}
+
+/// Removes the server's data watch on `path` in the background, unless the session still uses it.
+pub(super) fn remove_unused_watch(client: &Client, path: &str) {
+    let Ok(path) = client.server_path(path, false) else { return };
+    // Both steps run under one lock, so another thread cannot add a watch between them.
+    client.handle().change(|now_ms, session| {
+        if session.state().is_connected() && !is_watched(session, &path) {
+            let body = |out: &mut Vec<u8>| encode_path_int(out, &path, WatcherType::Data as i32);
+            let done = ReplyHandler::Then(Box::new(|_| ()));
+            let options = RequestOptions::default();
+            let limits = QueueLimitPolicy::Exempt;
+            // This fails only if the session is ending, which removes the watch too.
+            let _ = session.submit_with(now_ms, Op::REMOVE_WATCHES, body, options, limits, done);
+        }
+    });
 }
 
 /// Deletes znodes in a single background transaction, retrying after a connection loss.

@@ -105,9 +105,9 @@ impl SimulatedClient {
         for outcome in outcomes {
             match outcome {
                 SessionOutcome::Reply { code, body, .. } => {
-                    self.engine.on_reply(&self.session, Some((code, &bytes[body])));
+                    self.engine.on_reply(&mut self.session, Some((code, &bytes[body])));
                 }
-                SessionOutcome::Failed { .. } => self.engine.on_reply(&self.session, None),
+                SessionOutcome::Failed { .. } => self.engine.on_reply(&mut self.session, None),
                 SessionOutcome::Event { kind, path, .. } => {
                     self.engine.on_event(&self.session, kind, &path);
                 }

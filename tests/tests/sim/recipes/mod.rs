@@ -5,7 +5,7 @@
 //! progress once the faults stop.
 //!
 //! Method: a seed interleaves the applications' calls with single frames, lost connections,
-//! read-only handshakes, expiries and an operator who deletes znodes.
+//! read-only handshakes, expiries, a full disk and an operator who deletes znodes.
 
 mod client;
 
@@ -90,6 +90,7 @@ impl World {
             }
             166 if self.rng.one_in(8) => self.pass(5000),
             167..180 => self.pass(100),
+            180..183 => self.server.step(&DriverEvent::DiskSpace(!self.rng.one_in(5))),
             _ => self.commit(),
         }
         self.poll();
@@ -263,6 +264,7 @@ impl World {
 
     /// Runs without faults until nothing is in transit and no recipe is backing off.
     fn settle(&mut self) {
+        self.server.step(&DriverEvent::DiskSpace(true));
         for _ in 0..1000 {
             for index in 0..CLIENTS {
                 self.clients[index].write();
@@ -385,7 +387,7 @@ fn locks_stay_exclusive_and_every_waiter_is_served_after_the_faults() {
         world.check_nothing_is_left();
         seen.append(&mut world.seen);
     }
-    for status in ["Held", "Blocked", "Suspect", "-101", "-112"] {
+    for status in ["Held", "Blocked", "Suspect", "-1", "-101", "-112"] {
         assert!(seen.contains(&format!("contender {status}")), "{status} is not in {seen:?}");
     }
     for status in ["Registered", "Blocked", "Suspect", "-112"] {

@@ -42,7 +42,7 @@ fn drive_until(driver: &mut Driver, mut condition: impl FnMut() -> bool) {
 fn a_drop_waits_for_the_listener_and_stops_the_load() {
     let server = fixture::server();
     let client = settings(&server).connect().unwrap();
-    add_children(&client, 1000);
+    add_children(&client, 3000);
     let (sender, calls) = channel();
     let slow_listener = move |_: &_| {
         sender.send("entered").unwrap();
@@ -55,7 +55,7 @@ fn a_drop_waits_for_the_listener_and_stops_the_load() {
     assert_eq!(calls.try_iter().last(), Some("returned"));
     assert_eq!(calls.try_recv(), Err(TryRecvError::Disconnected));
     wait::until("the reads are answered", || client.outstanding() == 0);
-    assert!(client.counters().requests < 1000);
+    assert!(client.counters().requests < 3000);
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn a_wait_applies_in_an_outage_whatever_the_call_timeout_is() {
 fn a_timeout_at_any_message_loses_nothing_and_leaves_nothing() {
     let server = fixture::server();
     let other = settings(&server).connect().unwrap();
-    let delay = ProxyFault::Call(Arc::new(|| std::thread::sleep(Duration::from_millis(1300))));
+    let delay = ProxyFault::Call(Arc::new(|| std::thread::sleep(Duration::from_millis(3300))));
     for_each_message(false, |fault_points| {
         let proxy = LossyProxy::start(&[server.address()], fault_points, delay.clone());
         let client = Client::connect_to(&proxy.address.to_string()).unwrap();
@@ -84,6 +84,18 @@ fn a_timeout_at_any_message_loses_nothing_and_leaves_nothing() {
         wait::until(path, || client.ephemerals("/").unwrap().is_empty());
         count
     });
+}
+
+#[test]
+fn a_short_wait_succeeds_over_a_slow_link() {
+    let server = fixture::server();
+    Queue::new(&settings(&server).connect().unwrap(), "/claim").put(b"job").unwrap();
+    let delay = ProxyFault::Call(Arc::new(|| std::thread::sleep(Duration::from_millis(250))));
+    let every_message: Vec<usize> = (0..100).collect();
+    let proxy = LossyProxy::start(&[server.address()], &every_message, delay);
+    let client = Client::connect_to(&proxy.address.to_string()).unwrap();
+    assert!(Lock::new(&client, "/a/b/lock").acquire(SHORT_WAIT).unwrap().is_some());
+    assert!(Queue::new(&client, "/claim").claim(SHORT_WAIT).unwrap().is_some());
 }
 
 #[test]

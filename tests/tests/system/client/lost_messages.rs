@@ -203,8 +203,8 @@ fn a_close_ends_every_wait() {
     std::thread::scope(|scope| {
         let threads = waits.map(|wait| scope.spawn(wait));
         let watches = || zk_tests::four_letter::ask(server.address(), "wchp");
-        let has_entered = || children(&other, "/round").len() == 1;
-        wait::until("all wait", || watches().contains("/lock/") && has_entered());
+        let paths = ["/lock/", "/round/ready"];
+        wait::until("all wait", || paths.iter().all(|path| watches().contains(path)));
         client.close().unwrap();
         wait::until("all have ended", || threads.iter().all(|thread| thread.is_finished()));
         threads.into_iter().for_each(|it| assert_eq!(it.join().unwrap(), Some(Error::Closing)));
