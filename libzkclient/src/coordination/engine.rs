@@ -298,8 +298,7 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
             return;
         }
         let Some(request) = recipe.machine.next_request() else { return };
-        let is_create = matches!(request.operation, Operation::CreateEphemeral { .. });
-        if is_create || recipe.is_retry {
+        if request.needs_backoff() || recipe.is_retry {
             let due_ms = recipe.backoff.due_ms();
             if now_ms < due_ms {
                 self.delayed.insert((due_ms, id));

@@ -3,7 +3,7 @@
 //! Other sessions may use the same path, so the machine changes or deletes the znode only after
 //! it has confirmed the owner on the current connection. The protocol cannot make a write depend
 //! on the owner. A write can therefore still reach another session's znode if a third client
-//! deletes this one while the write is in flight.
+//! deletes this one while the write is in flight. The other registration then repairs its znode.
 
 use std::sync::Arc;
 
@@ -18,8 +18,7 @@ pub(super) struct RegistrationMachine {
     path: Arc<str>,
     chroot_length: usize,
     data: Arc<[u8]>,
-    /// Whether `data` was stored in the znode. A later change by another client is not reverted.
-    is_data_written: bool,
+    stored_data: StoredData,
     znode: RegisteredZnode,
     /// The reason why the registration has stopped.
     failure: Option<Error>,
@@ -41,13 +40,22 @@ enum RegisteredZnode {
     },
 }
 
+/// How the data in the znode relates to the application's latest value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StoredData {
+    Outdated,
+    Current,
+    /// The value was stored, but another writer has replaced it.
+    Overwritten,
+}
+
 impl RegistrationMachine {
     pub(super) fn new(path: &str, chroot_length: usize, data: &[u8]) -> RegistrationMachine {
         RegistrationMachine {
             path: path.into(),
             chroot_length,
             data: data.into(),
-            is_data_written: false,
+            stored_data: StoredData::Outdated,
             znode: RegisteredZnode::Absent,
             failure: None,
         }
@@ -55,20 +63,28 @@ impl RegistrationMachine {
 
     fn forget_znode(&mut self) {
         self.znode = RegisteredZnode::Absent;
-        self.is_data_written = false;
+        self.stored_data = StoredData::Outdated;
+    }
+
+    fn on_stored_data(&mut self, data: &[u8]) {
+        if *data == *self.data {
+            self.stored_data = StoredData::Current;
+        } else if self.stored_data == StoredData::Current {
+            self.stored_data = StoredData::Overwritten;
+        }
     }
 
     fn on_success(&mut self, request: &RecipeRequest, reply: &RecipeReply<'_>, session: i64) {
         match (&request.operation, reply) {
             (Operation::CreateEphemeral { data, .. }, _) => {
                 self.znode = RegisteredZnode::Own { is_watched: false };
-                self.is_data_written = *data == self.data;
+                self.on_stored_data(data);
             }
-            (Operation::Set(data), _) => self.is_data_written = *data == self.data,
+            (Operation::Set { data, .. }, _) => self.on_stored_data(data),
             (Operation::Sync, _) => self.znode = RegisteredZnode::Uncertain { is_synced: true },
             (_, RecipeReply::Data(data, stat)) if stat.ephemeral_owner == session => {
                 self.znode = RegisteredZnode::Own { is_watched: true };
-                self.is_data_written |= **data == *self.data;
+                self.on_stored_data(data);
             }
             (_, RecipeReply::Data(..)) => {
                 self.znode = RegisteredZnode::Foreign { is_watched: true }
@@ -122,8 +138,9 @@ impl RecipeMachine for RegistrationMachine {
             }
             RegisteredZnode::Own { is_watched: false }
             | RegisteredZnode::Foreign { is_watched: false } => Operation::GetAndWatch,
-            RegisteredZnode::Own { .. } if !self.is_data_written => {
-                Operation::Set(self.data.clone())
+            RegisteredZnode::Own { .. } if self.stored_data != StoredData::Current => {
+                let is_repair = self.stored_data == StoredData::Overwritten;
+                Operation::Set { data: self.data.clone(), is_repair }
             }
             RegisteredZnode::Own { .. } | RegisteredZnode::Foreign { .. } => return None,
         };
@@ -156,7 +173,7 @@ impl RecipeMachine for RegistrationMachine {
     fn on_request_lost(&mut self, request: &RecipeRequest) {
         if !matches!(request.operation, Operation::CreateParent { .. }) {
             self.znode = RegisteredZnode::Uncertain { is_synced: false };
-            self.is_data_written = false;
+            self.stored_data = StoredData::Outdated;
         }
     }
 
@@ -188,7 +205,7 @@ impl RecipeMachine for RegistrationMachine {
         match command {
             RecipeCommand::SetData(data) => {
                 self.data = data;
-                self.is_data_written = false;
+                self.stored_data = StoredData::Outdated;
             }
             RecipeCommand::Close => self.failure = Some(Error::Closing),
             RecipeCommand::Rejoin => unreachable!("a registration cannot rejoin"),

@@ -42,7 +42,10 @@ pub(super) enum Operation {
     List {
         watch: bool,
     },
-    Set(Arc<[u8]>),
+    Set {
+        data: Arc<[u8]>,
+        is_repair: bool,
+    },
     Delete,
     Sync,
     RemoveWatch(WatchType),
@@ -75,11 +78,19 @@ impl RecipeRequest {
             Operation::CreateParent { .. } | Operation::CreateEphemeral { .. } => Op::CREATE2,
             Operation::GetAndWatch => Op::GET_DATA,
             Operation::List { .. } => Op::GET_CHILDREN,
-            Operation::Set(_) => Op::SET_DATA,
+            Operation::Set { .. } => Op::SET_DATA,
             Operation::Delete => Op::DELETE,
             Operation::Sync => Op::SYNC,
             Operation::RemoveWatch(_) => Op::REMOVE_WATCHES,
         }
+    }
+
+    /// Returns whether another client could make a recipe repeat this request without end.
+    pub(super) fn needs_backoff(&self) -> bool {
+        matches!(
+            self.operation,
+            Operation::CreateEphemeral { .. } | Operation::Set { is_repair: true, .. }
+        )
     }
 
     /// Returns the watch that the request sets if it succeeds.
@@ -106,7 +117,7 @@ impl RecipeRequest {
             }
             Operation::GetAndWatch => encode_path_watch(out, path, true),
             Operation::List { watch } => encode_path_watch(out, path, *watch),
-            Operation::Set(data) => encode_set_data(out, path, Some(data), -1),
+            Operation::Set { data, .. } => encode_set_data(out, path, Some(data), -1),
             Operation::Delete => encode_path_int(out, path, -1),
             Operation::Sync => encode_path(out, path),
             Operation::RemoveWatch(watch_type) => encode_path_int(out, path, *watch_type as i32),

@@ -7,8 +7,9 @@ use crate::error::{Error, Result};
 /// An ephemeral znode that lists a service instance for as long as the instance runs.
 ///
 /// The znode and its missing parents are created again if they are deleted. With
-/// [`recreate`](crate::Settings::recreate), the same happens after a session expiry. Use a
-/// [`Cache`](super::Cache) of the parent to discover the other instances.
+/// [`recreate`](crate::Settings::recreate), the same happens after a session expiry. Data that
+/// another client overwrites is restored. Use a [`Cache`](super::Cache) of the parent to discover
+/// the other instances.
 ///
 /// A registration needs no thread, and can be used in callbacks and with a
 /// [`Driver`](crate::Driver). Dropping it deletes the znode in the background.

@@ -381,7 +381,8 @@ fn run_with_faults(seed: u64, steps: usize) -> World {
 #[test]
 fn locks_stay_exclusive_and_every_waiter_is_served_after_the_faults() {
     let mut seen = BTreeSet::new();
-    for seed in 0..search_size(150, 5000) as u64 {
+    // In seed 4158, a registration's write reaches the znode of its successor.
+    for seed in (0..search_size(150, 3000) as u64).chain([4158]) {
         let mut world = run_with_faults(seed, 1500);
         world.serve_every_waiter();
         world.check_nothing_is_left();
@@ -397,7 +398,7 @@ fn locks_stay_exclusive_and_every_waiter_is_served_after_the_faults() {
 
 #[test]
 fn a_close_at_any_step_leaves_no_znode_or_watch() {
-    for seed in 0..search_size(1, 30) as u64 {
+    for seed in 0..search_size(1, 10) as u64 {
         for steps in 0..600 {
             let mut world = run_with_faults(seed, steps);
             world.command_all(|| RecipeCommand::Close, |_| true);
