@@ -13,3 +13,4 @@ pub mod suggest;
 pub mod input_lines;
 pub mod child_job;
 pub mod password;
+pub mod parallel;

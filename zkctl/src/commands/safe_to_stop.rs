@@ -14,11 +14,10 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::status::ServerMode;
 
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::parallel::in_parallel;
 use crate::ensemble::admin::{EnsembleReport, local_report};
 use crate::ensemble::client_addresses::join_host_port;
-use crate::ensemble::member_probe::{
-    MemberProber, ObservedMember, ServerFault, ServingState, in_parallel,
-};
+use crate::ensemble::member_probe::{MemberProber, ObservedMember, ServerFault, ServingState};
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
 use crate::output::printer::OutputFormat;

@@ -16,6 +16,7 @@ use zkclient::Tls;
 use zkclient::security::ClientSecurity;
 
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::parallel::in_parallel;
 use crate::ensemble::client_addresses::ClientAddressResolver;
 use crate::output::printer::printable;
 use crate::output::table_labels::StatusLabel;
@@ -311,17 +312,6 @@ fn attribute_reply(
 /// Returns the IDs of the members that are serving.
 pub fn serving(members: &[ObservedMember]) -> BTreeSet<i64> {
     members.iter().filter(|member| member.status.mode().is_some()).map(|member| member.id).collect()
-}
-
-/// Runs `query` for all items in parallel, and returns the results in the same order.
-pub fn in_parallel<T: Sync, R: Send>(items: &[T], query: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = items.iter().map(|item| scope.spawn(|| query(item))).collect();
-        threads
-            .into_iter()
-            .map(|thread| thread.join().expect("query threads do not panic"))
-            .collect()
-    })
 }
 
 #[cfg(test)]

@@ -7,8 +7,9 @@ use zk_wire::status::MemberStatus;
 use super::change::print_progress;
 use super::local_server::LocalServerConfig;
 use crate::base::failure::Result;
+use crate::base::parallel::in_parallel;
 use crate::ensemble::client_addresses::join_host_port;
-use crate::ensemble::member_probe::{ServingState, in_parallel};
+use crate::ensemble::member_probe::ServingState;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{FourLetterError, connect};
 

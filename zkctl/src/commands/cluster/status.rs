@@ -11,11 +11,12 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::status::ServerMode;
 
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::parallel::in_parallel;
 use crate::base::{host, zoo_cfg};
 use crate::commands::health::certificate_remark;
 use crate::ensemble::admin::local_report;
 use crate::ensemble::client_addresses::ClientAddressResolver;
-use crate::ensemble::member_probe::{ObservedMember, ServingState, in_parallel, serving};
+use crate::ensemble::member_probe::{ObservedMember, ServingState, serving};
 use crate::ensemble::member_states::{member_prober, role, standalone_failure, states};
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{configuration, request_timeout};

@@ -12,11 +12,11 @@ use zk_wire::properties::{PropertiesDocument, is_secret};
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::parallel::in_parallel;
 use crate::base::zoo_cfg;
 use crate::commands::health::checks;
 use crate::ensemble::admin::client::AdminClient;
 use crate::ensemble::client_addresses::ClientAddressResolver;
-use crate::ensemble::member_probe::in_parallel;
 use crate::ensemble::servers::{CONFIG_ZNODE, parse_config, request_timeout};
 use crate::output::printer::{printable, printable_multiline};
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};

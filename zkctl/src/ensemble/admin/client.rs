@@ -19,7 +19,7 @@ use zkclient::security::ClientSecurity;
 use super::address::AdminAddress;
 use super::http::{self, AdminResponse, ResponseHead};
 use crate::base::failure::{CommandFailure, Result, exit};
-use crate::ensemble::member_probe::in_parallel;
+use crate::base::parallel::in_parallel;
 use crate::ensemble::servers::{request_timeout, servers};
 use crate::output::printer::printable;
 use crate::session::context::CommandContext;
