@@ -17,7 +17,7 @@ use crate::commands::{
 };
 use crate::output::printer::OutputFormat;
 use crate::session::client_session::{ConnectOptions, DEFAULT_SERVERS};
-use crate::session::secure::{OPTIONS_WITH_VALUE, SecurityOptions};
+use crate::session::secure::{ConnectionSecurity, OPTIONS_WITH_VALUE, SecurityOptions};
 use crate::tree::{copy, znode};
 
 /// Command-line client for zk-agent and ZooKeeper.
@@ -135,11 +135,11 @@ fn session_timeout(text: &str) -> std::result::Result<i32, String> {
 impl GlobalOptions {
     /// Builds the settings for opening sessions, reading any credential files.
     pub fn target(&self) -> Result<ConnectOptions> {
-        let (tls, sasl) = self.secure.open()?;
+        let (security, sasl) = self.secure.open()?;
         let mut auth: Vec<_> =
             self.auth.iter().map(|text| identity(text)).collect::<Result<_>>()?;
         auth.extend(self.secure.login().map(|login| ("digest".to_owned(), login.into())));
-        Ok(ConnectOptions { auth, tls, sasl, ..self.anonymous_target() })
+        Ok(ConnectOptions { auth, security, sasl, ..self.anonymous_target() })
     }
 
     /// Builds the session settings without credentials, so that no files need to be read.
@@ -155,7 +155,7 @@ impl GlobalOptions {
             session_timeout_ms: self.session_timeout,
             call_timeout_ms: (seconds * 1000.0) as u64,
             auth: Vec::new(),
-            tls: None,
+            security: ConnectionSecurity::default(),
             sasl: None,
             default_acl: zk_wire::Acl::open(),
         }

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
-use zk_wire::status::{ServerMode, ServerStatus};
+use zk_wire::status::ServerMode;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{
@@ -20,7 +20,8 @@ use crate::ensemble::demo_server::HEADING;
 use crate::output::printer::print_notice;
 use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{FourLetterResponse, ask_plain};
+use crate::session::four_letter::{Endpoint, ask_uninterrupted};
+use crate::session::server_condition::classify;
 
 /// How long to wait for a server to shut down cleanly.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -181,10 +182,9 @@ impl DemoServer {
     }
 
     fn mode(&self) -> Option<ServerMode> {
-        match ask_plain(&self.address, "srvr", RESPONSE_TIMEOUT) {
-            FourLetterResponse::Text(text) => ServerStatus::parse(&text).mode,
-            _ => None,
-        }
+        let endpoint = Endpoint::plain(&self.address, RESPONSE_TIMEOUT);
+        let (_, status) = classify(&ask_uninterrupted(&endpoint, "srvr"));
+        status.mode
     }
 
     fn start(&self, agent: &Path) -> Result<()> {

@@ -12,7 +12,7 @@ use zk_wire::wording::is_refusal;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::commands::ephemerals::parse_session_id;
 use crate::ensemble::admin::AdminClient;
-use crate::ensemble::servers::{request_timeout, servers};
+use crate::ensemble::servers::servers;
 use crate::output::printer::{OutputFormat, cell, hex, print_error, print_notice, printable};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{
@@ -53,7 +53,7 @@ fn row<T>(first: [T; 3], ephemerals: T, fields: [T; 6]) -> Vec<T> {
 fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
     let failed =
         |code, reason: &str| Err(CommandFailure::new(code, format!("sessions {server}: {reason}")));
-    let text = match ask(server, "cons", request_timeout(ctx)) {
+    let text = match ask(&ctx.target.endpoint(server), "cons") {
         FourLetterResponse::Text(text) if is_refusal(&text) => {
             return failed(exit::FAILED, &printable(text.trim_end()));
         }
@@ -75,7 +75,7 @@ fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Vec<Vec<V
         }
     };
 
-    let owned = match ask(server, "dump", request_timeout(ctx)) {
+    let owned = match ask(&ctx.target.endpoint(server), "dump") {
         FourLetterResponse::Text(text) if is_refusal(&text) => {
             print_notice(&format!(
                 "{server}: cannot count the ephemeral znodes, because the list is too large"

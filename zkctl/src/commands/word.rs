@@ -4,7 +4,7 @@ use serde_json::json;
 use zk_wire::wording::{is_refusal, printable};
 
 use crate::base::failure::{CommandFailure, Result, exit};
-use crate::ensemble::servers::{request_timeout, servers};
+use crate::ensemble::servers::servers;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{FourLetterResponse, WORDS, ask, fields, forbidden_message};
 
@@ -26,7 +26,7 @@ pub fn word(ctx: &mut CommandContext<'_>, args: &FourLetterArgs) -> Result<()> {
     let mut last_failure = None;
     let servers = servers(ctx, false)?;
     for server in &servers {
-        match ask(server, &args.word, request_timeout(ctx)) {
+        match ask(&ctx.target.endpoint(server), &args.word) {
             FourLetterResponse::Text(text) if is_refusal(&text) => {
                 let message = format!("word {server}: {}", printable(text.trim_end()));
                 last_failure = Some(CommandFailure::new(exit::FAILED, message));

@@ -5,8 +5,8 @@
 
 use zk_wire::ensemble::{HostPort, MemberSpec, is_wildcard};
 
+use crate::session::client_session::ConnectOptions;
 use crate::session::four_letter::host;
-use crate::session::secure;
 
 /// The default client port.
 const DEFAULT_PORT: &str = "2181";
@@ -42,13 +42,8 @@ pub fn plaintext_address(server: &MemberSpec) -> Option<String> {
 
 impl ClientAddressResolver {
     /// Creates a resolver that takes missing ports from the `named` servers.
-    pub fn new(named: &[String]) -> ClientAddressResolver {
-        ClientAddressResolver { tls: secure::security().has_tls(), named: named.to_vec() }
-    }
-
-    /// Selects TLS or plaintext ports, overriding the command line.
-    pub fn with_tls(self, tls: bool) -> ClientAddressResolver {
-        ClientAddressResolver { tls, ..self }
+    pub fn new(named: &[String], target: &ConnectOptions) -> ClientAddressResolver {
+        ClientAddressResolver { tls: target.tls().is_some(), named: named.to_vec() }
     }
 
     /// Returns whether the member's port must be guessed because its `server.N` line has none.

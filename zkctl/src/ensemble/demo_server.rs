@@ -53,7 +53,7 @@ fn path_problem(socket: &Path) -> Option<&'static str> {
 
 fn config_file_of(ctx: &CommandContext<'_>, server: &str) -> Option<PathBuf> {
     let ("localhost" | "127.0.0.1", port) = server.rsplit_once(':')? else { return None };
-    let FourLetterResponse::Text(answer) = ask(server, "conf", request_timeout(ctx)) else {
+    let FourLetterResponse::Text(answer) = ask(&ctx.target.endpoint(server), "conf") else {
         return None;
     };
     // The server reports its data directory as `DIRECTORY/data/version-2`.

@@ -13,17 +13,15 @@ use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, MemberSpec};
 use zk_wire::status::{MemberStatus, ServerMode, ServerStatus};
 use zkclient::Tls;
-use zkclient::security::ClientSecurity;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::Result;
 use crate::base::parallel::in_parallel;
 use crate::ensemble::client_addresses::ClientAddressResolver;
-use crate::output::printer::printable;
 use crate::output::table_labels::StatusLabel;
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{FourLetterError, FourLetterResponse, ask_with_security};
-use crate::session::secure;
+use crate::session::four_letter::{FourLetterError, FourLetterResponse, ask};
+use crate::session::server_condition::{ServerCondition, classify};
 
 /// The maximum time to wait for a response. A slower server is treated as unreachable.
 const RESPONSE_TIMEOUT_MS_MAX: u64 = 3000;
@@ -46,26 +44,23 @@ pub enum ServingState {
 impl ServingState {
     /// Interprets a response to `srvr`.
     pub fn from_response(response: &FourLetterResponse) -> ServingState {
-        let reported = match response {
-            FourLetterResponse::Text(text) => ServerStatus::parse(text),
-            FourLetterResponse::NotServing => return ServingState::Faulty(ServerFault::NotServing),
-            FourLetterResponse::Forbidden => {
-                return ServingState::Faulty(ServerFault::SrvrForbidden);
-            }
-            FourLetterResponse::Unreachable(reason) => {
-                return ServingState::Unreachable(reason.clone());
-            }
+        let (condition, reported) = classify(response);
+        let fault = match condition {
+            ServerCondition::Serving(mode) | ServerCondition::DiskFull(mode) => match reported.zxid
+            {
+                Some(zxid) => {
+                    return ServingState::Serving { mode, zxid, reported: Some(Box::new(reported)) };
+                }
+                None => ServerFault::InMode(mode),
+            },
+            ServerCondition::ReadOnly => ServerFault::InMode(ServerMode::ReadOnly),
+            ServerCondition::NoMode => ServerFault::NoMode,
+            ServerCondition::NoQuorum => ServerFault::NotServing,
+            ServerCondition::DataProblem(problem) => ServerFault::Unhealthy(problem),
+            ServerCondition::Forbidden => ServerFault::SrvrForbidden,
+            ServerCondition::Unreachable(reason) => return ServingState::Unreachable(reason),
         };
-        if let Some(trouble) = &reported.data_problem {
-            return ServingState::Faulty(ServerFault::Unhealthy(printable(trouble)));
-        }
-        match (reported.mode, reported.zxid) {
-            (Some(mode), Some(zxid)) if mode != ServerMode::ReadOnly => {
-                ServingState::Serving { mode, zxid, reported: Some(Box::new(reported)) }
-            }
-            (Some(mode), _) => ServingState::Faulty(ServerFault::InMode(mode)),
-            (None, _) => ServingState::Faulty(ServerFault::NoMode),
-        }
+        ServingState::Faulty(fault)
     }
 
     /// Returns the server's mode if it is serving.
@@ -150,7 +145,7 @@ impl ProbeReply {
     fn may_be_from(&self, id: i64) -> bool {
         match &self.info {
             Some(info) => !info.is_standalone() && info.id == id,
-            None => self.session.is_some_and(|session| (session >> 56) & 0xff == id & 0xff),
+            None => self.session.is_some_and(|session| server_id_byte(session) == id & 0xff),
         }
     }
 
@@ -167,7 +162,6 @@ impl ProbeReply {
 /// The connection settings for querying members through their client ports.
 pub struct MemberProber {
     target: ConnectOptions,
-    security: ClientSecurity,
     /// Candidate member addresses. Their ports also serve as guesses for the other members.
     named: Vec<String>,
 }
@@ -181,11 +175,7 @@ impl MemberProber {
             session_timeout_ms: SESSION_TIMEOUT_MS,
             ..ctx.target.clone()
         };
-        Ok(MemberProber {
-            named: addresses(&target.servers)?,
-            target,
-            security: secure::security(),
-        })
+        Ok(MemberProber { named: addresses(&target.servers)?, target })
     }
 
     /// Replaces the candidate addresses from `-s`.
@@ -195,10 +185,7 @@ impl MemberProber {
 
     /// Replaces the TLS settings from the command line.
     pub fn with_tls(mut self, tls: Tls) -> Result<MemberProber> {
-        let security = ClientSecurity::open(Some(&tls), None);
-        self.security =
-            security.map_err(|error| CommandFailure::new(exit::FAILED, error.to_string()))?;
-        self.target.tls = Some(tls);
+        self.target = self.target.with_tls(tls)?;
         Ok(self)
     }
 
@@ -209,7 +196,7 @@ impl MemberProber {
 
     /// Queries the state and identity of the server at `address`.
     pub fn probe(&self, address: &str) -> ProbeReply {
-        let ask = |word| ask_with_security(self.security.clone(), address, word, self.limit());
+        let ask = |word| ask(&self.target.endpoint(address), word);
         let status = ServingState::from_response(&ask("srvr"));
         let may_be_zk_agent = match &status {
             ServingState::Serving { reported, .. } => {
@@ -248,7 +235,7 @@ impl MemberProber {
     }
 
     fn resolver(&self) -> ClientAddressResolver {
-        ClientAddressResolver::new(&self.named).with_tls(self.security.has_tls())
+        ClientAddressResolver::new(&self.named, &self.target)
     }
 
     /// Queries all members in parallel, and returns their states ordered by ID.
@@ -309,6 +296,11 @@ fn attribute_reply(
     ObservedMember { id, address: None, status, info: None }
 }
 
+/// Returns the low byte of the ID of the server that created a session.
+pub fn server_id_byte(session: i64) -> i64 {
+    (session >> 56) & 0xff
+}
+
 /// Returns the IDs of the members that are serving.
 pub fn serving(members: &[ObservedMember]) -> BTreeSet<i64> {
     members.iter().filter(|member| member.status.mode().is_some()).map(|member| member.id).collect()
@@ -318,6 +310,7 @@ pub fn serving(members: &[ObservedMember]) -> BTreeSet<i64> {
 mod tests {
     use super::*;
     use crate::base::zoo_cfg::parse_members;
+    use crate::session::server_condition::sample_responses;
 
     fn status(text: &str) -> ServingState {
         ServingState::from_response(&FourLetterResponse::Text(text.to_owned()))
@@ -357,5 +350,11 @@ mod tests {
             status("Zxid: 0x2\nMode: leader\nTrouble: x").fault().unwrap(),
             "is unhealthy: x"
         );
+    }
+
+    #[test]
+    fn only_serving_and_full_servers_count_toward_a_quorum() {
+        let counts = |response| ServingState::from_response(&response).mode().is_some();
+        assert_eq!(sample_responses().map(counts), [true, true, false, false, false]);
     }
 }

@@ -77,7 +77,7 @@ pub fn member_prober(
     own: Option<&(AdminClient, EnsembleReport)>,
 ) -> Result<MemberProber> {
     let as_member = || {
-        if ctx.target.tls.is_some() {
+        if ctx.target.tls().is_some() {
             return None;
         }
         let (client, report) = own?;

@@ -10,7 +10,6 @@ use zk_config::hosts::is_wildcard;
 use zk_wire::ensemble::HostPort;
 use zk_wire::properties::PropertiesDocument;
 use zkclient::Tls;
-use zkclient::security::ClientSecurity;
 
 use crate::base::failure::Result;
 use crate::base::zoo_cfg;
@@ -21,12 +20,10 @@ use crate::output::printer::print_notice;
 use crate::session::client_session::{ConnectOptions, DEFAULT_SERVERS, addresses};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{connect, host};
-use crate::session::secure;
 
 /// The TLS addresses of one or more servers, and the certificates for connecting to them.
 pub struct TlsConnectTarget {
     target: ConnectOptions,
-    security: ClientSecurity,
 }
 
 impl TlsConnectTarget {
@@ -49,7 +46,7 @@ impl TlsConnectTarget {
     /// Returns a route to the local server, if the command targets it and it accepts only TLS.
     pub fn to_own_server(ctx: &mut CommandContext<'_>) -> Option<TlsConnectTarget> {
         let is_default = ctx.target.servers == DEFAULT_SERVERS;
-        if !is_default && ctx.target.tls.is_some() {
+        if !is_default && ctx.target.tls().is_some() {
             return None;
         }
 
@@ -92,15 +89,12 @@ impl TlsConnectTarget {
         servers: String,
         checks_names: bool,
     ) -> Option<TlsConnectTarget> {
-        let tls = match &ctx.target.tls {
+        let tls = match ctx.target.tls() {
             Some(tls) => tls.clone(),
             None => Tls { checks_names, ..tls_stores::client_tls(config).ok()?? },
         };
-        let security = ClientSecurity::open(Some(&tls), ctx.target.sasl.as_ref()).ok()?;
-        Some(TlsConnectTarget {
-            target: ConnectOptions { servers, tls: Some(tls), ..ctx.target.clone() },
-            security,
-        })
+        let target = ConnectOptions { servers, ..ctx.target.clone() }.with_tls(tls).ok()?;
+        Some(TlsConnectTarget { target })
     }
 }
 
@@ -117,12 +111,10 @@ pub fn with_route<T>(
     };
 
     let previous_target = std::mem::replace(&mut ctx.target, route.target);
-    let previous_security = secure::replace_security(route.security);
     let result = command(ctx);
     let closed = ctx.close();
 
     ctx.target = previous_target;
-    secure::replace_security(previous_security);
     result.and_then(|value| closed.map(|()| value))
 }
 

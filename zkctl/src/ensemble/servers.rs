@@ -37,7 +37,7 @@ pub fn locate_members(
     if !all {
         return Ok((named, Vec::new()));
     }
-    if quorum_is_lost(&named, request_timeout(ctx)) {
+    if quorum_is_lost(&ctx.target.endpoints(&named), request_timeout(ctx)) {
         eprintln!(
             "zkctl: the members are unknown without a quorum; querying only the servers \
              listed in -s"

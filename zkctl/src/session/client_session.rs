@@ -15,11 +15,12 @@ use zkclient::call::{Call, Encode};
 use zkclient::calls::{self, AddWatchMode, Mode, WatcherType};
 use zkclient::hosts::{ConnectString, repeated_chroot_warning};
 use zkclient::multi::{self, Outcome, Write};
-use zkclient::{Client, Error, Sasl, Settings, Tls};
+use zkclient::{Client, Error, Settings};
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::{error_messages, interrupt};
 use crate::session::connect_diagnosis::{self, explain_unreachable};
+pub use crate::session::connect_options::ConnectOptions;
 use crate::session::diagnosis::{RequestDetails, explain};
 use crate::session::event_feed::{EventFeed, EventHandler, ZnodeEvent};
 use crate::session::interruptible;
@@ -29,23 +30,6 @@ pub const DEFAULT_SERVERS: &str = "localhost:2181";
 
 /// The time to wait for a session before checking whether any server is listening.
 const INITIAL_WAIT_MS: u64 = 250;
-
-/// The settings for opening a session.
-#[derive(Clone, Debug)]
-pub struct ConnectOptions {
-    /// The connection string, such as `host:port,host:port/chroot`.
-    pub servers: String,
-    /// The session timeout to request from the server.
-    pub session_timeout_ms: i32,
-    /// The timeout for connecting and for each request.
-    pub call_timeout_ms: u64,
-    /// The identities to add to the session, as pairs of scheme and credentials.
-    pub auth: Vec<(String, Vec<u8>)>,
-    pub tls: Option<Tls>,
-    pub sasl: Option<Sasl>,
-    /// The ACL of the znodes that locks and elections create.
-    pub default_acl: Vec<Acl>,
-}
 
 /// An open session with a server or ensemble.
 pub struct ClientSession {
@@ -131,7 +115,7 @@ impl ClientSession {
             session_timeout_ms: target.session_timeout_ms,
             call_timeout_ms: target.call_timeout_ms,
             watcher: Some(feed.watcher.clone()),
-            tls: target.tls.clone(),
+            tls: target.tls().cloned(),
             sasl: target.sasl.clone(),
             ..Settings::default()
         };
@@ -148,7 +132,7 @@ impl ClientSession {
             // The library would keep retrying until the timeout, so report unreachable servers now.
             if let Some(reason) = explain_unreachable(&hosts, limit) {
                 let uses_default_port = hosts.iter().all(|host| host.ends_with(":2181"));
-                let hint = if target.tls.is_some() && uses_default_port {
+                let hint = if target.tls().is_some() && uses_default_port {
                     "; TLS is usually on port 2281"
                 } else {
                     ""
@@ -159,7 +143,7 @@ impl ClientSession {
             }
             // Keep waiting, because an election may finish soon. On a terminal, explain the delay.
             if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
-                let reason = connect_diagnosis::reasons(&hosts, limit);
+                let reason = connect_diagnosis::reasons(&target.endpoints(&hosts));
                 if !client.state().is_connected() {
                     crate::output::printer::print_notice(&format!(
                         "{reason}; retrying for up to {} s",
@@ -173,7 +157,7 @@ impl ClientSession {
         match connected {
             Ok(()) => {}
             Err(Error::Timeout { .. }) => {
-                let reason = connect_diagnosis::reasons(&hosts, limit);
+                let reason = connect_diagnosis::reasons(&target.endpoints(&hosts));
                 let message = format!(
                     "cannot open a session: {reason}; see zkctl health, or select another server \
                      with {option}"
@@ -609,7 +593,7 @@ mod tests {
             session_timeout_ms: 4000,
             call_timeout_ms: 1000,
             auth: Vec::new(),
-            tls: None,
+            security: Default::default(),
             sasl: None,
             default_acl: Acl::open(),
         };

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::error_messages::{RESETS_CONNECTIONS, describe_connect_error};
-use crate::session::four_letter::{
-    DISK_IS_FULL, FourLetterError, FourLetterResponse, ask, connect,
-};
+use crate::base::parallel::in_parallel;
+use crate::session::four_letter::{DISK_IS_FULL, Endpoint, FourLetterError, connect};
+use crate::session::server_condition::{ServerCondition, query_status};
 
 /// The maximum time to wait for a server's response.
 const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(3);
@@ -29,36 +29,28 @@ pub fn explain_unreachable(servers: &[String], limit: Duration) -> Option<String
     Some(causes.join(", "))
 }
 
-/// Sends `srvr` to all servers in parallel, and returns the responses in the same order.
-fn ask_each(servers: &[String], limit: Duration) -> Vec<FourLetterResponse> {
-    let limit = limit.min(RESPONSE_TIMEOUT_MAX);
-    std::thread::scope(|scope| {
-        let threads: Vec<_> =
-            servers.iter().map(|server| scope.spawn(move || ask(server, "srvr", limit))).collect();
-        let on_panic = |_| {
-            FourLetterResponse::Unreachable(FourLetterError::Other(
-                "the query thread panicked".to_owned(),
-            ))
-        };
-        threads.into_iter().map(|thread| thread.join().unwrap_or_else(on_panic)).collect()
-    })
+fn query_briefly(server: &Endpoint) -> (ServerCondition, ServerStatus) {
+    query_status(&Endpoint { timeout: server.timeout.min(RESPONSE_TIMEOUT_MAX), ..server.clone() })
 }
 
-fn has_no_quorum(response: &FourLetterResponse) -> bool {
-    match response {
-        FourLetterResponse::NotServing => true,
-        FourLetterResponse::Text(text) => {
-            ServerStatus::parse(text).mode == Some(ServerMode::ReadOnly)
-        }
-        FourLetterResponse::Forbidden | FourLetterResponse::Unreachable(_) => false,
+/// Returns whether a server lacks a quorum, or `None` if it is unreachable.
+fn lacks_quorum((condition, status): &(ServerCondition, ServerStatus)) -> Option<bool> {
+    match condition {
+        ServerCondition::NoQuorum | ServerCondition::ReadOnly => Some(true),
+        ServerCondition::DataProblem(_) => Some(status.mode == Some(ServerMode::ReadOnly)),
+        ServerCondition::Serving(_)
+        | ServerCondition::DiskFull(_)
+        | ServerCondition::NoMode
+        | ServerCondition::Forbidden => Some(false),
+        ServerCondition::Unreachable(_) => None,
     }
 }
 
 /// Returns whether some servers are running but none has a quorum for the whole of `limit`. The
 /// limit should be longer than an election takes.
-pub fn quorum_is_lost(servers: &[String], limit: Duration) -> bool {
+pub fn quorum_is_lost(servers: &[Endpoint], limit: Duration) -> bool {
     let deadline = Instant::now() + limit;
-    while is_lost_now(servers, limit) {
+    while is_lost_now(servers) {
         if Instant::now() >= deadline {
             return true;
         }
@@ -67,40 +59,39 @@ pub fn quorum_is_lost(servers: &[String], limit: Duration) -> bool {
     false
 }
 
-fn is_lost_now(servers: &[String], limit: Duration) -> bool {
-    let responses = ask_each(servers, limit);
-    let is_serving = |response: &FourLetterResponse| {
-        !matches!(response, FourLetterResponse::Unreachable(_)) && !has_no_quorum(response)
-    };
-    responses.iter().any(has_no_quorum) && !responses.iter().any(is_serving)
+fn is_lost_now(servers: &[Endpoint]) -> bool {
+    let answers = in_parallel(servers, |server| lacks_quorum(&query_briefly(server)));
+    answers.contains(&Some(true)) && !answers.contains(&Some(false))
 }
 
-fn reason(response: &FourLetterResponse) -> String {
-    match response {
-        response if has_no_quorum(response) => "is running but has no quorum".to_owned(),
-        FourLetterResponse::Text(text) if ServerStatus::parse(text).is_disk_full => {
-            format!("is running, but {DISK_IS_FULL}")
+fn reason(condition: ServerCondition) -> String {
+    match condition {
+        ServerCondition::NoQuorum | ServerCondition::ReadOnly => {
+            "is running but has no quorum".to_owned()
         }
-        FourLetterResponse::Unreachable(FourLetterError::Reset(_)) => RESETS_CONNECTIONS.to_owned(),
-        FourLetterResponse::Unreachable(cause) => format!("is unreachable ({cause})"),
-        _ => "is running but does not accept sessions; its log has the reason, such as a full disk"
-            .to_owned(),
+        ServerCondition::DiskFull(_) => format!("is running, but {DISK_IS_FULL}"),
+        ServerCondition::DataProblem(problem) => format!("is running but unhealthy ({problem})"),
+        ServerCondition::Unreachable(FourLetterError::Reset(_)) => RESETS_CONNECTIONS.to_owned(),
+        ServerCondition::Unreachable(cause) => format!("is unreachable ({cause})"),
+        ServerCondition::Serving(_) | ServerCondition::NoMode | ServerCondition::Forbidden => {
+            "is running but does not accept sessions; its log has the reason, such as a full disk"
+                .to_owned()
+        }
     }
 }
 
 /// Explains in one line why each server is not accepting sessions.
-pub fn reasons(servers: &[String], limit: Duration) -> String {
-    let responses = ask_each(servers, limit);
-    let reasons = servers
-        .iter()
-        .zip(&responses)
-        .map(|(server, response)| format!("{server} {}", reason(response)));
-    reasons.collect::<Vec<_>>().join("; ")
+pub fn reasons(servers: &[Endpoint]) -> String {
+    let explain =
+        |server: &Endpoint| format!("{} {}", server.address, reason(query_briefly(server).0));
+    in_parallel(servers, explain).join("; ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::session::four_letter::FourLetterResponse;
+    use crate::session::server_condition::classify;
 
     #[test]
     fn each_state_has_its_words() {
@@ -116,7 +107,8 @@ mod tests {
                 "is unreachable (refused)",
             ),
         ] {
-            assert!(reason(&response).contains(words), "{response:?}: {}", reason(&response));
+            let reason = reason(classify(&response).0);
+            assert!(reason.contains(words), "{response:?}: {reason}");
         }
     }
 }

@@ -15,8 +15,6 @@ use zk_wire::wording::without_errno;
 use zkclient::security::ClientSecurity;
 use zkclient::transport::BlockingStream;
 
-use crate::session::secure;
-
 /// The maximum response size. `cons` and `dump` produce a lot of output on a busy server.
 const RESPONSE_BYTES_MAX: u64 = 256 << 20;
 
@@ -25,6 +23,22 @@ pub const WORDS: [&str; 19] = [
     "conf", "cons", "crst", "dirs", "dump", "envi", "gtmk", "hash", "isro", "mntr", "ruok", "self",
     "srst", "srvr", "stat", "stmk", "wchc", "wchp", "wchs",
 ];
+
+/// A server's client port, and the settings for connecting to it.
+#[derive(Clone, Debug)]
+pub struct Endpoint {
+    pub address: String,
+    pub security: ClientSecurity,
+    /// The timeout for connecting, and for each read or write.
+    pub timeout: Duration,
+}
+
+impl Endpoint {
+    /// Creates an endpoint for a port that is known to be plaintext.
+    pub fn plain(address: &str, timeout: Duration) -> Endpoint {
+        Endpoint { address: address.to_owned(), security: ClientSecurity::default(), timeout }
+    }
+}
 
 /// The result of a four-letter word.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -140,38 +154,20 @@ fn exchange(
 }
 
 /// Sends a word and reads until the server closes the connection.
-pub fn ask(address: &str, word: &str, timeout: Duration) -> FourLetterResponse {
-    ask_with_security(secure::security(), address, word, timeout)
-}
-
-/// Sends a word using the given TLS settings instead of the command-line options.
-pub fn ask_with_security(
-    security: ClientSecurity,
-    address: &str,
-    word: &str,
-    timeout: Duration,
-) -> FourLetterResponse {
-    let address = address.to_owned();
+pub fn ask(endpoint: &Endpoint, word: &str) -> FourLetterResponse {
+    let endpoint = endpoint.clone();
     let word = word.to_owned();
-    crate::base::interrupt::run_blocking(move || ask_with(&security, &address, &word, timeout))
+    crate::base::interrupt::run_blocking(move || ask_uninterrupted(&endpoint, &word))
         .unwrap_or_else(|failure| {
             FourLetterResponse::Unreachable(FourLetterError::Other(failure.message))
         })
 }
 
-/// Sends a word without TLS, for ports that are known to be plaintext.
-pub fn ask_plain(address: &str, word: &str, timeout: Duration) -> FourLetterResponse {
-    ask_with(&ClientSecurity::default(), address, word, timeout)
-}
-
-fn ask_with(
-    security: &ClientSecurity,
-    address: &str,
-    word: &str,
-    timeout: Duration,
-) -> FourLetterResponse {
-    let timeout = timeout.max(Duration::from_millis(1));
-    match exchange(address, word, security, timeout) {
+/// Sends a word like [`ask`], but also after Ctrl-C. A command that reverts its changes must not
+/// mistake an interrupt for a stopped server.
+pub fn ask_uninterrupted(endpoint: &Endpoint, word: &str) -> FourLetterResponse {
+    let timeout = endpoint.timeout.max(Duration::from_millis(1));
+    match exchange(&endpoint.address, word, &endpoint.security, timeout) {
         Ok(text) if text.contains(NOT_WHITELISTED) => FourLetterResponse::Forbidden,
         Ok(text) if is_not_serving(&text) && ServerStatus::parse(&text).data_problem.is_none() => {
             FourLetterResponse::NotServing

@@ -24,7 +24,7 @@ impl ClientSession {
         // Servers before 3.7 do not list identities.
         let lists_user =
             || self.who_am_i().unwrap_or_default().iter().any(|(scheme, _)| scheme != "ip");
-        let may_have_user = self.target.tls.is_some() || self.target.sasl.is_some();
+        let may_have_user = self.target.tls().is_some() || self.target.sasl.is_some();
         if self.has_identity() || may_have_user && lists_user() {
             return Ok(Some(self));
         }

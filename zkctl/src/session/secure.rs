@@ -1,10 +1,8 @@
 //! The command-line options for TLS and SASL.
 //!
-//! Sessions pass these settings to the client library. Four-letter words use the same TLS settings,
-//! which are stored globally because a process has only one set of options.
+//! Sessions pass these settings to the client library. Four-letter words use the same TLS settings.
 
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
 use clap::builder::FalseyValueParser;
 use zk_config::password::{PasswordFile, PasswordFilePart};
@@ -17,9 +15,34 @@ use crate::base::failure::{CommandFailure, Result};
 const SYSTEM_CAS: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
-const NO_PANIC: &str = "no code panics while it holds the lock";
+/// TLS settings together with the credentials that were loaded from them. The default is plaintext.
+///
+/// The fields are private, so that sessions and other connections always use the same settings.
+#[derive(Clone, Debug, Default)]
+pub struct ConnectionSecurity {
+    tls: Option<Tls>,
+    loaded: ClientSecurity,
+}
 
-static SECURITY: Mutex<Option<ClientSecurity>> = Mutex::new(None);
+impl ConnectionSecurity {
+    /// Reads the files that the settings name.
+    pub fn load(
+        tls: Option<Tls>,
+        sasl: Option<&Sasl>,
+    ) -> std::result::Result<ConnectionSecurity, SecurityError> {
+        let loaded = ClientSecurity::load(tls.as_ref(), sasl)?;
+        Ok(ConnectionSecurity { tls, loaded })
+    }
+
+    pub fn tls(&self) -> Option<&Tls> {
+        self.tls.as_ref()
+    }
+
+    /// Returns the credentials for connections that bypass the client library's sessions.
+    pub fn loaded(&self) -> &ClientSecurity {
+        &self.loaded
+    }
+}
 
 /// Options for TLS and SASL.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -87,13 +110,13 @@ pub const OPTIONS_WITH_VALUE: [&str; 10] = [
 ];
 
 impl SecurityOptions {
-    /// Returns the TLS and SASL settings for sessions, and stores them for four-letter words.
-    pub fn open(&self) -> Result<(Option<Tls>, Option<Sasl>)> {
+    /// Loads the TLS and SASL settings.
+    pub fn open(&self) -> Result<(ConnectionSecurity, Option<Sasl>)> {
         let (java_tls, java_sasl) = self.java_settings.clone();
         let tls = self.tls()?.or(java_tls);
         let sasl = self.sasl()?.or(java_sasl);
 
-        let opened = ClientSecurity::load(tls.as_ref(), sasl.as_ref()).map_err(|error| match error {
+        let security = ConnectionSecurity::load(tls, sasl.as_ref()).map_err(|error| match error {
             SecurityError::StoreLocked(error) if self.ca.is_some() => {
                 CommandFailure::usage(format!(
                     "{error}; supply the password with --key-password-file or --ca-password-file"
@@ -101,9 +124,7 @@ impl SecurityOptions {
             }
             other => CommandFailure::usage(other.into_error().to_string()),
         })?;
-        // Keep any stored settings, because repeated calls use the same options.
-        SECURITY.lock().expect(NO_PANIC).get_or_insert(opened);
-        Ok((tls, sasl))
+        Ok((security, sasl))
     }
 
     /// Returns the value of `--user` if it has the form `NAME:PASSWORD`, which selects the `digest`
@@ -174,16 +195,6 @@ pub fn password(path: Option<&Path>) -> Result<String> {
         Ok(line) if line.is_empty() => Err(invalid("the first line must be the password")),
         line => line.map_err(|error| invalid(&error.to_string())),
     }
-}
-
-/// Returns the process-wide security settings.
-pub fn security() -> ClientSecurity {
-    SECURITY.lock().expect(NO_PANIC).clone().unwrap_or_default()
-}
-
-/// Replaces the security settings of this process, and returns the previous ones.
-pub fn replace_security(security: ClientSecurity) -> ClientSecurity {
-    SECURITY.lock().expect(NO_PANIC).replace(security).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -18,7 +18,6 @@ use zkclient::transport::BlockingStream;
 
 use crate::session::client_session::ConnectOptions;
 use crate::session::four_letter::{host, open};
-use crate::session::secure;
 
 /// The maximum reply size. No benchmark writes this much data, so a larger reply is an error.
 const REPLY_BYTES_MAX: usize = 16 << 20;
@@ -107,8 +106,8 @@ impl BenchConnection {
     /// Connects to a server, opens a session and authenticates.
     pub fn open(address: &str, target: &ConnectOptions) -> io::Result<BenchConnection> {
         let limit = Duration::from_millis(target.call_timeout_ms.max(1));
-        let security = secure::security();
-        let mut stream = open(address, &security, limit)?;
+        let security = target.security.loaded();
+        let mut stream = open(address, security, limit)?;
         stream.socket.set_nodelay(true)?;
 
         let mut out = Vec::new();

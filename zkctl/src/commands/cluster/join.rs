@@ -59,7 +59,7 @@ pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) ->
     let local = LocalServerConfig::read(ctx, &args.local)?;
     let membership = active_membership(ctx)?;
     let observed = MemberProber::new(ctx)?.members(&membership);
-    let is_tls_only = ctx.target.tls.is_some() && !has_plain_port(&membership, &observed);
+    let is_tls_only = ctx.target.tls().is_some() && !has_plain_port(&membership, &observed);
     let is_plain = gets_plain_port(&local, is_tls_only);
     let joining = plan_member(args, &local, &membership, &observed, dead, is_plain)?;
     let id = joining.id;

@@ -27,7 +27,7 @@ use crate::ensemble::member_probe::{MemberProber, ServerFault, ServingState};
 use crate::ensemble::servers::request_timeout;
 use crate::ensemble::tls_stores;
 use crate::session::context::CommandContext;
-use crate::session::four_letter::ask_plain;
+use crate::session::four_letter::{Endpoint, ask_uninterrupted};
 
 /// How long to wait for the server to answer `srvr`.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -175,9 +175,9 @@ impl<'a> LocalServerConfig<'a> {
     pub fn prober(&self, ctx: &CommandContext<'_>, membership: &Ensemble) -> Result<MemberProber> {
         let mut prober = MemberProber::new(ctx)?;
         let mut port = self.plain_port().map(|endpoint| endpoint.port);
-        if !self.allows_plaintext() || ctx.target.tls.is_some() {
+        if !self.allows_plaintext() || ctx.target.tls().is_some() {
             port = self.secure_port().or(port);
-            if ctx.target.tls.is_none()
+            if ctx.target.tls().is_none()
                 && let Some(tls) = tls_stores::client_tls(&self.config)?
             {
                 prober = prober.with_tls(tls)?;
@@ -217,11 +217,8 @@ impl<'a> LocalServerConfig<'a> {
 
         let HostPort { host, port } = self.plain_port()?;
         let host = if is_wildcard(&host) { "localhost" } else { &host };
-        match ServingState::from_response(&ask_plain(
-            &join_host_port(host, &port.to_string()),
-            "srvr",
-            REPLY_TIMEOUT,
-        )) {
+        let endpoint = Endpoint::plain(&join_host_port(host, &port.to_string()), REPLY_TIMEOUT);
+        match ServingState::from_response(&ask_uninterrupted(&endpoint, "srvr")) {
             ServingState::Serving { mode, .. } => {
                 let is_member = mode != ServerMode::Standalone;
                 Some(LiveServerState { is_member, is_serving: true, data_problem: None })

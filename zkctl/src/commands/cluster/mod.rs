@@ -33,7 +33,7 @@ pub fn run(ctx: &mut CommandContext<'_>, command: &ClusterCommand) -> Result<()>
         _ => None,
     };
     let route = joining.and_then(|local| TlsConnectTarget::to_members(ctx, &local.conf));
-    let may_need_tls = joining.is_some() && route.is_none() && ctx.target.tls.is_none();
+    let may_need_tls = joining.is_some() && route.is_none() && ctx.target.tls().is_none();
     with_route(ctx, route, |ctx| dispatch(ctx, command)).map_err(|mut failure| {
         if may_need_tls && failure.exit_code == exit::UNREACHABLE {
             failure.message.push_str(TLS_HINT);

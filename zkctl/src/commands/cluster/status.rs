@@ -34,12 +34,16 @@ fn is_same_server(one: &str, other: &str) -> bool {
 }
 
 /// Returns the membership in `conf`, if it includes any of the `named` servers.
-fn configured_membership(conf: &Path, named: &[String]) -> Result<Option<Ensemble>> {
+fn configured_membership(
+    ctx: &CommandContext<'_>,
+    conf: &Path,
+    named: &[String],
+) -> Result<Option<Ensemble>> {
     if !conf.exists() {
         return Ok(None);
     }
     Ok(zoo_cfg::members(conf)?.filter(|ensemble| {
-        let client_addresses = ClientAddressResolver::new(named);
+        let client_addresses = ClientAddressResolver::new(named, &ctx.target);
         ensemble.servers.values().any(|server| {
             named.iter().any(|named| is_same_server(named, &client_addresses.resolve(server)))
         })
@@ -61,7 +65,7 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
             }
             report.is_serving
         }),
-        None => quorum_is_lost(&named, request_timeout(ctx)),
+        None => quorum_is_lost(&ctx.target.endpoints(&named), request_timeout(ctx)),
     };
 
     let membership = match &report {
@@ -69,12 +73,11 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
         None if !is_quorum_lost => {
             Some(configuration(ctx)?.ok_or_else(|| standalone_failure(ctx))?)
         }
-        None => configured_membership(Path::new(zoo_cfg::SERVICE_CONFIG), &named).unwrap_or_else(
-            |failure| {
+        None => configured_membership(ctx, Path::new(zoo_cfg::SERVICE_CONFIG), &named)
+            .unwrap_or_else(|failure| {
                 eprintln!("zkctl: only the servers given by -s are shown: {failure}");
                 None
-            },
-        ),
+            }),
     };
     let all = match &membership {
         Some(membership) => states(&prober, membership, report.as_ref()),

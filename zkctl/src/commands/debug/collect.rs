@@ -4,8 +4,6 @@
 //! passwords (`system_properties` and `initial_configuration`). If a request fails, the failure is
 //! recorded and collection continues.
 
-use std::time::Duration;
-
 use serde_json::Value;
 use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::{PropertiesDocument, is_secret};
@@ -17,11 +15,11 @@ use crate::base::zoo_cfg;
 use crate::commands::health::checks;
 use crate::ensemble::admin::client::AdminClient;
 use crate::ensemble::client_addresses::ClientAddressResolver;
-use crate::ensemble::servers::{CONFIG_ZNODE, parse_config, request_timeout};
+use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
 use crate::output::printer::{printable, printable_multiline};
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{FourLetterResponse, ask, forbidden_message};
+use crate::session::four_letter::{Endpoint, FourLetterResponse, ask, forbidden_message};
 
 /// The maximum number of members to query in addition to the servers given by `-s`. The bundle's
 /// index records how many were skipped.
@@ -135,15 +133,14 @@ impl PortDiagnostics {
 /// Queries the admin ports, the servers given by `-s`, and the other members of their ensemble.
 pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<PortDiagnostics>> {
     let named = addresses(&ctx.target.servers)?;
-    let limit = request_timeout(ctx);
     let mut sources = in_parallel(clients, collect_admin_port);
-    sources.extend(in_parallel(&named, |server| collect_client_port(server, limit)));
+    sources.extend(in_parallel(&ctx.target.endpoints(&named), collect_client_port));
 
     let mut ensemble = PortDiagnostics::new(DiagnosticsSource::Membership, &named.join(","));
     match members(ctx, &named, &sources) {
         Ok(None) => return Ok(sources),
         Ok(Some(members)) => {
-            let client_addresses = ClientAddressResolver::new(&named);
+            let client_addresses = ClientAddressResolver::new(&named, &ctx.target);
             let mut others: Vec<String> =
                 members.servers.values().map(|member| client_addresses.resolve(member)).collect();
             others.sort();
@@ -157,7 +154,7 @@ pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<
                 ensemble.add_missing("members", &reason);
                 others.truncate(MEMBERS_MAX);
             }
-            sources.extend(in_parallel(&others, |server| collect_client_port(server, limit)));
+            sources.extend(in_parallel(&ctx.target.endpoints(&others), collect_client_port));
         }
         Err(failure) => ensemble.add_missing("members", &failure.message),
     }
@@ -214,10 +211,10 @@ fn read_membership(ctx: &CommandContext<'_>, named: &[String]) -> Result<Option<
     parse_config(&data.unwrap_or_default())
 }
 
-fn collect_client_port(server: &str, limit: Duration) -> PortDiagnostics {
-    let mut source = PortDiagnostics::new(DiagnosticsSource::ClientPort, server);
+fn collect_client_port(server: &Endpoint) -> PortDiagnostics {
+    let mut source = PortDiagnostics::new(DiagnosticsSource::ClientPort, &server.address);
     for (name, word) in [("srvr.txt", "srvr"), ("mntr.txt", "mntr"), ("conf.txt", "conf")] {
-        match ask(server, word, limit) {
+        match ask(server, word) {
             FourLetterResponse::Text(text) if word == "srvr" => {
                 let status = ServerStatus::parse(&text);
                 source.describe(status.version.as_deref(), status.mode.map(ReportedMode::Role));

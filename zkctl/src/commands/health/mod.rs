@@ -13,12 +13,13 @@ use zk_wire::status::{ServerMode, ServerStatus};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::ObservedMember;
 use crate::ensemble::reachability::PeerReachability;
-use crate::ensemble::servers::{locate_members, request_timeout};
+use crate::ensemble::servers::locate_members;
 use crate::output::printer::{self, OutputFormat};
 use crate::output::table_labels::StatusLabel;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{DISK_IS_FULL, FourLetterResponse, ask, forbidden_message};
+use crate::session::four_letter::{DISK_IS_FULL, forbidden_message};
+use crate::session::server_condition::{ServerCondition, query_status};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -114,62 +115,51 @@ fn examine(ctx: &CommandContext<'_>, server: &str, synced: bool) -> HealthFindin
 }
 
 fn probe(ctx: &CommandContext<'_>, server: &str) -> HealthFinding {
-    let mut finding = HealthFinding::unreachable(server, "");
-    match ask(server, "srvr", request_timeout(ctx)) {
-        FourLetterResponse::Text(text) => finding.status = ServerStatus::parse(&text),
-        FourLetterResponse::NotServing => {
-            finding.state = HealthState::NoQuorum;
-            finding.remark = StatusLabel::NoQuorum.script_text().to_owned();
-            return finding;
-        }
-        FourLetterResponse::Unreachable(reason) => {
-            finding.remark = format!("not reached: {reason}");
-            return finding;
-        }
-        // Since `srvr` is disabled, open a session to find out whether the server is serving.
-        FourLetterResponse::Forbidden => {
-            match with_session(ctx, server, |conn| conn.stat("/").map(|_| ())) {
-                Ok(()) => {
-                    finding.state = HealthState::Healthy;
-                    finding.remark = forbidden_message("srvr");
-                }
-                Err(failure) => {
-                    finding.state = HealthState::NoQuorum;
-                    finding.remark = failure.to_string();
-                }
-            }
-            return finding;
-        }
-    }
-    (finding.state, finding.remark) = assess(&finding.status);
-    finding
+    let (condition, status) = query_status(&ctx.target.endpoint(server));
+    let try_session = || with_session(ctx, server, |conn| conn.stat("/").map(drop));
+    let (state, remark) = assess(condition, &status, try_session);
+    HealthFinding { server: server.to_owned(), state, status, remark }
 }
 
-/// Returns the health of a server that has answered `srvr`, and a remark that may be empty.
-fn assess(status: &ServerStatus) -> (HealthState, String) {
-    if let Some(trouble) = &status.data_problem {
-        return (HealthState::Unhealthy, crate::output::printer::printable(trouble));
-    }
-
+/// Returns a server's health, and a remark that may be empty. If `srvr` is forbidden, `try_session`
+/// determines whether the server is serving.
+fn assess(
+    condition: ServerCondition,
+    status: &ServerStatus,
+    try_session: impl FnOnce() -> Result<()>,
+) -> (HealthState, String) {
     let waiting = status.outstanding_requests.unwrap_or(0);
-    match status.mode {
-        None => (HealthState::Unhealthy, StatusLabel::NoRole.script_text().to_owned()),
-        Some(ServerMode::ReadOnly) => {
+    match condition {
+        ServerCondition::Unreachable(reason) => {
+            (HealthState::Unreachable, format!("not reached: {reason}"))
+        }
+        ServerCondition::Forbidden => match try_session() {
+            Ok(()) => (HealthState::Healthy, forbidden_message("srvr")),
+            Err(failure) => (HealthState::NoQuorum, failure.to_string()),
+        },
+        ServerCondition::DataProblem(problem) => (HealthState::Unhealthy, problem),
+        ServerCondition::NoQuorum => {
+            (HealthState::NoQuorum, StatusLabel::NoQuorum.script_text().to_owned())
+        }
+        ServerCondition::NoMode => {
+            (HealthState::Unhealthy, StatusLabel::NoRole.script_text().to_owned())
+        }
+        ServerCondition::ReadOnly => {
             (HealthState::NoQuorum, "read-only: it has no quorum".to_owned())
         }
-        Some(_) if status.is_disk_full => {
+        ServerCondition::DiskFull(_) => {
             let remark = match &status.space_warning {
                 Some(cause) => format!("{DISK_IS_FULL}; {cause}"),
                 None => DISK_IS_FULL.to_owned(),
             };
             (HealthState::Unhealthy, remark)
         }
-        Some(_) if waiting > OUTSTANDING_MAX => {
+        ServerCondition::Serving(_) if waiting > OUTSTANDING_MAX => {
             (HealthState::Unhealthy, format!("{waiting} requests wait"))
         }
         // A server that is low on memory stays healthy, so that clients can reach it to delete
         // znodes.
-        Some(_) => {
+        ServerCondition::Serving(_) => {
             let warning = status.memory_warning.as_ref().or(status.space_warning.as_ref());
             let remark = warning.cloned().or_else(|| certificate_remark(status));
             (HealthState::Healthy, remark.unwrap_or_default())
@@ -356,6 +346,7 @@ pub fn wait_until_healthy(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::session::server_condition::{classify, sample_responses};
 
     #[test]
     fn versions_are_shortened() {
@@ -374,5 +365,16 @@ mod tests {
         assert!(soon.starts_with("its certificate for servers expires in 30 days"), "{soon}");
         let expired = remark("Certificate days left: clients -1");
         assert!(expired.starts_with("its certificate for clients has expired"), "{expired}");
+    }
+
+    #[test]
+    fn each_condition_has_its_exit_code() {
+        let exit_code = |response| {
+            let (condition, status) = classify(&response);
+            assess(condition, &status, || Ok(())).0.exit()
+        };
+        let expected =
+            [0, exit::CHECK_FAILED, exit::NO_QUORUM, exit::CHECK_FAILED, exit::NO_QUORUM];
+        assert_eq!(sample_responses().map(exit_code), expected);
     }
 }

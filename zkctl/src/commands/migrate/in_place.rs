@@ -27,9 +27,10 @@ use super::systemd_units::SystemdUnit;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::commands::safe_to_stop;
-use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
+use crate::ensemble::member_probe::server_id_byte;
+use crate::session::client_session::{ClientSession, addresses};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::ask_plain;
+use crate::session::four_letter::Endpoint;
 
 /// The server implementation to switch to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -136,7 +137,7 @@ fn failed(message: String) -> CommandFailure {
 }
 
 fn srvr(address: &str) -> Option<ServingStatus> {
-    ServingStatus::parse(ask_plain(address, "srvr", REPLY_TIMEOUT))
+    ServingStatus::query(&Endpoint::plain(address, REPLY_TIMEOUT))
 }
 
 fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> {
@@ -353,15 +354,14 @@ fn check_ids(
 ) -> Result<()> {
     let mut seen = std::collections::BTreeMap::new();
     for (index, (address, status)) in members.iter().enumerate() {
-        let target =
-            ConnectOptions { servers: address.to_string(), tls: None, ..ctx.target.clone() };
+        let target = ctx.target.for_plain_port(address);
         let conn = match ClientSession::open(&target) {
             // A leader with `leaderServes=no` accepts no sessions. It cannot be a duplicate,
             // because only one address reported that it is the leader.
             Err(_) if status.mode == ServerMode::Leader => continue,
             other => other?,
         };
-        let id = (conn.id() >> 56) & 0xff;
+        let id = server_id_byte(conn.id());
         // If closing fails, the session expires on its own.
         let _ = conn.close();
         if let Some(other) = seen.insert(id, address) {

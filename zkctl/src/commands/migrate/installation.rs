@@ -8,7 +8,7 @@ use zk_config::keys::OPTION_VARIABLES;
 use zk_config::membership::DynamicFileLookup;
 use zk_wire::Zxid;
 use zk_wire::properties::PropertiesDocument;
-use zk_wire::status::{ServerMode, ServerStatus};
+use zk_wire::status::ServerMode;
 
 use super::access_check::{AccessBaseline, AnonymousAccess};
 use super::discovered_settings::DiscoveredSettings;
@@ -27,7 +27,8 @@ use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE};
 use crate::commands::tls;
 use crate::session::client_session::ConnectOptions;
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{FourLetterResponse, ask, ask_plain, connect};
+use crate::session::four_letter::{Endpoint, FourLetterResponse, ask_uninterrupted, connect};
+use crate::session::server_condition::{ServerCondition, classify};
 
 /// A file outside the configuration directory that Debian's init script also reads.
 const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
@@ -156,21 +157,28 @@ pub struct ServingStatus {
 }
 
 impl ServingStatus {
+    /// Sends `srvr`. Returns `None` if the server is not serving.
+    pub fn query(endpoint: &Endpoint) -> Option<ServingStatus> {
+        ServingStatus::parse(&ask_uninterrupted(endpoint, "srvr"))
+    }
+
     /// Parses the reply to `srvr`. Returns `None` if the server is not serving.
-    pub fn parse(answer: FourLetterResponse) -> Option<ServingStatus> {
-        let FourLetterResponse::Text(text) = answer else { return None };
-        let status = ServerStatus::parse(&text);
+    fn parse(answer: &FourLetterResponse) -> Option<ServingStatus> {
+        let (condition, status) = classify(answer);
+        let mode = match condition {
+            ServerCondition::Serving(mode) | ServerCondition::DiskFull(mode) => mode,
+            ServerCondition::ReadOnly => ServerMode::ReadOnly,
+            ServerCondition::DataProblem(_) => status.mode?,
+            ServerCondition::NoMode
+            | ServerCondition::NoQuorum
+            | ServerCondition::Forbidden
+            | ServerCondition::Unreachable(_) => return None,
+        };
         let version = status.version.as_deref().unwrap_or_default();
         let program =
             if status.is_zk_agent() { ServerProgram::ZkAgent } else { ServerProgram::ZooKeeper };
         let release = version.chars().take_while(|c| c.is_ascii_digit() || *c == '.').collect();
-        Some(ServingStatus {
-            mode: status.mode?,
-            znodes: status.znodes,
-            zxid: status.zxid,
-            program,
-            release,
-        })
+        Some(ServingStatus { mode, znodes: status.znodes, zxid: status.zxid, program, release })
     }
 
     /// Fails if this ZooKeeper version cannot run in an ensemble with zk-agent. A standalone server
@@ -360,9 +368,8 @@ impl ServerInstallation {
     /// Records the server's current access rules, for comparison with a new server that reads
     /// `conf`.
     pub fn access_baseline(&self, ctx: &CommandContext<'_>, conf: &Path) -> AccessBaseline {
-        let tls = if self.is_tls_only { ctx.target.tls.clone() } else { None };
-        let target = ConnectOptions { servers: self.address.clone(), tls, ..ctx.target.clone() };
-        let anonymous = if self.srvr().is_some() {
+        let target = self.connect_options(ctx);
+        let anonymous = if self.srvr(ctx).is_some() {
             AnonymousAccess::probe(&target)
         } else {
             AnonymousAccess::default()
@@ -371,15 +378,23 @@ impl ServerInstallation {
     }
 
     /// Sends `srvr` to whichever program is listening on the server's address.
-    pub fn srvr(&self) -> Option<ServingStatus> {
-        let ask = if self.is_tls_only { ask } else { ask_plain };
-        ServingStatus::parse(ask(&self.address, "srvr", REPLY_TIMEOUT))
+    pub fn srvr(&self, ctx: &CommandContext<'_>) -> Option<ServingStatus> {
+        let endpoint = self.connect_options(ctx).endpoint(&self.address);
+        ServingStatus::query(&Endpoint { timeout: REPLY_TIMEOUT, ..endpoint })
+    }
+
+    fn connect_options(&self, ctx: &CommandContext<'_>) -> ConnectOptions {
+        if self.is_tls_only {
+            ConnectOptions { servers: self.address.clone(), ..ctx.target.clone() }
+        } else {
+            ctx.target.for_plain_port(&self.address)
+        }
     }
 
     /// Checks that zkctl has the TLS options needed to query the new server. Without them, a
     /// successful migration would be reverted.
     pub fn check_tls_options(&self, ctx: &CommandContext<'_>) -> Result<()> {
-        if !self.is_tls_only || ctx.target.tls.is_some() {
+        if !self.is_tls_only || ctx.target.tls().is_some() {
             return Ok(());
         }
         let message = format!(
@@ -432,5 +447,17 @@ impl ServerInstallation {
         let version = name.rsplit_once('.').map_or("", |(_, version)| version);
         let version = if u64::from_str_radix(version, 16).is_ok() { version } else { "0" };
         Some(PathBuf::from(format!("{}.dynamic.{version}", to.display())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::session::server_condition::sample_responses;
+
+    #[test]
+    fn any_server_that_reports_a_role_counts_as_serving() {
+        let is_serving = |response| ServingStatus::parse(&response).is_some();
+        assert_eq!(sample_responses().map(is_serving), [true, true, true, true, false]);
     }
 }

@@ -159,7 +159,7 @@ fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Res
         eprintln!("zkctl: {remark}");
     }
 
-    let before = source.srvr();
+    let before = source.srvr(ctx);
     if !ctx.printer.is_json() {
         match &before {
             Some(status) => {
@@ -284,7 +284,7 @@ fn back_to_zookeeper(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -
     let common = &args.common;
     let conf = steps::original_config_path(&common.to)?;
     let source = find_zookeeper(&conf, None)?;
-    let before = source.srvr();
+    let before = source.srvr(ctx);
     steps::locate_data_dirs(&source, common)?
         .check_is_behind(ServerProgram::ZooKeeper, before.as_ref().map(|status| status.program))
         .map_err(unchanged)?;

@@ -128,10 +128,10 @@ pub fn wait_closed(address: &str, limit: Duration) -> Result<()> {
     Err(CommandFailure::new(exit::TIMEOUT, format!("{address} did not stop")))
 }
 
-fn wait_serving(source: &ServerInstallation) -> Result<ServingStatus> {
+fn wait_serving(ctx: &CommandContext<'_>, source: &ServerInstallation) -> Result<ServingStatus> {
     let mut status = None;
     wait_for(STEP_TIMEOUT, || {
-        status = source.srvr();
+        status = source.srvr(ctx);
         status.is_some()
     });
     status.ok_or_else(|| {
@@ -246,7 +246,7 @@ pub fn start_and_check(
     };
     print_progress(ctx, &format!("starting {}", target.name()));
     let status =
-        shell(common.start.as_deref().unwrap_or(start)).and_then(|()| wait_serving(source));
+        shell(common.start.as_deref().unwrap_or(start)).and_then(|()| wait_serving(ctx, source));
     let status = status.and_then(|status| check_program(target, &source.address, status));
     let failure = match status.and_then(|status| baseline.check(target).map(|()| status)) {
         Ok(after) => {
@@ -263,7 +263,7 @@ pub fn start_and_check(
         print_progress(ctx, &cleanup_failure.message);
     }
     let data_dirs = locate_data_dirs(source, common)?;
-    let may_be_running = may_run(target, &source.address, source.srvr());
+    let may_be_running = may_run(target, &source.address, source.srvr(ctx));
     match data_dirs.warning(target, may_be_running) {
         Some(warning) => {
             Err(CommandFailure::new(failure.exit_code, format!("migrate: {failure}; {warning}")))
@@ -575,8 +575,9 @@ mod tests {
             session_timeout_ms: 1,
             call_timeout_ms: 1,
             auth: Vec::new(),
-            tls: None,
+            security: Default::default(),
             sasl: None,
+            default_acl: zk_wire::Acl::open(),
         };
         let mut out = Vec::new();
         let mut undo = UndoStack::default();

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use zk_wire::ensemble::Ensemble;
-use zk_wire::status::ServerStatus;
 
 use super::args::TlsEnableArgs;
 use super::authority::{self, now_s};
@@ -14,10 +13,11 @@ use super::remote_config::RemoteConfig;
 use super::steps::{DesiredTlsSettings, TlsConfigState};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::{MemberProber, ObservedMember};
-use crate::ensemble::servers::{CONFIG_ZNODE, parse_config, request_timeout};
+use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{FourLetterResponse, ask, forbidden_message, host};
+use crate::session::four_letter::{forbidden_message, host};
+use crate::session::server_condition::{ServerCondition, query_status};
 
 /// A server on which TLS is being enabled.
 #[derive(Clone, Debug)]
@@ -83,18 +83,16 @@ fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<
 
 /// Fails if the server is ZooKeeper, which uses different files and a different systemd unit.
 fn check_is_zk_agent(ctx: &CommandContext<'_>, address: &str) -> Result<()> {
-    let message = match ask(address, "srvr", request_timeout(ctx)) {
-        FourLetterResponse::Text(text) => match ServerStatus::parse(&text) {
-            status if status.version.is_some() && !status.is_zk_agent() => {
-                "this server is not zk-agent; enable TLS manually (see \
-                 docs/guides/secure-traffic-between-servers.md)"
-                    .to_owned()
-            }
-            _ => return Ok(()),
-        },
-        FourLetterResponse::Forbidden => forbidden_message("srvr"),
+    let (condition, status) = query_status(&ctx.target.endpoint(address));
+    let message = if condition == ServerCondition::Forbidden {
+        forbidden_message("srvr")
+    } else if status.version.is_some() && !status.is_zk_agent() {
+        "this server is not zk-agent; enable TLS manually (see \
+         docs/guides/secure-traffic-between-servers.md)"
+            .to_owned()
+    } else {
         // The quorum is checked before each restart.
-        FourLetterResponse::NotServing | FourLetterResponse::Unreachable(_) => return Ok(()),
+        return Ok(());
     };
     Err(CommandFailure::new(exit::FAILED, format!("tls enable {address}: {message}")))
 }

@@ -12,7 +12,7 @@ use zk_wire::status::{ServerMode, ServerStatus};
 use crate::base::failure::{Result, exit};
 use crate::commands::top::views::TopView;
 use crate::ensemble::admin::AdminClient;
-use crate::ensemble::servers::{request_timeout, servers};
+use crate::ensemble::servers::servers;
 use crate::output::printer::{OutputFormat, print_error, print_notice};
 use crate::output::screen::{
     ColumnSpec, FullScreen, KeyPress, PollResult, ScreenSize, ServerTable, SortableTable,
@@ -21,7 +21,8 @@ use crate::output::screen::{
 use crate::output::style::{TextStyle, supports_escapes};
 use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{FourLetterResponse, ask, fields};
+use crate::session::four_letter::{Endpoint, FourLetterResponse, ask, fields};
+use crate::session::server_condition::{ServerCondition, query_status};
 
 /// The column names in plain and JSON output.
 const COLUMNS: [&str; 11] = [
@@ -90,22 +91,26 @@ pub struct ServerSample {
 }
 
 impl ServerSample {
-    fn take(server: &str, limit: Duration) -> ServerSample {
-        let answer = ask(server, "srvr", limit);
+    fn take(server: &Endpoint) -> ServerSample {
+        let (condition, status) = query_status(server);
         let mut sample = ServerSample {
             taken_at: Instant::now(),
-            status: ServerStatus::default(),
+            status,
             watches: None,
             remark: None,
             connect_error: None,
         };
-        match answer {
-            FourLetterResponse::Text(text) => sample.status = ServerStatus::parse(&text),
-            FourLetterResponse::Forbidden => sample.remark = Some("srvr is forbidden"),
-            FourLetterResponse::NotServing => {
+        match condition {
+            ServerCondition::Serving(_)
+            | ServerCondition::DiskFull(_)
+            | ServerCondition::ReadOnly
+            | ServerCondition::NoMode
+            | ServerCondition::DataProblem(_) => {}
+            ServerCondition::Forbidden => sample.remark = Some("srvr is forbidden"),
+            ServerCondition::NoQuorum => {
                 sample.remark = Some(StatusLabel::NotServing.script_text())
             }
-            FourLetterResponse::Unreachable(reason) => {
+            ServerCondition::Unreachable(reason) => {
                 sample.remark = Some("not reached");
                 sample.connect_error = Some(reason.to_string());
             }
@@ -113,7 +118,7 @@ impl ServerSample {
 
         // Only `mntr` reports the number of watches, and it is often disabled.
         if sample.remark.is_none()
-            && let FourLetterResponse::Text(text) = ask(server, "mntr", limit)
+            && let FourLetterResponse::Text(text) = ask(server, "mntr")
         {
             sample.watches = fields(&text).get("zk_watch_count").and_then(|text| text.parse().ok());
         }
@@ -150,25 +155,25 @@ impl ServerSample {
     }
 }
 
-/// Adds a periodically refreshed row for `server` to a table that starts with `top`'s columns.
+/// Adds a periodically refreshed row for a server to a table that starts with `top`'s columns.
 ///
 /// `extra_cells` supplies any additional columns. It is called with `None` for the placeholder row
 /// that is shown while the server is not responding.
 pub fn add_server_row(
     server_table: &mut ServerTable,
-    server: &str,
-    limit: Duration,
+    endpoint: Endpoint,
     extra_cells: impl Fn(Option<&ServerSample>) -> Vec<Value> + Send + 'static,
 ) -> Result<()> {
+    let server = endpoint.address.clone();
     let mut placeholder = vec![json!(server), json!("no answer")];
     placeholder.resize(SCREEN_COLUMNS.len(), Value::Null);
     placeholder.extend(extra_cells(None));
 
-    let address = server.to_owned();
     let mut previous = None;
-    server_table.add(server, vec![placeholder], move || {
-        let sample = ServerSample::take(&address, limit);
-        let row = [sample.row(&address, previous.as_ref()), extra_cells(Some(&sample))].concat();
+    server_table.add(&server, vec![placeholder], move || {
+        let address = &endpoint.address;
+        let sample = ServerSample::take(&endpoint);
+        let row = [sample.row(address, previous.as_ref()), extra_cells(Some(&sample))].concat();
         let remark =
             sample.connect_error.as_ref().map(|reason| format!("{address}: unreachable: {reason}"));
         previous = Some(sample);
@@ -181,7 +186,6 @@ pub fn top(ctx: &mut CommandContext<'_>, args: &TopArgs) -> Result<()> {
         return top_view(ctx, args, view);
     }
     let servers = servers(ctx, args.all)?;
-    let limit = request_timeout(ctx);
     // The session was needed only to read the membership.
     if ctx.cwd.is_none() {
         ctx.close()?;
@@ -191,7 +195,7 @@ pub fn top(ctx: &mut CommandContext<'_>, args: &TopArgs) -> Result<()> {
         let mut server_table =
             ServerTable::new(SortableTable::new(&SCREEN_COLUMNS, 0), args.refresh_interval());
         for server in &servers {
-            add_server_row(&mut server_table, server, limit, |_| Vec::new())?;
+            add_server_row(&mut server_table, ctx.target.endpoint(server), |_| Vec::new())?;
         }
         return show(ctx, args, &mut server_table);
     }
@@ -202,7 +206,7 @@ pub fn top(ctx: &mut CommandContext<'_>, args: &TopArgs) -> Result<()> {
     let mut round = 0;
     loop {
         let samples: Vec<ServerSample> =
-            servers.iter().map(|server| ServerSample::take(server, limit)).collect();
+            ctx.target.endpoints(&servers).iter().map(ServerSample::take).collect();
         if ctx.check_interrupt().is_err() {
             return Ok(());
         }

@@ -5,15 +5,12 @@ mod detail;
 mod tree;
 mod servers;
 
-use std::time::Duration;
-
 use crate::base::failure::{CommandFailure, Result, exit};
-use crate::ensemble::servers::request_timeout;
 use crate::output::screen::{
     FullScreen, KeyPress, ScreenSize, ServerTable, SortableTable, StyledLine,
 };
 use crate::output::style::{TextStyle, format_thousands, padded, supports_escapes};
-use crate::session::client_session::addresses;
+use crate::session::client_session::{ConnectOptions, addresses};
 use crate::session::context::CommandContext;
 use reader::TreeReader;
 use servers::MonitoredMember;
@@ -55,7 +52,7 @@ pub struct UiArgs {
 struct UiState {
     servers: String,
     members: Vec<MonitoredMember>,
-    limit: Duration,
+    target: ConnectOptions,
     /// The index of the current page in [`PAGES`].
     page: usize,
     tree: TreePage,
@@ -88,7 +85,7 @@ pub fn ui(ctx: &mut CommandContext<'_>, args: &UiArgs) -> Result<()> {
             &crate::ensemble::member_probe::MemberProber::new(ctx)?,
             &addresses(&ctx.target.servers)?,
         ),
-        limit: request_timeout(ctx),
+        target: ctx.target.clone(),
         page: 0,
         tree: TreePage::open(reader, start)?,
         server_table: None,
@@ -115,8 +112,8 @@ impl UiState {
     fn switch_to(&mut self, page: usize) -> Result<()> {
         if page != self.page {
             self.server_table = match page {
-                SESSIONS => Some(servers::sessions(&self.members, self.limit)?),
-                ENSEMBLE => Some(servers::ensemble(&self.members, self.limit)?),
+                SESSIONS => Some(servers::sessions(&self.members, &self.target)?),
+                ENSEMBLE => Some(servers::ensemble(&self.members, &self.target)?),
                 _ => None,
             };
             self.page = page;

@@ -13,9 +13,9 @@ use crate::ensemble::member_probe::MemberProber;
 use crate::ensemble::servers::parse_config;
 use crate::output::screen::{ColumnSpec, PollResult, ServerTable, SortableTable};
 use crate::output::table_labels::operation_name;
-use crate::session::client_session::ClientSession;
+use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::four_letter::{
-    FourLetterResponse, ListedConnection, ask, connections, forbidden_message,
+    Endpoint, FourLetterResponse, ListedConnection, ask, connections, forbidden_message,
 };
 
 /// The sessions page refreshes less often, because the output of `cons` is large on a busy server.
@@ -67,8 +67,8 @@ pub fn members(
         .collect()
 }
 
-/// Builds the ensemble page. `timeout` applies to each request.
-pub fn ensemble(members: &[MonitoredMember], timeout: Duration) -> Result<ServerTable> {
+/// Builds the ensemble page.
+pub fn ensemble(members: &[MonitoredMember], target: &ConnectOptions) -> Result<ServerTable> {
     let columns = [&top::SCREEN_COLUMNS[..], &MEMBER_COLUMNS].concat();
     let mut server_table =
         ServerTable::new(SortableTable::new(&columns, 0), ENSEMBLE_REFRESH_INTERVAL);
@@ -80,26 +80,27 @@ pub fn ensemble(members: &[MonitoredMember], timeout: Duration) -> Result<Server
                 sample.and_then(|sample| sample.status.version.as_deref()).map(short_version);
             vec![json!(id), json!(voter), json!(zxid), json!(version)]
         };
-        top::add_server_row(&mut server_table, &member.address, timeout, extra_cells)?;
+        top::add_server_row(&mut server_table, target.endpoint(&member.address), extra_cells)?;
     }
     Ok(server_table)
 }
 
-/// Builds the sessions page. `timeout` applies to each request.
-pub fn sessions(members: &[MonitoredMember], timeout: Duration) -> Result<ServerTable> {
+/// Builds the sessions page.
+pub fn sessions(members: &[MonitoredMember], target: &ConnectOptions) -> Result<ServerTable> {
     let first: [ColumnSpec; 3] = [("session", 0), ("client", 1), ("server", 3)];
     let columns = [&first[..], &FIELDS.map(|(column, _)| column)].concat();
     let mut server_table =
         ServerTable::new(SortableTable::new(&columns, 0), SESSIONS_REFRESH_INTERVAL);
     for member in members {
-        let server = member.address.clone();
-        server_table.add(&member.address, Vec::new(), move || sessions_of(&server, timeout))?;
+        let endpoint = target.endpoint(&member.address);
+        server_table.add(&member.address, Vec::new(), move || sessions_of(&endpoint))?;
     }
     Ok(server_table)
 }
 
-fn sessions_of(server: &str, timeout: Duration) -> PollResult {
-    let (reason, is_unreachable) = match ask(server, "cons", timeout) {
+fn sessions_of(endpoint: &Endpoint) -> PollResult {
+    let server = &endpoint.address;
+    let (reason, is_unreachable) = match ask(endpoint, "cons") {
         FourLetterResponse::Text(text) if is_refusal(&text) => (printable(text.trim_end()), false),
         FourLetterResponse::Text(text) => {
             let rows = connections(&text)

@@ -23,7 +23,7 @@ use crate::base::parallel::in_parallel;
 use crate::ensemble::servers::{request_timeout, servers};
 use crate::output::printer::printable;
 use crate::session::context::CommandContext;
-use crate::session::{four_letter, secure};
+use crate::session::four_letter;
 
 /// The environment variable that provides the default for `--admin`.
 const ADMIN_ENV_VAR: &str = "ZKCTL_ADMIN";
@@ -39,6 +39,7 @@ pub struct AdminClient {
     digest: Option<Vec<u8>>,
     /// The `user:password` from `--user`, if it may be sent to this port. See [`sasl_login`].
     user: Option<Vec<u8>>,
+    security: ClientSecurity,
     limit: Duration,
     names_address_in_errors: bool,
 }
@@ -61,7 +62,7 @@ impl AdminClient {
     /// Returns a client for each admin port that the command targets. If `all` is true, the command
     /// targets every member of the ensemble.
     pub fn for_command(ctx: &mut CommandContext<'_>, all: bool) -> Result<Vec<AdminClient>> {
-        let tls = secure::security().has_tls();
+        let tls = ctx.target.tls().is_some();
         let default_admin = || ctx.default_admin.clone().filter(|text| !text.trim().is_empty());
         let named = ctx.admin.clone().or_else(default_admin);
         let is_named = named.is_some();
@@ -91,6 +92,7 @@ impl AdminClient {
             AdminClient {
                 address,
                 digest: digest.clone(),
+                security: ctx.target.security.loaded().clone(),
                 user,
                 limit,
                 names_address_in_errors: true,
@@ -102,8 +104,15 @@ impl AdminClient {
     /// Creates a client for a Unix socket.
     pub fn for_socket(path: &Path, limit: Duration) -> AdminClient {
         let address = AdminAddress::Socket(path.to_owned());
-        AdminClient { address, digest: None, user: None, limit, names_address_in_errors: true }
-            .with_limit(limit)
+        AdminClient {
+            address,
+            digest: None,
+            user: None,
+            security: ClientSecurity::default(),
+            limit,
+            names_address_in_errors: true,
+        }
+        .with_limit(limit)
     }
 
     /// Sends a GET request, and returns the response regardless of its status.
@@ -296,7 +305,7 @@ impl AdminClient {
                 (request.encode(login, "localhost", "", true), Box::new(stream))
             }
             AdminAddress::Port { server, tls, prefix } => {
-                let security = if *tls { secure::security() } else { ClientSecurity::default() };
+                let security = if *tls { self.security.clone() } else { ClientSecurity::default() };
                 let stream = four_letter::open(server, &security, self.limit)?;
                 let is_local = stream.socket.peer_addr()?.ip().to_canonical().is_loopback();
                 (request.encode(login, server, prefix, *tls || is_local), Box::new(stream))

@@ -121,7 +121,7 @@ impl AdminClient {
     /// Returns the local server's TLS port, if the command uses the default plaintext address but
     /// the server accepts only TLS.
     pub fn only_tls_port(ctx: &CommandContext<'_>) -> Option<String> {
-        if ctx.target.servers != DEFAULT_SERVERS || ctx.target.tls.is_some() {
+        if ctx.target.servers != DEFAULT_SERVERS || ctx.target.tls().is_some() {
             return None;
         }
         let (_, endpoints) =
