@@ -5,7 +5,6 @@
 
 use zk_wire::ensemble::{HostPort, MemberSpec, is_wildcard};
 
-use crate::session::client_session::ConnectOptions;
 use crate::session::four_letter::host;
 
 /// The default client port.
@@ -42,8 +41,8 @@ pub fn plaintext_address(server: &MemberSpec) -> Option<String> {
 
 impl ClientAddressResolver {
     /// Creates a resolver that takes missing ports from the `named` servers.
-    pub fn new(named: &[String], target: &ConnectOptions) -> ClientAddressResolver {
-        ClientAddressResolver { tls: target.tls().is_some(), named: named.to_vec() }
+    pub fn new(named: &[String], tls: bool) -> ClientAddressResolver {
+        ClientAddressResolver { tls, named: named.to_vec() }
     }
 
     /// Returns whether the member's port must be guessed because its `server.N` line has none.

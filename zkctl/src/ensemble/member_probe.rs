@@ -49,7 +49,11 @@ impl ServingState {
             ServerCondition::Serving(mode) | ServerCondition::DiskFull(mode) => match reported.zxid
             {
                 Some(zxid) => {
-                    return ServingState::Serving { mode, zxid, reported: Some(Box::new(reported)) };
+                    return ServingState::Serving {
+                        mode,
+                        zxid,
+                        reported: Some(Box::new(reported)),
+                    };
                 }
                 None => ServerFault::InMode(mode),
             },
@@ -235,7 +239,7 @@ impl MemberProber {
     }
 
     fn resolver(&self) -> ClientAddressResolver {
-        ClientAddressResolver::new(&self.named, &self.target)
+        ClientAddressResolver::new(&self.named, self.target.tls().is_some())
     }
 
     /// Queries all members in parallel, and returns their states ordered by ID.

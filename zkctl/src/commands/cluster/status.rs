@@ -34,16 +34,12 @@ fn is_same_server(one: &str, other: &str) -> bool {
 }
 
 /// Returns the membership in `conf`, if it includes any of the `named` servers.
-fn configured_membership(
-    ctx: &CommandContext<'_>,
-    conf: &Path,
-    named: &[String],
-) -> Result<Option<Ensemble>> {
+fn configured_membership(conf: &Path, named: &[String], tls: bool) -> Result<Option<Ensemble>> {
     if !conf.exists() {
         return Ok(None);
     }
     Ok(zoo_cfg::members(conf)?.filter(|ensemble| {
-        let client_addresses = ClientAddressResolver::new(named, &ctx.target);
+        let client_addresses = ClientAddressResolver::new(named, tls);
         ensemble.servers.values().any(|server| {
             named.iter().any(|named| is_same_server(named, &client_addresses.resolve(server)))
         })
@@ -68,12 +64,13 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
         None => quorum_is_lost(&ctx.target.endpoints(&named), request_timeout(ctx)),
     };
 
+    let tls = ctx.target.tls().is_some();
     let membership = match &report {
         Some(report) => Some(report.membership.clone().ok_or_else(|| standalone_failure(ctx))?),
         None if !is_quorum_lost => {
             Some(configuration(ctx)?.ok_or_else(|| standalone_failure(ctx))?)
         }
-        None => configured_membership(ctx, Path::new(zoo_cfg::SERVICE_CONFIG), &named)
+        None => configured_membership(Path::new(zoo_cfg::SERVICE_CONFIG), &named, tls)
             .unwrap_or_else(|failure| {
                 eprintln!("zkctl: only the servers given by -s are shown: {failure}");
                 None
@@ -202,7 +199,7 @@ mod tests {
         let conf = directory.path().join("zoo.cfg");
         host::write(&conf, "dataDir=/d\nserver.1=a:1:2;2181\nserver.2=b:1:2;2181\n").unwrap();
         let membership_for =
-            |named: &str| configured_membership(&conf, &[named.to_owned()]).unwrap();
+            |named: &str| configured_membership(&conf, &[named.to_owned()], false).unwrap();
         assert_eq!(membership_for("b:2181").map(|ensemble| ensemble.servers.len()), Some(2));
         assert_eq!(membership_for("c:2181"), None);
         directory.close().unwrap();

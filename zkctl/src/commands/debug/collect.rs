@@ -140,7 +140,7 @@ pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<
     match members(ctx, &named, &sources) {
         Ok(None) => return Ok(sources),
         Ok(Some(members)) => {
-            let client_addresses = ClientAddressResolver::new(&named, &ctx.target);
+            let client_addresses = ClientAddressResolver::new(&named, ctx.target.tls().is_some());
             let mut others: Vec<String> =
                 members.servers.values().map(|member| client_addresses.resolve(member)).collect();
             others.sort();
