@@ -73,6 +73,8 @@ pub enum Event<'a> {
         hold_ms: i64,
         /// The new `Config::logs_authors`.
         logs_authors: bool,
+        /// The new `Config::enforce_quota`.
+        enforce_quota: bool,
     },
     /// The previous process has handed over its connections. This can only be the first event.
     ConnectionsAdopted {

@@ -104,6 +104,7 @@ impl RunningServer {
         self.step(Event::SettingsReloaded {
             hold_ms: new.core.hold_ms,
             logs_authors: new.core.logs_authors,
+            enforce_quota: new.core.enforce_quota,
         });
         self.disk.limit_history(new.disk.history);
         self.memory.tree_percent = new.tree_memory_percent;

@@ -99,9 +99,10 @@ impl Replica {
             }
             Event::DiskSpace { available } => pipeline.on_disk_space(cx, available),
             Event::TreeLimitChanged { bytes_max } => config.tree_bytes_max = bytes_max,
-            Event::SettingsReloaded { hold_ms, logs_authors } => {
+            Event::SettingsReloaded { hold_ms, logs_authors, enforce_quota } => {
                 config.hold_ms = hold_ms;
                 config.logs_authors = logs_authors;
+                config.enforce_quota = enforce_quota;
             }
             Event::ConnectionsAdopted { head, conns } => self.on_adopted(now, head, conns, effects),
             Event::HandingOver if ensemble.is_none() => {

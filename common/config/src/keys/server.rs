@@ -70,7 +70,7 @@ pub const DATA: &[SettingKey] = &[
     int("znode.container.maxNeverUsedIntervalMs", 0..=i64::MAX).default("0").option_only().help(
         "How long to keep a container znode that has never had a child, in milliseconds. A value \
          of 0 keeps it indefinitely"),
-    switch("enforceQuota").always_printed().help(
+    switch("enforceQuota").always_printed().reloads().help(
         "Rejects writes that would exceed a hard quota"),
     int("agent.treeMemoryPercent", 0..=100).default("75").always_printed().reloads().extension().help(
         "The percentage of [available memory](memory.md) that the data tree may use. \
