@@ -7,6 +7,7 @@ after set-aside none. The same command then finishes the job. The log is on anot
 
 import errno
 import itertools
+import json
 import os
 import shutil
 import subprocess
@@ -35,6 +36,18 @@ def outcome(server: Server) -> str:
     return "refused" if code is None else "empty" if code else "whole"
 
 
+def dry_run(server: Server, directories: tuple[str, str]) -> int:
+    """Returns the number of znodes that `recover --dry-run` finds, and checks that it changes no file."""
+
+    def files() -> dict[Path, int]:
+        return {path: path.stat().st_mtime_ns for directory in directories for path in Path(directory).rglob("*")}
+
+    before = files()
+    report = subprocess.check_output([AGENT, "recover", "--config", server.config, "--dry-run", "--json"])
+    assert files() == before, "the dry run has changed files"
+    return int(json.loads(report)["znodes"])
+
+
 def interrupted(server: Server, other: str, job: str, first: int, starts: bool) -> bool:
     """One round; false when the command has fewer syncs. `starts`: a server starts before the repetition."""
     old = (f"{server.home}/data", f"{other}/log")
@@ -52,6 +65,8 @@ def interrupted(server: Server, other: str, job: str, first: int, starts: bool) 
     code = subprocess.run(command, env=os.environ | failing, capture_output=True, check=False).returncode
     assert code in (0, 74), (job, first, code)
     wanted = "empty" if job == "set-aside" else "whole"
+    if Path(old[0], "zk-agent", "set-aside").exists():
+        assert dry_run(server, old) == (1 if job == "recover" else 0), (job, first)
     # Two new directories that the command has not reached yet are those of an empty server.
     is_reached = any(Path(new[0], "zk-agent", name).exists() for name in ("moving", "identity"))
     for dirs in dict.fromkeys([old, new if is_reached else old] if starts else []):

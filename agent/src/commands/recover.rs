@@ -86,18 +86,20 @@ pub struct RecoverOptions {
 /// Fails if a server is using the directory, the source cannot be loaded, or the requested epoch is
 /// out of range.
 pub fn run(
-    paths: &DataPaths,
+    configured: &DataPaths,
     config: &Config,
     options: &RecoverOptions,
     print_notice: &mut dyn FnMut(&str),
 ) -> Result<String> {
-    // The data is unreadable while a directory swap is unfinished, so even a dry run completes the
-    // swap, just as the server would at startup.
     let mut _locks = Vec::new();
-    if !options.dry_run || set_aside::is_unfinished(paths)? {
-        _locks = paths.lock()?;
-        set_aside::finish(paths)?;
+    let mut finished_view = None;
+    if options.dry_run {
+        finished_view = set_aside::FinishedView::build(configured, clock::now().wall_ms)?;
+    } else {
+        _locks = configured.lock()?;
+        set_aside::finish(configured)?;
     }
+    let paths = finished_view.as_ref().map_or(configured, |view| &view.paths);
     if options.if_empty && (has_data(paths)? || completeness::check_directories(paths).is_err()) {
         if options.json {
             return Ok(RecoverReport::default().into_json_line());
@@ -110,7 +112,8 @@ pub fn run(
     // Unreadable files are set aside too.
     if has_data(paths).unwrap_or(true) {
         let bytes = snapshot_bytes(&recovered).context("measure the data for", &paths.data_dir)?;
-        warnings.extend(StorageVolumes::measure_without_spares(paths).set_aside_warning(bytes));
+        warnings
+            .extend(StorageVolumes::measure_without_spares(configured).set_aside_warning(bytes));
     }
     for warning in &warnings {
         print_notice(&format!("warning: {warning}"));
@@ -121,7 +124,8 @@ pub fn run(
     let zxid = recovered.tree.last_zxid();
     let time_ms = newest_time_ms(&recovered, last_txn.as_deref());
 
-    let epoch = highest_epoch(paths).max(recovered.epochs.accepted).max(zxid.epoch());
+    let stored_epoch = highest_epoch(configured).max(highest_epoch(paths));
+    let epoch = stored_epoch.max(recovered.epochs.accepted).max(zxid.epoch());
     let new_epoch = options.epoch.unwrap_or(epoch + EPOCH_INCREMENT);
     check_epoch(paths, epoch, new_epoch)?;
     begin_epoch(&mut recovered, new_epoch);
@@ -212,7 +216,11 @@ fn load(configured: &DataPaths, config: &Config, options: &RecoverOptions) -> Re
         configured.data_dir.canonicalize().ok().and_then(|dir| from.strip_prefix(dir).ok());
     let log_dir =
         relative.map(|relative| configured.log_dir.join(relative)).filter(|dir| dir.is_dir());
-    let source = DataPaths::for_reading(&from, log_dir.as_deref());
+    let mut source = DataPaths::for_reading(&from, log_dir.as_deref());
+    if relative == Some(Path::new("")) && set_aside::is_unfinished(&source)? {
+        // This is a dry run, in which `configured` shows the finished directory.
+        source = configured.clone();
+    }
     if !has_data(&source)? {
         return Err(no_data_error(&from));
     }

@@ -5,6 +5,7 @@
 //! file, so that the next process to lock the directory can finish an interrupted operation.
 
 use std::fs;
+use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
 use super::identity::{MetadataFields, append_checksum, read_metadata_file, replace_file};
@@ -110,6 +111,53 @@ pub(crate) fn finish(paths: &DataPaths) -> Result<Option<PathBuf>> {
     }
     remove(&path)?;
     Ok([data, logs].into_iter().find(|aside| aside.is_dir()))
+}
+
+/// The files that a data directory will contain once an interrupted operation is finished.
+///
+/// Those files may be spread over two directories, so a temporary directory links to them.
+pub(crate) struct FinishedView {
+    pub paths: DataPaths,
+}
+
+impl FinishedView {
+    /// Builds the view without modifying the data directory. Returns `None` if no operation is
+    /// unfinished.
+    pub fn build(paths: &DataPaths, wall_ms: i64) -> Result<Option<FinishedView>> {
+        let intent = paths.data.join(INTENT);
+        let Some(text) = read_metadata_file(&intent)? else { return Ok(None) };
+        let data = paths.data.canonicalize().context("find", &paths.data)?;
+        let mut sources = vec![data.join(PREPARED)];
+        if MetadataFields::parse(&intent, &text, TITLE, REMEDY)?.get("step") != Some("out") {
+            sources.push(data);
+        }
+
+        let links = std::env::temp_dir().join(format!("zk-agent-{}-{wall_ms}", std::process::id()));
+        fs::DirBuilder::new().mode(0o700).create(&links).context("create", &links)?;
+        let view = FinishedView {
+            paths: DataPaths {
+                zookeeper_data: links.join(ZOOKEEPER_DIR),
+                zookeeper_logs: links.join(ZOOKEEPER_DIR),
+                logs: links.clone(),
+                data: links,
+                ..paths.clone()
+            },
+        };
+        for source in sources {
+            for name in file_names(&source)?.iter().filter(|name| *name != INTENT) {
+                let link = view.paths.data.join(name);
+                symlink(source.join(name), &link).context("create", &link)?;
+            }
+        }
+        Ok(Some(view))
+    }
+}
+
+impl Drop for FinishedView {
+    fn drop(&mut self) {
+        // Leftover links in the temporary directory are harmless.
+        let _ = fs::remove_dir_all(&self.paths.data);
+    }
 }
 
 /// Finds the separate log directory that belongs to a data directory or an `aside-TIME` directory.
