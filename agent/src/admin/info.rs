@@ -46,7 +46,7 @@ pub struct ServerInfo {
     pub quorum_sasl: bool,
     /// The ID that lets backup and history commands match a data directory to this server.
     pub directory: Option<DirectoryId>,
-    /// The Unix time of the latest backup since startup.
+    /// The Unix time of the latest backup.
     pub last_backup_ms: Option<i64>,
 }
 

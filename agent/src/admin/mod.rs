@@ -7,6 +7,7 @@
 pub mod format;
 pub mod ensemble;
 pub mod directory_id;
+pub mod backup_time;
 pub mod info;
 pub mod four_letter;
 pub mod view;

@@ -216,7 +216,7 @@ metrics! {
         zk_agent_last_snapshot_timestamp_seconds: Gauge()
             "The Unix time at which the latest snapshot was written.";
         zk_agent_last_backup_timestamp_seconds: Gauge()
-            "The Unix time of the latest successful backup since the server started.";
+            "The Unix time of the latest successful backup.";
         zk_agent_history_seconds: Gauge() "How far back this server's change history goes.";
         zk_agent_snapshot_failures_total: Counter() "Snapshots that could not be written.";
         zk_agent_repairs_total: Counter()

@@ -5,6 +5,7 @@ use zk_wire::Reader;
 use zk_wire::header::RequestHeader;
 
 use super::{AT_ONCE, NEVER};
+use crate::admin::backup_time::BackupTimeFile;
 use crate::admin::port::AdminListener;
 use crate::admin::queries::AdminQuery;
 use crate::admin::view::ServerView;
@@ -24,6 +25,7 @@ pub struct AdminFrontend {
     pub(super) whitelist: CommandWhitelist,
     /// The admin listener, or `None` if no HTTP endpoint is enabled.
     port: Option<AdminListener>,
+    backup_time: BackupTimeFile,
 }
 
 impl AdminFrontend {
@@ -33,8 +35,17 @@ impl AdminFrontend {
         meters: LoopMeters,
         whitelist: CommandWhitelist,
         port: Option<AdminListener>,
+        backup_time: BackupTimeFile,
     ) -> AdminFrontend {
-        AdminFrontend { info, meters, whitelist, port }
+        let info = ServerInfo { last_backup_ms: backup_time.saved_ms(), ..info };
+        AdminFrontend { info, meters, whitelist, port, backup_time }
+    }
+
+    #[inline]
+    pub(super) fn save_backup_time(&mut self) {
+        if let Some(time_ms) = self.info.last_backup_ms {
+            self.backup_time.save(time_ms);
+        }
     }
 
     pub(super) fn deadline_ms(&self) -> i64 {

@@ -171,6 +171,7 @@ impl RunningServer {
         self.run_periodic_tasks();
         self.admin.meters.end_turn(&mut self.core.replica, &self.clients.table, self.now);
         self.answer_query();
+        self.admin.save_backup_time();
         self.finish_shutdown_if_ready();
         Ok(())
     }

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use log::LevelFilter;
 use mio::{Poll, Waker};
 
+use crate::admin::backup_time::BackupTimeFile;
 use crate::admin::{self, ServerInfo};
 use crate::dynamic_config::DynamicConfigWriter;
 use crate::handover::InheritedConnections;
@@ -248,8 +249,9 @@ pub fn assemble(
     let reloader = SettingsReloader::new(source.clone(), &settings, wake);
     let info = ServerInfo { secure_address, ..ServerInfo::new(&settings, address, epoch, started) };
     let id = info.ensemble.as_ref().map_or(0, |ensemble| ensemble.my_id);
+    let backup_time = BackupTimeFile::load(&settings.data_dir, wake);
     let admin_frontend =
-        AdminFrontend::new(info, LoopMeters::new(loaded), settings.whitelist, admin);
+        AdminFrontend::new(info, LoopMeters::new(loaded), settings.whitelist, admin, backup_time);
     let mut server = RunningServer::new(
         poll,
         (core, disk, memory),

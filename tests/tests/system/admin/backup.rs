@@ -176,9 +176,15 @@ fn only_a_successful_backup_of_the_current_state_sets_the_metric() {
     assert!(back_up(&["--to", "backups"]));
     assert!(admin.metric(METRIC).is_some());
 
-    let (_server, admin, _conn) = standalone(&[]);
+    let (mut server, admin, _conn) = standalone(&[]);
     take(admin);
     zk_tests::wait::until("the download is recorded", || admin.metric(METRIC).is_some());
+
+    let recorded = admin.metric(METRIC);
+    let file = server.home().join("data/zk-agent/last-backup");
+    zk_tests::wait::until("the time is stored", || file.exists());
+    server.restart();
+    assert_eq!(Admin::of(&server).metric(METRIC), recorded);
 }
 
 #[test]
