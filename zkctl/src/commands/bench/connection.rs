@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_BYTES};
 use zk_wire::frame::{self, FrameStatus};
@@ -24,6 +24,8 @@ const REPLY_BYTES_MAX: usize = 16 << 20;
 
 /// The maximum number of bytes to read from a socket at once.
 pub const READ_BUFFER_BYTES: usize = 64 << 10;
+
+const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A request that is waiting for its reply.
 #[derive(Clone, Copy, Debug)]
@@ -298,13 +300,26 @@ impl BenchConnection {
         }
         self.input.drain(..offset);
     }
+}
 
-    /// Sends closeSession without waiting for the reply.
-    pub fn close(mut self) {
-        if self.error.is_some() {
+/// Closes the sessions, and waits up to `timeout` for the replies. A server may discard the request
+/// if the socket closes first, which would leave the session open until it expires.
+pub fn close_sessions(mut connections: Vec<BenchConnection>, timeout: Duration) {
+    for connection in &mut connections {
+        connection.queue_request(Op::CLOSE_SESSION, 0, 0, 0, |_| ());
+    }
+    let deadline = Instant::now() + timeout;
+    let mut read_buffer = vec![0; READ_BUFFER_BYTES];
+    loop {
+        for connection in &mut connections {
+            connection.flush();
+            connection.receive(&mut read_buffer, &mut Vec::new());
+        }
+        connections
+            .retain(|connection| connection.error.is_none() && !connection.pending.is_empty());
+        if connections.is_empty() || Instant::now() >= deadline {
             return;
         }
-        self.frame(0, Op::CLOSE_SESSION, |_| ());
-        self.flush();
+        std::thread::sleep(CLOSE_POLL_INTERVAL);
     }
 }

@@ -19,10 +19,11 @@ use zk_wire::Acl;
 use zkclient::calls::Mode;
 
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::servers::request_timeout;
 use crate::output::progress::ProgressIndicator;
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
-use connection::BenchConnection;
+use connection::{BenchConnection, close_sessions};
 use engine::{RunResults, RunSchedule};
 use workload::{BenchPaths, BulkWorkload, MeasuredWorkload};
 
@@ -147,9 +148,12 @@ fn parse_duration(text: &str) -> std::result::Result<f64, String> {
 /// The names of the request classes, each of which has its own histogram.
 const CLASSES: [&str; 3] = ["read", "write", "create"];
 
-fn open_connections(ctx: &CommandContext<'_>, count: usize) -> Result<Vec<BenchConnection>> {
+fn open_connections(
+    ctx: &CommandContext<'_>,
+    count: usize,
+    connections: &mut Vec<BenchConnection>,
+) -> Result<()> {
     let mut servers = addresses(&ctx.target.servers)?;
-    let mut connections = Vec::with_capacity(count);
     while connections.len() < count {
         ctx.check_interrupt()?;
         let index = connections.len() % servers.len();
@@ -170,7 +174,7 @@ fn open_connections(ctx: &CommandContext<'_>, count: usize) -> Result<Vec<BenchC
             }
         }
     }
-    Ok(connections)
+    Ok(())
 }
 
 fn io_failure(error: std::io::Error) -> CommandFailure {
@@ -263,7 +267,9 @@ pub fn bench(ctx: &mut CommandContext<'_>, args: &BenchArgs) -> Result<()> {
 
     let bench_paths = BenchPaths::new(&format!("{}{root}", conn.chroot()));
     let mut workloads = Vec::new();
-    let measured = prepare_and_measure(ctx, args, &bench_paths, &mut workloads);
+    let mut connections = Vec::new();
+    let measured = prepare_and_measure(ctx, args, &bench_paths, &mut connections, &mut workloads);
+    close_sessions(connections, request_timeout(ctx));
 
     // Clean up even after a failure.
     let created: Vec<(usize, u64)> = workloads.iter().flat_map(MeasuredWorkload::created).collect();
@@ -271,9 +277,7 @@ pub fn bench(ctx: &mut CommandContext<'_>, args: &BenchArgs) -> Result<()> {
     let cleaned = open_for_cleanup(ctx).and_then(|mut connections| {
         let mut workload = BulkWorkload::delete(&bench_paths, args.prepared_znodes(), created);
         let result = run_bulk(ctx, &mut connections, &mut workload, "cleaning up", &never_stop);
-        for connection in connections {
-            connection.close();
-        }
+        close_sessions(connections, request_timeout(ctx));
         result
     });
     let removed = cleaned.and_then(|()| conn.delete(&root, -1));
@@ -320,14 +324,15 @@ fn prepare_and_measure<'a>(
     ctx: &CommandContext<'_>,
     args: &BenchArgs,
     bench_paths: &'a BenchPaths,
+    connections: &mut Vec<BenchConnection>,
     workloads: &mut Vec<MeasuredWorkload<'a>>,
 ) -> Result<RunResults> {
     let count = args.connections as usize;
-    let mut connections = open_connections(ctx, count)?;
+    open_connections(ctx, count, connections)?;
 
     let data = vec![b'x'; args.bytes as usize];
     let mut workload = BulkWorkload::create(bench_paths, args.prepared_znodes(), &data);
-    run_bulk(ctx, &mut connections, &mut workload, "preparing", &ctx.stop)?;
+    run_bulk(ctx, connections, &mut workload, "preparing", &ctx.stop)?;
     ctx.check_interrupt()?;
 
     let threads = (args.threads as usize).min(count);
@@ -346,11 +351,7 @@ fn prepare_and_measure<'a>(
         ));
     }
 
-    let results = measure(ctx, args, &mut connections, workloads)?;
-    for connection in connections {
-        connection.close();
-    }
-    Ok(results)
+    measure(ctx, args, connections, workloads)
 }
 
 fn report(ctx: &mut CommandContext<'_>, args: &BenchArgs, results: &RunResults) -> Result<()> {
