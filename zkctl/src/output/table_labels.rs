@@ -109,6 +109,10 @@ pub fn reword_table<'a>(columns: &[&'a str], rows: &mut [Vec<Value>]) -> Vec<&'a
     let heading = |column: &&'a str| match *column {
         "role" if lists_servers && columns.contains(&"mode") => "voter",
         "mode" if lists_servers => "role",
+        "folder" => "directory",
+        "fate" => "result",
+        "ended" => "old_expiry",
+        "ends" if columns.contains(&"ended") => "new_expiry",
         other => other,
     };
     columns.iter().map(heading).collect()
@@ -130,5 +134,11 @@ mod tests {
             ["server", "role"],
             "the headings of top stay unchanged"
         );
+    }
+
+    #[test]
+    fn headings_use_the_terms_of_the_manual() {
+        let headings = reword_table(&["folder", "fate", "ended", "ends"], &mut []);
+        assert_eq!(headings, ["directory", "result", "old_expiry", "new_expiry"]);
     }
 }

@@ -161,7 +161,7 @@ impl DebugBundle {
              collected only from the admin ports listed below.\n\n{}\nNot collected:\n",
             env!("CARGO_PKG_VERSION"),
             self.time.strftime("%Y-%m-%d %H:%M:%S UTC"),
-            table(&["address", "mode", "folder", "version"], &rows.collect::<Vec<_>>()),
+            table(&["address", "mode", "directory", "version"], &rows.collect::<Vec<_>>()),
         );
 
         let missing = self.missing();
