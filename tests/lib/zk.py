@@ -26,7 +26,7 @@ PORT_LOCKS = "/tmp/zk-tests-ports"
 BLOCKED_PORT = 10080
 
 CREATE, DELETE, EXISTS, GET_DATA, SET_DATA, SET_ACL, GET_CHILDREN, SYNC = 1, 2, 3, 4, 5, 7, 8, 9
-MULTI, RECONFIG = 14, 16
+MULTI, RECONFIG, AUTH = 14, 16, 100
 NO_NODE, NODE_EXISTS = -101, -110
 ANY_VERSION = struct.pack(">i", -1)
 OPEN: Acl = [(31, "world", "anyone")]

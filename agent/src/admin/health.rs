@@ -32,9 +32,6 @@ pub fn run_checks(view: &ServerView<'_>) -> Vec<HealthCheckResult> {
         |name, affects_liveness, failure| HealthCheckResult { name, affects_liveness, failure };
     let busy_ms = view.disk.busy_ms();
     let log = (busy_ms > STUCK_MS).then(|| format!("a write has not returned for {busy_ms} ms"));
-    let remedy = view.disk.snapshots.last_purge().obstacles.as_deref().unwrap_or("free some space");
-    let disk_full = || format!("the log's disk is full, and writes are refused; {remedy}");
-    let disk_failure = view.disk.log_fault().unwrap_or_else(disk_full);
     let trouble = |kind| {
         view.core.data_problem().filter(|(actual, _)| *actual == kind).map(|(_, reason)| reason)
     };
@@ -48,7 +45,7 @@ pub fn run_checks(view: &ServerView<'_>) -> Vec<HealthCheckResult> {
         check("tree", false, trouble(DataProblem::WrongTree)),
         check("membership", false, trouble(DataProblem::ForeignList)),
         check("quorum", false, quorum_failure(view)),
-        check("disk", false, (!view.core.status().has_disk_space).then_some(disk_failure)),
+        check("disk", false, view.disk_failure()),
         check("running", false, view.is_stopping.then(|| "the server is stopping".to_owned())),
     ]
 }

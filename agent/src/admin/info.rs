@@ -38,6 +38,8 @@ pub struct ServerInfo {
     pub tls_metrics: TlsMetrics,
     /// Whether the Prometheus metrics provider is configured.
     pub has_metrics_port: bool,
+    /// The number of the admin port, if that port accepts HTTPS.
+    pub admin_https_port: Option<u16>,
     /// The metric values at the time of the last reset.
     pub baseline: Arc<MetricsBaseline>,
     /// The `sslQuorum` setting.
@@ -62,6 +64,7 @@ impl ServerInfo {
             dir.join("version-2").display().to_string()
         };
         let peers = settings.peers.as_ref();
+        let https_port = settings.admin.port.as_ref().filter(|port| port.stores.is_some());
         ServerInfo {
             address,
             secure_address: None,
@@ -78,6 +81,7 @@ impl ServerInfo {
             ensemble: EnsembleInfo::new(&settings.core, peers, epoch, now.mono_ms),
             tls_metrics: TlsMetrics::new(settings),
             has_metrics_port: settings.admin.metrics_port.is_some(),
+            admin_https_port: https_port.map(|port| port.address.port()),
             baseline: Arc::default(),
             quorum_tls: peers.and_then(|peers| peers.tls.as_ref()).is_some_and(|tls| tls.dials),
             quorum_sasl: peers

@@ -58,6 +58,8 @@ pub struct ServerView<'a> {
     /// The monotonic time of the core's last step.
     pub last_step_ms: i64,
     pub is_stopping: bool,
+    /// The percentage of the memory limit in use, if memory is running low.
+    pub high_memory_percent: Option<u64>,
     /// The action to perform after the query returns. The query sets this field.
     pub action: Option<AdminAction>,
 }
@@ -65,10 +67,44 @@ pub struct ServerView<'a> {
 impl ServerView<'_> {
     /// Returns the problems that need an operator's attention but do not fail a health check.
     pub fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.core.warnings(self.now);
+        let mut warnings = self.warnings_except_latency();
+        if let Some(ms) = self.meters.slow_sync_ms() {
+            warnings.push(format!("the disk is slow: a log sync takes {ms} ms (p99)"));
+        } else if let Some(ms) = self.meters.slow_write_ms() {
+            warnings.push(format!("writes are slow: a write takes {ms} ms (p99)"));
+        }
+        warnings
+    }
+
+    /// Returns the warnings for the console, which words the latency warnings in its own language.
+    pub fn warnings_except_latency(&self) -> Vec<String> {
+        let memory =
+            self.high_memory_percent.map(|percent| format!("MEMORY {percent} % of the limit"));
+        let mut warnings = Vec::from_iter(memory);
+        warnings.extend(self.info.tls_metrics.warning(self.now));
+        warnings.extend(self.core.warnings(self.now));
         warnings.extend(crate::service::memory::tree_warning(self.core));
         warnings.extend(self.disk.snapshots.last_purge().obstacles.clone());
+        if self.disk.waits_for_space() {
+            warnings.push(
+                "the disk is full, so the server cannot save its state; free some space".to_owned(),
+            );
+        }
+        if let Some(error) = &self.meters.snapshots.last_error {
+            warnings.push(format!("the latest snapshot could not be written: {error}"));
+        }
         warnings
+    }
+
+    /// Explains why the server cannot write its log, if that is the case.
+    pub fn disk_failure(&self) -> Option<String> {
+        if self.core.status().has_disk_space {
+            return None;
+        }
+        let remedy =
+            self.disk.snapshots.last_purge().obstacles.as_deref().unwrap_or("free some space");
+        let disk_full = || format!("the log's disk is full, and writes are refused; {remedy}");
+        Some(self.disk.log_fault().unwrap_or_else(disk_full))
     }
 
     /// Returns whether the server is a member that neither leads nor follows a quorum.

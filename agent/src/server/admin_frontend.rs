@@ -118,6 +118,14 @@ pub(super) fn answer_word(
     let directory_sizes = &|| disk.sizes();
     let checksums =
         if word == Word::Itself { admin::checksums::from_view(view) } else { Default::default() };
+    let mut warnings = Vec::new();
+    if word == Word::Itself {
+        warnings = view.warnings();
+        // A serving server reports its disk through `srvr`.
+        if view.lacks_quorum() {
+            warnings.extend(view.disk_failure());
+        }
+    }
 
     let request = FourLetterRequest {
         word,
@@ -130,6 +138,7 @@ pub(super) fn answer_word(
         log_fault: disk.log_fault(),
         unreachable,
         checksums,
+        warnings,
     };
     let mut text = admin::answer(request, view.core, view.clients, view.info);
     if !whitelist.allows(word) {

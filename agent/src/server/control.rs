@@ -41,6 +41,7 @@ impl RunningServer {
             sasl: self.clients.sasl.settings(),
             now: self.now,
             is_stopping: self.lifecycle.is_stop_requested(),
+            high_memory_percent: self.memory.high_usage_percent(),
             action: None,
         }
     }

@@ -59,12 +59,14 @@ impl RunningServer {
                     let snapshots = &mut self.admin.meters.snapshots;
                     snapshots.took_ms.add(self.now.mono_ms - snapshots.began_ms);
                     snapshots.newest = Some(zxid);
+                    snapshots.last_error = None;
                     self.disk.schedule.on_ended(true, self.now.mono_ms);
                     self.step(Event::SnapshotTaken { zxid });
                 }
                 DiskServiceEvent::SnapshotFailed(error) => {
                     log::error!("{SNAPSHOT_FAILED} error={error:?}");
                     self.admin.meters.snapshots.failures += 1;
+                    self.admin.meters.snapshots.last_error = Some(error);
                     self.disk.schedule.on_ended(false, self.now.mono_ms);
                     self.step(Event::SnapshotFailed);
                 }

@@ -483,6 +483,7 @@ fn answer_within(running: &Running, word: Word, output_bytes: usize) -> String {
         let asked = FourLetterRequest {
             word,
             mask: None,
+            warnings: Vec::new(),
             checksums: Default::default(),
             unreachable: Default::default(),
             whitelist: &whitelist,

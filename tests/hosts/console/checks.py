@@ -18,7 +18,7 @@ from urllib.parse import urlencode
 import certificates
 from browser import DOWN, ENTER, ESCAPE, TAB, Browser
 from servers import SUPER, Client, Ensemble, Load, digest
-from zk import GET_CHILDREN, GET_DATA, SET_DATA, delete, text, wait
+from zk import AUTH, GET_CHILDREN, GET_DATA, SET_DATA, delete, text, wait
 
 CHILDREN = 100_000
 ALICE = ("alice", "pässwörd:密码")
@@ -215,6 +215,19 @@ def check_sessions(scene, page):
     page.see(".detail", "ephemeral", "Owner", owner.id)
     for client in [owner, elsewhere, *idle]:
         client.close()
+
+
+def check_client_logins(scene, page):
+    client = Client(scene.leader)
+    client.call(AUTH, bytes(4) + text("digest") + text("<b>eve</b>\u202e:secret"))
+    scene.open("sessions")
+    page.fill("[type=search]", "eve<")
+    page.see("tbody tr:only-child", client.id, "digest:<b>eve</b>", "U+202E")
+    scene.shoot("client-logins")
+    client.get("/app")
+    scene.open("causes")
+    page.see(".hotClients tbody", "digest:<b>eve</b>", "/s out")
+    client.close()
 
 
 def check_values(scene, page):

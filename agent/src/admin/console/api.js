@@ -8,7 +8,7 @@ const TIMEOUT_MS = 10_000;
 const LONG_TIMEOUT_MS = 60_000;
 const RETRY_MS = 3000;
 /** These requests need an Authorization header even from a trusted local user, who has no password to send. */
-const NEEDS_IDENTITY = ['log', 'log-level', 'history'];
+const NEEDS_IDENTITY = ['sessions', 'top', 'log', 'log-level', 'history'];
 const IS_LOCAL = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(location.hostname);
 
 let login = null;

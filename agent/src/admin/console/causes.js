@@ -2,15 +2,17 @@
 
 import { feed, get, live, post } from './api.js';
 import {
-  bar, button, choice, dialog, el, field, heading, muted, note, patch, pathLink, raw, sessionLink, table,
+  bar, button, choice, dialog, el, field, heading, logins, muted, note, patch, pathLink, raw, sessionLink, table,
 } from './dom.js';
-import { clock, count, date, duration, figure, t, word } from './text.js';
+import { clock, count, date, duration, figure, size, t, word } from './text.js';
 
 const PERIOD_MS = 2000;
 const STAGES = ['leader', 'log', 'quorum', 'loop'];
 const LEVELS = ['off', 'error', 'warn', 'info', 'debug', 'trace'];
 
 const client = (entry) => el('span.client', sessionLink(entry.session), muted(raw(entry.address)));
+const busyClient = (entry) => [client(entry), logins(entry.login),
+  entry.bytes_in_per_s != null && el('p.muted', t('traffic', size(entry.bytes_in_per_s), size(entry.bytes_out_per_s)))];
 
 function hottest(title, column, entries, name, windowS) {
   const most = Math.max(...entries.map((entry) => entry.reads_per_s + entry.writes_per_s));
@@ -57,7 +59,7 @@ export function causesView() {
     load: () => get('top'),
     draw: (answer) => el('div.split.even',
       hottest('hotPaths', 'path', answer.paths, (entry) => pathLink(entry.path), answer.window_s),
-      hottest('hotClients', 'client', answer.clients, client, answer.window_s)),
+      hottest('hotClients', 'client', answer.clients, busyClient, answer.window_s)),
   });
   const slow = feed(slowBox, {
     periodMs: PERIOD_MS,

@@ -88,6 +88,7 @@ export const href = (view, values) => `#/${view}?${new URLSearchParams(values)}`
 export const pathLink = (path) => (path == null ? muted(t('hidden'))
   : el('a', { href: href('tree', { path }) }, raw(path)));
 export const sessionLink = (id) => el('a.id', { href: href('sessions', { id }) }, id);
+export const logins = (names) => names?.map((name) => el('p.client-login', raw(name)));
 
 export function button(label, onclick, attributes = {}) {
   return el('button', { type: 'button', onclick, ...attributes }, label);

@@ -8,8 +8,6 @@ import { clock, count, duration, figure, size, t, word } from './text.js';
 const LAG_MS = 1000;
 /** Only the leader knows a lag in time. */
 const LAG_TXNS = 10_000;
-const SLOW_SYNC_MS = 250;
-const SLOW_WRITE_MS = 1000;
 const MEMORY_SHARE = 0.9;
 
 const HISTORY_MS = 300_000;
@@ -58,9 +56,8 @@ function ownFindings(status, leaderless) {
   const found = status.checks.filter((check) => !check.ok && !(leaderless && check.name === 'quorum')).map((check) => (
     { level: 'bad', title: t('checkFails', name, word('check', check.name)), detail: check.reason }));
   const warn = (key, value) => found.push({ level: 'warn', title: t(key, name, value) });
-  const { sync, write } = status.latency_ms ?? {};
-  if (sync?.p99 >= SLOW_SYNC_MS) warn('slowDisk', duration(sync.p99));
-  else if (write?.p99 >= SLOW_WRITE_MS) warn('slowWrites', duration(write.p99));
+  if (status.slow_sync_ms) warn('slowDisk', duration(status.slow_sync_ms));
+  else if (status.slow_write_ms) warn('slowWrites', duration(status.slow_write_ms));
   const share = status.memory_bytes / (status.memory_limit_bytes ?? Infinity);
   if (share >= MEMORY_SHARE) warn('lowMemory', Math.round(share * 100));
   return [...found, ...status.warnings.map((detail) => ({ level: 'warn', title: t('warns', name), detail }))];

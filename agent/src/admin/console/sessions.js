@@ -1,8 +1,8 @@
 // The sessions of the ensemble, and the ephemerals and watches of the chosen one.
 
 import { feed, get } from './api.js';
-import { el, heading, muted, note, pager, pathLink, raw, searchField, sessionLink, table } from './dom.js';
-import { count, duration, t, word } from './text.js';
+import { el, heading, logins, muted, note, pager, pathLink, raw, searchField, sessionLink, table } from './dom.js';
+import { count, duration, size, t, word } from './text.js';
 
 const PAGE_SIZE = 50;
 const PERIOD_MS = 2000;
@@ -16,15 +16,17 @@ const OPERATIONS = {
 
 function sessionTable(sessions, chosen, empty) {
   const columns = [[t('session')], [t('address'), 'tight.extra'], [t('ephemerals'), 'num'], [t('watches'), 'num'],
-    [t('requests'), 'num.extra'], [t('outstanding'), 'num.extra'], [t('timeout'), 'num.extra'], [t('lastOp'), 'extra']];
+    [t('requests'), 'num.extra'], [t('bytesIn'), 'num.extra'], [t('bytesOut'), 'num.extra'],
+    [t('outstanding'), 'num.extra'], [t('timeout'), 'num.extra'], [t('lastOp'), 'extra']];
   return table(columns, sessions.map((session) => {
     // Only the server that has the connection knows these figures.
-    const here = (value) => (session.address ? count(value) : '–');
+    const here = (value, format = count) => (session.address ? format(value) : '–');
     const address = () => (session.address ? raw(session.address) : muted(`${t('elsewhere')} ${BigInt(session.id) >> 56n}`));
     return {
       current: session.id === chosen,
-      cells: [[sessionLink(session.id), el('p.narrow', address())], address(),
-        count(session.ephemerals), here(session.watches), here(session.requests), here(session.outstanding),
+      cells: [[sessionLink(session.id), el('p.narrow', address()), logins(session.login)], address(),
+        count(session.ephemerals), here(session.watches), here(session.requests),
+        here(session.bytes_in, size), here(session.bytes_out, size), here(session.outstanding),
         duration(session.timeout_ms), OPERATIONS[session.last_op] ?? session.last_op ?? '–'],
     };
   }), empty);

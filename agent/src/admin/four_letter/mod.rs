@@ -13,8 +13,8 @@ use zk_core::tree::watch_table::mark;
 use zk_core::{ConnId, Now, Replica};
 use zk_wire::ensemble::hosts_checksum;
 use zk_wire::status::{
-    AccessChecksums, MemberStatus, NOT_WHITELISTED, PlaintextPortExposure, RequestLatency,
-    ServerStatus,
+    AccessChecksums, MemberDiagnostics, MemberStatus, NOT_WHITELISTED, PlaintextPortExposure,
+    RequestLatency, ServerStatus,
 };
 
 use crate::admin::ensemble::NOT_SERVING;
@@ -62,6 +62,8 @@ pub struct FourLetterRequest<'a> {
     pub unreachable: BTreeMap<i64, String>,
     /// The checksums of the users and trusted CAs. Only `self` reports them.
     pub checksums: AccessChecksums,
+    /// The problems that need an operator's attention. Only `self` reports them.
+    pub warnings: Vec<String>,
 }
 
 /// Executes a four-letter word and returns its response.
@@ -141,7 +143,7 @@ pub fn answer(
         Word::Wchp => watches_by_path(core),
         Word::Itself => {
             record_backup(info, mask, now);
-            member_status(core, info, unreachable, request.checksums).to_string()
+            member_status(core, info, unreachable, request.checksums, request.warnings).to_string()
         }
         Word::Telnet => String::new(),
     }
@@ -185,6 +187,7 @@ fn member_status(
     info: &ServerInfo,
     unreachable: BTreeMap<i64, String>,
     checksums: AccessChecksums,
+    warnings: Vec<String>,
 ) -> MemberStatus {
     let plain_port = match info.plain_port() {
         -1 => PlaintextPortExposure::Closed,
@@ -225,6 +228,11 @@ fn member_status(
         checksums,
         ensemble: agreed.map(|ensemble| format!("{:032x}", ensemble.id)),
         directory: info.directory.map(|directory| directory.public_id()),
+        diagnostics: Some(MemberDiagnostics {
+            enforces_quota: core.config().enforce_quota,
+            admin_https_port: info.admin_https_port,
+            warnings,
+        }),
         unreachable,
     }
 }
@@ -459,6 +467,7 @@ mod tests {
             log_fault: None,
             unreachable: BTreeMap::new(),
             checksums: AccessChecksums::default(),
+            warnings: Vec::new(),
         };
         let mut core = sample(&settings.core, now);
         let mut text = answer(request, &mut core, &mut clients, &mut info);

@@ -197,6 +197,11 @@ impl AdminCaller {
         }
     }
 
+    /// Returns whether the caller may see the logins of clients.
+    pub fn may_see_logins(&self) -> Result<bool, QueryError> {
+        Ok(self.refusal_as_operator()?.is_none())
+    }
+
     fn refusal_without_full_access(
         &self,
         ids: Option<&[Id]>,

@@ -93,7 +93,7 @@ impl ConnectionRow {
 
 /// Returns the connection slots of the batch that starts at `first`, and the start of the next
 /// batch.
-fn slots(first: u32, view: &ServerView<'_>) -> (std::ops::Range<u32>, Option<u32>) {
+pub fn slots(first: u32, view: &ServerView<'_>) -> (std::ops::Range<u32>, Option<u32>) {
     let end = first + ITEMS_PER_BATCH as u32;
     (first..end, (end < view.clients.slots()).then_some(end))
 }

@@ -10,6 +10,7 @@ mod rights;
 mod login;
 mod access;
 mod lists;
+mod clients;
 mod backup;
 mod ensemble;
 mod commands;

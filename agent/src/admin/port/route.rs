@@ -8,7 +8,7 @@ use super::access::{
 };
 use super::origin::CallerOrigin;
 use super::shared::{AdminState, HandlerResult};
-use super::{commands, history, members, membership, sessions, status, tree, writes};
+use super::{clients, commands, history, members, membership, sessions, status, tree, writes};
 use crate::admin::directory_id::APPLIED_ZXID_PATH;
 use crate::admin::four_letter::record_backup;
 use crate::admin::health;
@@ -27,13 +27,14 @@ pub const REQUEST_COST: Duration = Duration::from_millis(4);
 /// The time that a metrics scrape reserves. It is higher because a scrape formats about 40 KB.
 const SCRAPE_COST: Duration = Duration::from_millis(40);
 const METHODS: &str = "GET, HEAD, POST, OPTIONS";
-const API_PATHS: [&str; 22] = [
+const API_PATHS: [&str; 23] = [
     "/api/status",
     "/api/members",
     "/api/ensemble",
     "/api/ensemble/members",
     "/api/ensemble/leader",
     "/api/whoami",
+    "/api/clients",
     "/api/sessions",
     "/api/session",
     "/api/session/end",
@@ -321,7 +322,7 @@ fn api(
 
     caller.check_login()?;
     match name {
-        "log" | "log-level" | "session/end" => enforce(caller.refusal_as_operator()?)?,
+        "clients" | "log" | "log-level" | "session/end" => enforce(caller.refusal_as_operator()?)?,
         "whoami" | "history" => caller.check_console()?,
         "status" | "members" | "slow" | "top" | "settings" => check_read_access(caller)?,
         _ if name.starts_with("ensemble") => check_read_access(caller)?,
@@ -345,7 +346,8 @@ fn api(
         "log" => Ok(object! { "lines": Json::list(logging::recent()) }),
         "log-level" => status::set_log_level(caller, request),
         "whoami" => sessions::whoami(shared, caller),
-        "sessions" => sessions::sessions(shared, request),
+        "clients" => clients::list(shared, caller),
+        "sessions" => sessions::sessions(shared, caller, request),
         "session" => sessions::session(shared, caller, request),
         "session/end" => writes::end_session(shared, caller, request),
         "znode" => tree::znode(shared, caller, request),

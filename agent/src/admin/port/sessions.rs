@@ -8,6 +8,7 @@ use zk_core::tree::watch_table::mark;
 use zk_wire::tool_output::NO_SESSION;
 
 use super::access::AdminCaller;
+use super::clients::ConnectedClient;
 use super::lists::{self, ITEMS_PER_BATCH};
 use super::login::admits_sasl_user;
 use super::shared::{AdminState, HandlerResult};
@@ -29,6 +30,7 @@ const WATCH_KINDS: [(u32, &str); 4] = [
 struct SessionRow {
     session: SessionStatus,
     address: Option<SocketAddr>,
+    client: Option<ConnectedClient>,
     ephemerals: usize,
     watches: usize,
     requests: u64,
@@ -41,6 +43,7 @@ fn row(session: SessionStatus, view: &ServerView<'_>) -> SessionRow {
     SessionRow {
         session,
         address: session.conn.and_then(|conn| Some(view.clients.get(conn.0)?.peer)),
+        client: session.conn.and_then(|conn| ConnectedClient::capture(conn.0, view)),
         ephemerals: view.core.tree().owned_by(session.id).0,
         watches: session.conn.map_or(0, |conn| view.core.watches().of_conn(conn).0),
         requests: status.as_ref().map_or(0, |status| status.stats.received),
@@ -49,11 +52,16 @@ fn row(session: SessionStatus, view: &ServerView<'_>) -> SessionRow {
     }
 }
 
-pub fn sessions(shared: &AdminState, request: &HttpRequest) -> HandlerResult<Json> {
+pub fn sessions(
+    shared: &AdminState,
+    caller: &AdminCaller,
+    request: &HttpRequest,
+) -> HandlerResult<Json> {
     let offset: usize =
         request.numeric_param("offset", 0).map_err(|reason| HttpResponse::error(400, reason))?;
     let limit = limit_param(request)?;
     let filter = request.query_param("filter").unwrap_or("").to_ascii_lowercase();
+    let shows_logins = caller.may_see_logins()?;
 
     let mut total = 0usize;
     let mut matched = 0usize;
@@ -62,9 +70,10 @@ pub fn sessions(shared: &AdminState, request: &HttpRequest) -> HandlerResult<Jso
         total += 1;
         let id = format!("{:#x}", row.session.id);
         let address = row.address.map(|address| address.to_string());
-        if !id.contains(&filter)
-            && !address.as_ref().is_some_and(|address| address.contains(&filter))
-        {
+        let bytes = row.client.as_ref().map(|client| client.bytes);
+        let logins = row.client.filter(|_| shows_logins).map(|client| client.logins);
+        let matches = |text: &String| text.to_ascii_lowercase().contains(&filter);
+        if !matches(&id) && !address.iter().chain(logins.iter().flatten()).any(matches) {
             return;
         }
 
@@ -79,6 +88,9 @@ pub fn sessions(shared: &AdminState, request: &HttpRequest) -> HandlerResult<Jso
                 "requests": row.requests,
                 "outstanding": row.outstanding,
                 "last_op": row.last_op,
+                "login": logins.map(Json::list),
+                "bytes_in": bytes.map(|bytes| bytes.received),
+                "bytes_out": bytes.map(|bytes| bytes.sent),
             });
         }
     })?;

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use zk_core::histogram::Histogram;
 
 use super::access::AdminCaller;
+use super::clients::{BusyClient, busiest};
 use super::rights::AccessRights;
 use super::shared::{AdminState, HandlerResult};
 use crate::admin::four_letter::version;
@@ -23,7 +24,7 @@ use crate::sys::process;
 const TOP_MAX: usize = 100;
 
 pub fn status(shared: &AdminState) -> HandlerResult<Json> {
-    let (fields, times, now, data_warnings) = shared.queries.ask(|view| {
+    let (fields, times, now, warnings) = shared.queries.ask(|view| {
         let meters = &*view.meters;
         let histograms: [(_, &Histogram); 4] = [
             ("read", &meters.read_us),
@@ -33,9 +34,9 @@ pub fn status(shared: &AdminState) -> HandlerResult<Json> {
         ];
         let times =
             BTreeMap::from(histograms.map(|(name, times)| (name, MetricValue::summary(times))));
-        let mut data_warnings = view.warnings();
-        data_warnings.extend(view.core.data_problem().map(|(_, reason)| reason));
-        (event_loop_status(view), times, view.now, data_warnings)
+        let mut warnings = view.warnings_except_latency();
+        warnings.extend(view.core.data_problem().map(|(_, reason)| reason));
+        (event_loop_status(view), times, view.now, warnings)
     })?;
 
     let mut window = lock(&shared.console_window);
@@ -48,16 +49,6 @@ pub fn status(shared: &AdminState) -> HandlerResult<Json> {
     });
 
     let limit = memory::limit().map(|limit| limit.bytes);
-    let percent = limit.map(|limit| memory::used().saturating_mul(100) / limit.max(1));
-    let mut warnings = Vec::new();
-    if let Some(percent) = percent
-        && percent >= 90
-    {
-        warnings.push(format!("MEMORY {percent} % of the limit"));
-    }
-    warnings.extend(shared.tls_metrics.warning(now));
-    warnings.extend(data_warnings);
-
     Ok(fields.and(object! {
         "version": version(),
         "memory_bytes": process::usage().resident_bytes,
@@ -105,6 +96,8 @@ fn event_loop_status(view: &mut ServerView<'_>) -> Json {
             "bytes_out": counters.bytes_sent,
         },
         "checks": Json::list(checks),
+        "slow_sync_ms": view.meters.slow_sync_ms(),
+        "slow_write_ms": view.meters.slow_write_ms(),
     }
 }
 
@@ -187,12 +180,22 @@ pub fn top(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     let hosts = hottest(hosts, TOP_MAX).into_iter().map(|KeyCounts { key, reads, writes }| {
         object! { "host": key.map(|host| host.to_string()) }.and(rates(reads, writes))
     });
-    let clients = hottest(clients, TOP_MAX).into_iter().map(
-        |KeyCounts { key: (session, address), reads, writes }| {
-            let address = address.map(|address| address.to_string());
-            object! { "session": Json::hex(session), "address": address }.and(rates(reads, writes))
-        },
-    );
+    let shows_logins = caller.may_see_logins()?;
+    let byte_rate = |bytes: u64| bytes.saturating_mul(1000) / window_ms as u64;
+    let client_row = |BusyClient { requests, connection }| {
+        let KeyCounts { key: (session, address), reads, writes } = requests;
+        let address = address.map(|address| address.to_string());
+        let bytes = connection.as_ref().map(|client| client.recent_bytes);
+        let details = object! {
+            "bytes_in_per_s": bytes.map(|bytes| byte_rate(bytes.received)),
+            "bytes_out_per_s": bytes.map(|bytes| byte_rate(bytes.sent)),
+            "login": connection.filter(|_| shows_logins).map(|client| Json::list(client.logins)),
+        };
+        object! { "session": Json::hex(session), "address": address }
+            .and(rates(reads, writes))
+            .and(details)
+    };
+    let clients = busiest(shared, clients)?.into_iter().take(TOP_MAX).map(client_row);
     let window_s = (window_ms + 500) / 1000;
     Ok(object! {
         "window_s": window_s,
@@ -200,6 +203,7 @@ pub fn top(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
         "clients": Json::list(clients),
         "subtrees": by_path(subtrees)?,
         "hosts": Json::list(hosts),
+        "shows_logins": shows_logins,
     })
 }
 

@@ -66,6 +66,14 @@ impl DiskService {
         true
     }
 
+    /// Returns whether a full disk delays a write outside the log. Such a write can keep a member
+    /// from joining.
+    pub fn waits_for_space(&self) -> bool {
+        self.epochs.waits_for_space()
+            || self.provenance.waits_for_space()
+            || !self.retries.is_empty()
+    }
+
     /// Retries the oldest task that is waiting for disk space, if its delay has passed.
     pub(super) fn retry_if_due(&mut self) -> Option<DiskServiceEvent> {
         let (_, retry_at) = self.retries.front()?;

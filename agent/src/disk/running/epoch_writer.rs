@@ -78,6 +78,10 @@ impl EpochWriter {
         }
     }
 
+    pub(super) fn waits_for_space(&self) -> bool {
+        self.has_logged_full_disk
+    }
+
     /// Recreates the file if another program has removed it. Blocks until the file is durable.
     pub(super) fn restore_removed_file(&self) -> Result<()> {
         match self.saved {

@@ -135,6 +135,10 @@ impl ProvenanceWriter {
         self.on_written(result)
     }
 
+    pub(super) fn waits_for_space(&self) -> bool {
+        self.retry_at.is_some()
+    }
+
     fn on_written(&mut self, result: Result<()>) -> Result<()> {
         let mut files = self.running.take().unwrap_or_default();
         let was_full = self.retry_at.take().is_some();

@@ -1,8 +1,8 @@
 //! The event loop's measurements of turns, commits, traffic, elections and slow requests.
 //!
-//! Only the event loop updates these values, so no locks are needed. All tables are bounded and
-//! stop allocating once they are full. The overhead is two counter updates per request, one more
-//! per transaction, and one extra clock read per turn.
+//! Only the event loop updates these values, so no locks are needed. All tables are bounded. The
+//! overhead is two counter updates per request, one more per transaction, and one extra clock read
+//! per turn.
 
 pub mod commits;
 pub mod hot_keys;
@@ -10,6 +10,8 @@ pub mod phases;
 pub mod traffic;
 pub mod slow_requests;
 pub mod long_lists;
+mod client_bytes;
+mod slowness;
 
 use zk_core::histogram::Histogram;
 use zk_core::metrics::SlowWrite;
@@ -21,9 +23,11 @@ use crate::disk::log::writer::LogStats;
 use crate::disk::recovery::load::LoadSummary;
 use crate::net::ClientTable;
 use crate::sys::clock;
+use client_bytes::ClientBytesMeter;
 use commits::CommitMeter;
 use phases::ZabPhaseMeter;
 use slow_requests::{SlowLog, SlowRequest};
+use slowness::{LatencyWindow, SLOW_SYNC_US, SLOW_WRITE_US};
 use traffic::TrafficMeter;
 
 /// Statistics for the snapshots that are written to disk.
@@ -37,6 +41,8 @@ pub struct SnapshotMeter {
     pub newest: Option<Zxid>,
     /// The number of snapshots that could not be written.
     pub failures: u64,
+    /// The reason why the latest snapshot could not be written, if it failed.
+    pub last_error: Option<String>,
 }
 
 /// All measurements taken by the event loop.
@@ -44,6 +50,7 @@ pub struct SnapshotMeter {
 pub struct LoopMeters {
     /// Request counts by operation, path and client.
     pub traffic: TrafficMeter,
+    pub client_bytes: ClientBytesMeter,
     pub long_lists: long_lists::LongChildListMonitor,
     pub commits: CommitMeter,
     /// The durations of elections and of periods without a leader.
@@ -72,6 +79,8 @@ pub struct LoopMeters {
     /// The core's count of writes and connect requests at the end of the previous turn.
     non_reads: u64,
     log: LogStats,
+    recent_syncs: LatencyWindow,
+    recent_writes: LatencyWindow,
 }
 
 impl LoopMeters {
@@ -119,8 +128,22 @@ impl LoopMeters {
             self.commits.on_applied(core.tree().last_zxid(), ended_us);
         }
 
-        self.traffic.advance_time(now.mono_ms);
+        if self.traffic.advance_time(now.mono_ms) {
+            self.client_bytes.rotate(clients);
+            self.recent_syncs.rotate(&self.sync_us);
+            self.recent_writes.rotate(&self.commits.total_us);
+        }
         self.traffic.drain_write_samples(&mut core.metrics().written);
+    }
+
+    /// Returns the 99th percentile of the recent log syncs, if they were slow.
+    pub fn slow_sync_ms(&self) -> Option<u64> {
+        self.recent_syncs.slow_p99_ms(&self.sync_us, SLOW_SYNC_US)
+    }
+
+    /// Returns the 99th percentile of the recent commits, if they were slow.
+    pub fn slow_write_ms(&self) -> Option<u64> {
+        self.recent_writes.slow_p99_ms(&self.commits.total_us, SLOW_WRITE_US)
     }
 
     #[cold]

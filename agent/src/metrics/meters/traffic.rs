@@ -205,14 +205,13 @@ impl TrafficMeter {
     }
 
     /// Adjusts the sampling interval once per second, and rotates the tables once per period.
+    /// Returns whether a new period has begun.
     #[inline]
-    pub fn advance_time(&mut self, now_ms: i64) {
-        if now_ms >= self.second_end_ms {
-            self.begin_second(now_ms);
-        }
+    pub fn advance_time(&mut self, now_ms: i64) -> bool {
+        now_ms >= self.second_end_ms && self.begin_second(now_ms)
     }
 
-    fn begin_second(&mut self, now_ms: i64) {
+    fn begin_second(&mut self, now_ms: i64) -> bool {
         if self.second_end_ms == 0 {
             self.previous_period_start_ms = now_ms;
             self.period_start_ms = now_ms;
@@ -226,7 +225,8 @@ impl TrafficMeter {
         self.second_end_ms = now_ms + 1000;
         self.schedule_sample();
 
-        if now_ms >= self.period_start_ms + PERIOD_MS {
+        let is_new_period = now_ms >= self.period_start_ms + PERIOD_MS;
+        if is_new_period {
             self.previous_period_start_ms = self.period_start_ms;
             self.period_start_ms = now_ms;
             self.paths.rotate();
@@ -234,6 +234,7 @@ impl TrafficMeter {
             self.subtrees.rotate();
             self.hosts.rotate();
         }
+        is_new_period
     }
 
     /// Chooses the next sample at random. A fixed interval could keep hitting the same request in a

@@ -9,6 +9,7 @@ use std::os::fd::{AsRawFd, RawFd};
 
 use mio::net::TcpStream;
 
+use crate::net::clients::counters::ByteCounts;
 use crate::net::clients::framing::FrameDecoder;
 use crate::net::clients::io_thread::SENT_BYTES_MIN;
 use crate::net::clients::pause::{ReadPauseReason, ReadPauseReasons};
@@ -154,6 +155,7 @@ pub struct ClientConnection {
     pub queue: OutputQueue,
     /// The number of frames received.
     pub frames_received: u64,
+    pub bytes: ByteCounts,
     /// The wall-clock time at which the connection was accepted.
     pub accepted_wall_ms: i64,
     /// The bytes that this client's incomplete request has reserved under `largeRequestMaxBytes`.
@@ -198,6 +200,7 @@ impl ClientConnection {
             input: Vec::new(),
             queue: OutputQueue::default(),
             frames_received: 0,
+            bytes: ByteCounts::default(),
             accepted_wall_ms: wall_ms,
             large_bytes: 0,
             io: SocketReadiness::default(),
@@ -284,6 +287,6 @@ mod tests {
 
     #[test]
     fn an_idle_connection_is_small() {
-        assert!(size_of::<ClientConnection>() <= 200, "{}", size_of::<ClientConnection>());
+        assert!(size_of::<ClientConnection>() <= 216, "{}", size_of::<ClientConnection>());
     }
 }

@@ -27,3 +27,17 @@ pub struct ConnectionCounters {
     /// Bytes written to sockets or queued for writing.
     pub bytes_sent: u64,
 }
+
+/// The bytes that one connection has transferred through this process, without TLS overhead.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ByteCounts {
+    pub received: u64,
+    /// Bytes written to the socket or queued for writing.
+    pub sent: u64,
+}
+
+impl ByteCounts {
+    pub fn total(self) -> u64 {
+        self.received + self.sent
+    }
+}

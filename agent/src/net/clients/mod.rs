@@ -13,7 +13,7 @@ pub mod mailbox;
 pub mod io_thread;
 pub mod pause;
 pub mod conn;
-mod counters;
+pub mod counters;
 mod hostname_verification;
 mod threads;
 mod handshake_queue;
@@ -355,6 +355,7 @@ impl ClientTable {
 
         let framing = conn.framing;
         let is_handed_off = conn.owner.is_handed_off();
+        conn.bytes.received += (end - start) as u64;
         self.counters.bytes_received += (end - start) as u64;
         Some(ReadBatch {
             bytes,

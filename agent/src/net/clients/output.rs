@@ -43,6 +43,7 @@ impl ClientTable {
         };
 
         self.counters.bytes_sent += bytes.len() as u64;
+        conn.bytes.sent += bytes.len() as u64;
         match conn.queue.send_now(bytes, stream, &mut conn.io) {
             SendOutcome::All => conn.flush.awaits_reply = false,
             SendOutcome::Blocked => {
@@ -76,6 +77,7 @@ impl ClientTable {
 
         conn.queue.borrow_buffer(&mut self.buffer_pool);
         conn.queue.push(bytes);
+        conn.bytes.sent += bytes.len() as u64;
         if conn.record_output(bytes.len(), queued + bytes.len()) {
             self.monitor_liveness(slot);
         }

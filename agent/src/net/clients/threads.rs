@@ -320,6 +320,7 @@ impl ClientTable {
                     conn.input = self.buffer_pool.take();
                 }
                 conn.input.extend_from_slice(input);
+                conn.bytes.received += length as u64;
                 conn.has_backlog = true;
                 conn.liveness.was_active = true;
                 self.input_bytes += length;

@@ -41,6 +41,39 @@ pub struct MemberStatus {
     pub directory: Option<String>,
     /// The voters that the server cannot connect to, with the cause.
     pub unreachable: BTreeMap<i64, String>,
+    /// This is `None` if the server's release does not report diagnostics.
+    pub diagnostics: Option<MemberDiagnostics>,
+}
+
+/// The details that zkctl needs to diagnose a server from another host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemberDiagnostics {
+    /// The `enforceQuota` setting.
+    pub enforces_quota: bool,
+    /// The number of the admin port, if that port accepts HTTPS.
+    pub admin_https_port: Option<u16>,
+    /// The problems that need attention but do not fail a health check.
+    pub warnings: Vec<String>,
+}
+
+impl MemberDiagnostics {
+    fn parse(lines: &LabeledLines<'_>) -> Option<MemberDiagnostics> {
+        let warnings = lines.entries().filter(|(label, _)| *label == "Warning");
+        Some(MemberDiagnostics {
+            enforces_quota: lines.value("Enforces quota")?,
+            admin_https_port: lines.value("Admin HTTPS port"),
+            warnings: warnings.map(|(_, warning)| printable(warning)).collect(),
+        })
+    }
+
+    fn write(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(out, "Enforces quota: {}", self.enforces_quota)?;
+        write_optional(out, "Admin HTTPS port", self.admin_https_port)?;
+        for warning in &self.warnings {
+            writeln!(out, "Warning: {}", printable(warning))?;
+        }
+        Ok(())
+    }
 }
 
 /// Checksums of the access control settings that should match on all members. Earlier releases do
@@ -96,6 +129,7 @@ impl MemberStatus {
             ensemble: lines.value("Ensemble"),
             directory: lines.value("Directory"),
             unreachable: unreachable.collect(),
+            diagnostics: MemberDiagnostics::parse(&lines),
         })
     }
 
@@ -129,6 +163,9 @@ impl fmt::Display for MemberStatus {
         write_optional(out, "Users checksum", self.checksums.users)?;
         write_optional(out, "Client CAs checksum", self.checksums.client_cas)?;
         write_optional(out, "Quorum CAs checksum", self.checksums.quorum_cas)?;
+        if let Some(diagnostics) = &self.diagnostics {
+            diagnostics.write(out)?;
+        }
         for (id, cause) in &self.unreachable {
             writeln!(out, "Unreachable {id}: {cause}")?;
         }
@@ -164,5 +201,15 @@ mod tests {
         assert_eq!(status.plain_port, PlaintextPortExposure::Open);
         assert_eq!(status.directory, None);
         assert_eq!(MemberStatus::parse("Zxid: 0x1\nMode: leader\n"), None);
+    }
+
+    #[test]
+    fn a_warning_cannot_add_lines() {
+        let mut status = MemberStatus::parse(REQUIRED).unwrap();
+        assert_eq!(status.diagnostics, None);
+        let warnings = vec!["a: b\nAdmin HTTPS port: 1".to_owned(), "c".to_owned()];
+        status.diagnostics = Some(MemberDiagnostics { warnings, ..Default::default() });
+        let parsed = MemberStatus::parse(&status.to_string()).unwrap().diagnostics.unwrap();
+        assert_eq!((parsed.admin_https_port, parsed.warnings.len()), (None, 2));
     }
 }

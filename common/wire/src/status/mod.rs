@@ -9,6 +9,6 @@ mod mode;
 mod server;
 mod member;
 
-pub use member::{AccessChecksums, MemberStatus, PlaintextPortExposure};
+pub use member::{AccessChecksums, MemberDiagnostics, MemberStatus, PlaintextPortExposure};
 pub use mode::ServerMode;
 pub use server::{NOT_SERVING, NOT_WHITELISTED, RequestLatency, ServerStatus, is_not_serving};

@@ -2,6 +2,8 @@
 
 use std::ops::{Index, IndexMut};
 
+use zk_wire::Id;
+
 use crate::conn::{ClientConn, ConnPhase, ConnStats};
 use crate::ids::{ClientHandle, ConnId};
 use crate::time::Now;
@@ -68,10 +70,11 @@ impl ConnTable {
     }
 
     pub fn status(&self, id: ConnId) -> Option<ConnStatus<'_>> {
-        let &ClientConn { session, timeout_ms, outstanding, paused, phase, ref stats, .. } =
-            self.get(id)?;
+        let &ClientConn {
+            session, timeout_ms, outstanding, paused, phase, ref stats, ref ids, ..
+        } = self.get(id)?;
         let is_open = matches!(phase, ConnPhase::Open | ConnPhase::Listing);
-        Some(ConnStatus { session, timeout_ms, outstanding, paused, is_open, stats })
+        Some(ConnStatus { session, timeout_ms, outstanding, paused, is_open, stats, ids })
     }
 }
 
@@ -104,6 +107,8 @@ pub struct ConnStatus<'a> {
     /// false after the handshake has been answered.
     pub is_open: bool,
     pub stats: &'a ConnStats,
+    /// The identities that the connection has authenticated as.
+    pub ids: &'a [Id],
 }
 
 /// Server-wide statistics since startup or the last `srst` command.
