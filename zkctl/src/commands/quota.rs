@@ -9,6 +9,10 @@ use zk_wire::Acl;
 use zkclient::calls::Mode;
 
 use crate::base::failure::{CommandFailure, Result};
+use crate::base::parallel::in_parallel;
+use crate::ensemble::diagnostics;
+use crate::ensemble::servers::servers;
+use crate::output::printer::{OutputFormat, print_notice};
 use crate::session::client_session::ClientSession;
 use crate::session::context::{CommandContext, child};
 use crate::tree::walk;
@@ -210,7 +214,40 @@ pub fn set(ctx: &mut CommandContext<'_>, args: &SetQuotaArgs) -> Result<()> {
     for warning in set_limits(&conn, &path, &limits)? {
         eprintln!("zkctl: quota {path}: {warning}");
     }
+    if args.count_hard.is_some() || args.bytes_hard.is_some() {
+        warn_unless_enforced(ctx, &path);
+    }
     Ok(())
+}
+
+/// Names the members that do not enforce hard limits. Any of them may become the leader, whose
+/// setting applies.
+fn warn_unless_enforced(ctx: &mut CommandContext<'_>, path: &str) {
+    // The quota has been set, so an unreadable membership must not fail the command.
+    let members = servers(ctx, true).or_else(|_| servers(ctx, false)).unwrap_or_default();
+    let reports = in_parallel(&ctx.target.endpoints(&members), diagnostics::query);
+    let members_with = |setting: Option<bool>| {
+        let matching = members
+            .iter()
+            .zip(&reports)
+            .filter(|(_, report)| report.as_ref().map(|report| report.enforces_quota) == setting);
+        Vec::from_iter(matching.map(|(member, _)| member.as_str())).join(", ")
+    };
+
+    let disabled = members_with(Some(false));
+    if !disabled.is_empty() {
+        print_notice(&format!(
+            "quota {path}: hard limits are not enforced, because enforceQuota is off on \
+             {disabled}; set enforceQuota=true and reload the configuration"
+        ));
+    }
+    let unknown = members_with(None);
+    if !unknown.is_empty() && ctx.printer.output == OutputFormat::Table {
+        print_notice(&format!(
+            "quota {path}: hard limits need enforceQuota=true; check the configuration of \
+             {unknown}, which did not report this setting"
+        ));
+    }
 }
 
 /// Creates or changes limits. Returns warnings if the subtree already exceeds them.

@@ -1,7 +1,7 @@
 //! The `sessions` command, which lists the connected sessions or ends a session.
 //!
 //! It uses the local admin socket if possible, and otherwise the four-letter words `cons` and
-//! `dump`.
+//! `dump`. The server's HTTPS admin port replaces forbidden words, and adds logins and byte counts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,6 +12,8 @@ use zk_wire::wording::is_refusal;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::commands::ephemerals::parse_session_id;
 use crate::ensemble::admin::AdminClient;
+use crate::ensemble::admin::client::escape_strings;
+use crate::ensemble::diagnostics;
 use crate::ensemble::servers::servers;
 use crate::output::printer::{OutputFormat, cell, hex, print_error, print_notice, printable};
 use crate::session::context::CommandContext;
@@ -32,6 +34,36 @@ const FIELDS: [(&str, &str, &str); 6] = [
     ("latency_max_ms", "maxlat", "max_latency"),
 ];
 
+/// The columns that only an administrator can see. They match the fields of [`DETAILS_PATH`].
+const DETAILS: [&str; 3] = ["bytes_in", "bytes_out", "login"];
+const DETAILS_PATH: &str = "/api/clients";
+
+const NEEDS_ADMIN_PORT: &str = "run this as root on the server's host, or connect with TLS to a \
+    current zk-agent that has an HTTPS admin port (see docs/guides/set-up-monitoring.md)";
+
+/// The sessions of one server.
+struct SessionList {
+    rows: Vec<Vec<Value>>,
+    /// The reason why the [`DETAILS`] columns are empty, if they are.
+    missing_details: Option<String>,
+}
+
+impl SessionList {
+    /// Appends the details of each session to its row.
+    fn new(mut rows: Vec<Vec<Value>>, details: Result<Value>) -> SessionList {
+        let clients = details.iter().filter_map(|details| details["clients"].as_array()).flatten();
+        let by_session: BTreeMap<String, &Value> =
+            clients.map(|client| (cell(&client["session"]), client)).collect();
+        for row in &mut rows {
+            let client = by_session.get(&cell(&row[0]));
+            row.extend(DETAILS.map(|name| {
+                client.map_or(Value::Null, |client| escape_strings(client[name].clone()))
+            }));
+        }
+        SessionList { rows, missing_details: details.err().map(|failure| failure.message) }
+    }
+}
+
 /// Lists the sessions that are connected to the servers given by -s.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SessionsArgs {
@@ -50,7 +82,8 @@ fn row<T>(first: [T; 3], ephemerals: T, fields: [T; 6]) -> Vec<T> {
     first.into_iter().chain([timeout, ephemerals]).chain(rest).collect()
 }
 
-fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
+/// Lists the sessions with four-letter words. Returns `None` if `cons` is forbidden.
+fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Option<Vec<Vec<Value>>>> {
     let failed =
         |code, reason: &str| Err(CommandFailure::new(code, format!("sessions {server}: {reason}")));
     let text = match ask(&ctx.target.endpoint(server), "cons") {
@@ -58,12 +91,7 @@ fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Vec<Vec<V
             return failed(exit::FAILED, &printable(text.trim_end()));
         }
         FourLetterResponse::Text(text) => text,
-        FourLetterResponse::Forbidden => {
-            return failed(
-                exit::FAILED,
-                &(forbidden_message("cons") + ", or run this as root on the server's host"),
-            );
-        }
+        FourLetterResponse::Forbidden => return Ok(None),
         FourLetterResponse::NotServing => {
             return failed(exit::UNREACHABLE, "the server is not serving requests");
         }
@@ -96,7 +124,7 @@ fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Vec<Vec<V
         let first = [json!(id), json!(connection.client), json!(server)];
         Some(row(first, json!(owned.get(id).unwrap_or(&0)), fields))
     });
-    Ok(rows.collect())
+    Ok(Some(rows.collect()))
 }
 
 fn query_admin_port(client: &AdminClient, server: &str) -> Result<Vec<Vec<Value>>> {
@@ -118,11 +146,41 @@ fn query_admin_port(client: &AdminClient, server: &str) -> Result<Vec<Vec<Value>
     Ok(rows.collect())
 }
 
-fn query_server(ctx: &CommandContext<'_>, server: &str) -> Result<Vec<Vec<Value>>> {
-    match AdminClient::local_at(ctx, server) {
-        Some(client) => query_admin_port(&client, server),
-        None => query_client_port(ctx, server),
+fn query_details(client: &AdminClient) -> Result<Value> {
+    let response = client.get(DETAILS_PATH)?;
+    match response.status {
+        200 => serde_json::from_str(&response.body)
+            .map_err(|_| client.unexpected_response(DETAILS_PATH)),
+        401 | 403 => Err(CommandFailure::new(exit::NO_AUTH, "log in as an administrator")),
+        404 => Err(CommandFailure::new(exit::FAILED, diagnostics::UNSUPPORTED)),
+        _ => Err(client.status_failure(DETAILS_PATH, &response)),
     }
+}
+
+fn query_with_details(client: &AdminClient, server: &str) -> Result<SessionList> {
+    Ok(SessionList::new(query_admin_port(client, server)?, query_details(client)))
+}
+
+fn query_server(ctx: &CommandContext<'_>, server: &str) -> Result<SessionList> {
+    if let Some(client) = AdminClient::local_at(ctx, server) {
+        return query_with_details(&client, server);
+    }
+
+    let listed = query_client_port(ctx, server)?;
+    let client = AdminClient::discover(&ctx.target, server)
+        .ok_or_else(|| CommandFailure::new(exit::FAILED, NEEDS_ADMIN_PORT));
+    if let Some(rows) = listed {
+        return Ok(SessionList::new(rows, client.and_then(|client| query_details(&client))));
+    }
+    // The details are required here, because only an administrator sees all ephemeral znodes.
+    let through_admin_port = client.and_then(|client| {
+        let details = query_details(&client)?;
+        Ok(SessionList::new(query_admin_port(&client, server)?, Ok(details)))
+    });
+    through_admin_port.map_err(|failure| {
+        let message = format!("sessions {server}: {failure} ({})", forbidden_message("cons"));
+        CommandFailure::new(exit::FAILED, message)
+    })
 }
 
 /// Returns a map from session ID to client address. It covers only the sessions that the local
@@ -133,7 +191,7 @@ pub fn addresses_by_session(ctx: &mut CommandContext<'_>) -> BTreeMap<String, Va
         lists.push(query_admin_port(&client, ""));
     }
     let servers = servers(ctx, true).unwrap_or_default();
-    lists.extend(servers.iter().map(|server| query_server(ctx, server)));
+    lists.extend(servers.iter().map(|server| query_server(ctx, server).map(|list| list.rows)));
     let rows = lists.into_iter().flatten().flatten();
     rows.map(|row| (cell(&row[0]), row[1].clone())).collect()
 }
@@ -170,24 +228,42 @@ pub fn sessions(ctx: &mut CommandContext<'_>, args: &SessionsArgs) -> Result<()>
     let servers = servers(ctx, args.all)?;
     let local = if servers.len() == 1 { AdminClient::local(ctx)? } else { None };
     let answers = match local {
-        Some(client) => vec![query_admin_port(&client, &servers[0])],
+        Some(client) => vec![query_with_details(&client, &servers[0])],
         None => servers.iter().map(|server| query_server(ctx, server)).collect(),
     };
-    if servers.len() == 1 && !args.all && ctx.printer.output == OutputFormat::Table {
-        print_notice(
-            "showing only one server's clients; run this on each member, or use --all if the \
-             members allow the four-letter word `cons`",
-        );
+    if ctx.printer.output == OutputFormat::Table {
+        if servers.len() == 1 && !args.all {
+            print_notice("showing only one server's clients; add --all for the whole ensemble");
+        }
+        for (server, answer) in servers.iter().zip(&answers) {
+            if let Ok(SessionList { missing_details: Some(reason), .. }) = answer {
+                print_notice(&format!("{server}: logins and bytes are not shown: {reason}"));
+            }
+        }
     }
 
     let mut failures: Vec<CommandFailure> =
         answers.iter().filter_map(|answer| answer.as_ref().err()).cloned().collect();
     let has_answer = failures.len() < answers.len();
     if has_answer {
-        let columns =
+        let mut columns =
             row(["session", "client", "server"], "ephemerals", FIELDS.map(|(column, ..)| column));
-        let rows = answers.into_iter().flatten().flatten().collect();
-        let optional = ["latency_max_ms", "sent", "queued", "received", "last_op", "timeout_ms"];
+        // Scripts depend on the number of fields in plain output.
+        if ctx.printer.output != OutputFormat::Plain {
+            columns.extend(DETAILS);
+        }
+        let rows = answers.into_iter().flatten().flat_map(|list| list.rows);
+        let rows = rows.map(|row| row.into_iter().take(columns.len()).collect()).collect();
+        let optional = [
+            "latency_max_ms",
+            "sent",
+            "queued",
+            "received",
+            "last_op",
+            "timeout_ms",
+            "bytes_in",
+            "bytes_out",
+        ];
         ctx.printer.rows_to_fit(&columns, rows, &optional)?;
     }
 

@@ -3,6 +3,7 @@
 pub mod client_addresses;
 pub mod member_probe;
 pub mod servers;
+pub mod diagnostics;
 pub mod admin;
 pub mod demo_server;
 pub mod tls_stores;

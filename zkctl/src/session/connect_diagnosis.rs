@@ -29,8 +29,13 @@ pub fn explain_unreachable(servers: &[String], limit: Duration) -> Option<String
     Some(causes.join(", "))
 }
 
+/// Limits the timeout for a query that only adds detail to a command's result.
+pub fn with_short_timeout(server: &Endpoint) -> Endpoint {
+    Endpoint { timeout: server.timeout.min(RESPONSE_TIMEOUT_MAX), ..server.clone() }
+}
+
 fn query_briefly(server: &Endpoint) -> (ServerCondition, ServerStatus) {
-    query_status(&Endpoint { timeout: server.timeout.min(RESPONSE_TIMEOUT_MAX), ..server.clone() })
+    query_status(&with_short_timeout(server))
 }
 
 /// Returns whether a server lacks a quorum, or `None` if it is unreachable.
@@ -74,8 +79,7 @@ fn reason(condition: ServerCondition) -> String {
         ServerCondition::Unreachable(FourLetterError::Reset(_)) => RESETS_CONNECTIONS.to_owned(),
         ServerCondition::Unreachable(cause) => format!("is unreachable ({cause})"),
         ServerCondition::Serving(_) | ServerCondition::NoMode | ServerCondition::Forbidden => {
-            "is running but does not accept sessions; its log has the reason, such as a full disk"
-                .to_owned()
+            "is running but does not accept sessions; its log has the reason".to_owned()
         }
     }
 }

@@ -14,6 +14,7 @@ mod cluster;
 mod completeness;
 mod configuration;
 mod data;
+mod diagnosis;
 mod enable;
 mod follow;
 mod habits;
@@ -140,7 +141,8 @@ fn patient_server() -> TestServer {
 
 fn everything(kind: ServerKind) {
     // Several commands must open a session or write within a short time limit.
-    let server = TestServer::start(TestServerOptions::new(kind).line(NO_SYNC));
+    let server =
+        TestServer::start(TestServerOptions::new(kind).lines(&[NO_SYNC, "enforceQuota=true"]));
     data::check(&server);
     trees::check(&server);
     follow::check(&server);

@@ -138,7 +138,7 @@ pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<
 
     let mut ensemble = PortDiagnostics::new(DiagnosticsSource::Membership, &named.join(","));
     match members(ctx, &named, &sources) {
-        Ok(None) => return Ok(sources),
+        Ok(None) => {}
         Ok(Some(members)) => {
             let client_addresses = ClientAddressResolver::new(&named, ctx.target.tls().is_some());
             let mut others: Vec<String> =
@@ -158,10 +158,38 @@ pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<
         }
         Err(failure) => ensemble.add_missing("members", &failure.message),
     }
+    add_admin_ports(ctx, &mut sources);
     if !ensemble.missing.is_empty() {
         sources.push(ensemble);
     }
     Ok(sources)
+}
+
+/// Adds the admin port of each responding server, unless it has already been collected. A
+/// four-letter word is no longer missing if that port has provided the same information.
+fn add_admin_ports(ctx: &CommandContext<'_>, sources: &mut Vec<PortDiagnostics>) {
+    for index in 0..sources.len() {
+        let PortDiagnostics { kind: DiagnosticsSource::ClientPort, address, mode: Some(_), .. } =
+            &sources[index]
+        else {
+            continue;
+        };
+        let client = AdminClient::local_at(ctx, address)
+            .or_else(|| AdminClient::discover(&ctx.target, address));
+        let Some(client) = client else { continue };
+
+        let admin_address = client.address.to_string();
+        let collected = sources.iter().position(|source| source.address == admin_address);
+        let admin_index = collected.unwrap_or_else(|| {
+            sources.push(collect_admin_port(&client));
+            sources.len() - 1
+        });
+        for (word_file, replacement) in [("conf.txt", SETTINGS), ("mntr.txt", "metrics.txt")] {
+            if sources[admin_index].file(replacement).is_some() {
+                sources[index].missing.retain(|(item, _)| *item != word_file);
+            }
+        }
+    }
 }
 
 /// Reads the membership through a session, falling back to the collected settings. Returns `None`
@@ -287,7 +315,12 @@ fn fetch(client: &AdminClient, path: &str) -> Result<String> {
     if path == "/metrics" {
         return client.text("GET", path);
     }
-    let answer = client.json("GET", path)?;
+    let mut answer = client.json("GET", path)?;
+    // A bundle is shared with other people, and only administrators may see logins.
+    let clients = answer.get_mut("clients").and_then(Value::as_array_mut).into_iter().flatten();
+    for login in clients.filter_map(|client| client.get_mut("login")) {
+        *login = Value::Null;
+    }
     let text = match (path, answer["error"].as_str()) {
         // ZooKeeper reports errors with HTTP status 200.
         (_, Some(error)) => return Err(CommandFailure::new(exit::FAILED, error)),

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::json;
 
 use crate::base::failure::{CommandFailure, Result, exit};
-use crate::commands::health::{self, HealthArgs};
+use crate::commands::health::{self, HealthArgs, warnings};
 use crate::ensemble::admin::client::{AdminClient, ServerRows};
 use crate::ensemble::admin::http::AdminResponse;
 use crate::ensemble::admin::report::local_report;
@@ -103,6 +103,9 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
             200 => client.unexpected_response(path),
             _ => client.status_failure(path, &response),
         })?;
+        for warning in response.body.lines().filter_map(|line| line.strip_prefix("warning: ")) {
+            warnings::print(&client.address.to_string(), warning);
+        }
         let row = |(name, reason): (&str, Option<&str>)| {
             vec![
                 json!(name),

@@ -2,6 +2,7 @@
 
 pub mod checks;
 mod differences;
+mod warnings;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,12 +12,13 @@ use zk_wire::Zxid;
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::diagnostics;
 use crate::ensemble::member_probe::ObservedMember;
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::locate_members;
 use crate::output::printer::{self, OutputFormat};
 use crate::output::table_labels::StatusLabel;
-use crate::session::client_session::{ClientSession, ConnectOptions};
+use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{DISK_IS_FULL, forbidden_message};
 use crate::session::server_condition::{ServerCondition, query_status};
@@ -51,7 +53,7 @@ enum HealthState {
     Unreachable,
     /// The server is running without a quorum, so it is either read-only or not serving requests.
     NoQuorum,
-    /// The server is serving requests but lags behind the leader.
+    /// The server is serving requests but has not confirmed that it is up to date.
     Behind,
     /// The server has another problem. It may be overloaded, unreachable from a peer or out of disk
     /// space, have inconsistent data, or report no mode or leader.
@@ -76,6 +78,8 @@ struct HealthFinding {
     state: HealthState,
     status: ServerStatus,
     remark: String,
+    /// The server's own warnings, or `None` if they are unknown.
+    warnings: Option<Vec<String>>,
 }
 
 impl HealthFinding {
@@ -85,6 +89,7 @@ impl HealthFinding {
             state: HealthState::Unreachable,
             status: ServerStatus::default(),
             remark: remark.to_owned(),
+            warnings: None,
         }
     }
 }
@@ -108,7 +113,11 @@ fn examine(ctx: &CommandContext<'_>, server: &str, synced: bool) -> HealthFindin
         // A sync completes only after the server has received the leader's earlier transactions.
         if let Err(failure) = with_session(ctx, server, |conn| conn.sync("/")) {
             finding.state = HealthState::Behind;
-            finding.remark = format!("not synchronised: {failure}");
+            finding.remark = if failure.exit_code == exit::NO_AUTH {
+                format!("--synced needs a valid login: {failure}")
+            } else {
+                format!("not synchronised: {failure}")
+            };
         }
     }
     finding
@@ -118,7 +127,7 @@ fn probe(ctx: &CommandContext<'_>, server: &str) -> HealthFinding {
     let (condition, status) = query_status(&ctx.target.endpoint(server));
     let try_session = || with_session(ctx, server, |conn| conn.stat("/").map(drop));
     let (state, remark) = assess(condition, &status, try_session);
-    HealthFinding { server: server.to_owned(), state, status, remark }
+    HealthFinding { server: server.to_owned(), state, status, remark, warnings: None }
 }
 
 /// Returns a server's health, and a remark that may be empty. If `srvr` is forbidden, `try_session`
@@ -200,11 +209,43 @@ fn add_member_faults(findings: &mut Vec<HealthFinding>, members: &[ObservedMembe
     }
 }
 
+/// Fetches a server's warnings, and prints those that its remark does not already contain.
+fn report_warnings(ctx: &CommandContext<'_>, finding: &mut HealthFinding) {
+    if finding.state == HealthState::Unreachable {
+        return;
+    }
+    let server = &finding.server;
+    finding.warnings = warnings::query(&ctx.target.endpoint(server), &finding.status);
+    if finding.warnings.is_none() && ctx.printer.output == OutputFormat::Table {
+        printer::print_notice(&format!(
+            "{server} cannot report warnings: {}",
+            diagnostics::UNSUPPORTED
+        ));
+    }
+    for warning in finding.warnings.iter().flatten() {
+        if !finding.remark.contains(warning) {
+            warnings::print(server, warning);
+        }
+    }
+}
+
 pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
-    let (servers, members) = locate_members(ctx, args.all)?;
+    let (servers, members) = locate_members(ctx, args.all).inspect_err(|failure| {
+        // Reading the membership needs a session, and a warning may explain why that timed out.
+        if failure.exit_code == exit::TIMEOUT {
+            for server in addresses(&ctx.target.servers).unwrap_or_default() {
+                report_warnings(ctx, &mut probe(ctx, &server));
+            }
+        }
+    })?;
     let mut findings: Vec<HealthFinding> =
         servers.iter().map(|server| examine(ctx, server, args.synced)).collect();
     add_member_faults(&mut findings, &members);
+    if !args.alive {
+        for finding in &mut findings {
+            report_warnings(ctx, finding);
+        }
+    }
     for warning in differences::warnings(&members) {
         printer::print_notice(&warning);
     }
@@ -244,7 +285,7 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
     let rows = findings.iter().map(|finding| {
         let status = &finding.status;
         let version = status.version.as_deref().and_then(|text| text.split(',').next());
-        vec![
+        let mut row = vec![
             json!(finding.server),
             json!(StatusLabel::from_health(passes(finding.state)).script_text()),
             json!(status.mode.map(ServerMode::name)),
@@ -260,7 +301,11 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
             json!(status.znodes),
             if finding.remark.is_empty() { Value::Null } else { json!(finding.remark) },
             json!(status.certificate_days.iter().map(|(_, days)| days).min()),
-        ]
+        ];
+        if ctx.printer.is_json() {
+            row.push(json!(finding.warnings));
+        }
+        row
     });
     print(ctx, rows.collect())?;
     verdict
@@ -281,6 +326,9 @@ fn print(ctx: &mut CommandContext<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> 
         "remark",
         "certificate_days",
     ];
+    if ctx.printer.is_json() {
+        columns.push("warnings");
+    }
     if ctx.printer.output == OutputFormat::Table {
         columns.splice(5..8, ["conns", "queued", "avg_ms"]);
         columns[10] = "cert_days";

@@ -248,7 +248,7 @@ fn top_view(ctx: &mut CommandContext<'_>, args: &TopArgs, view: TopView) -> Resu
             && output == OutputFormat::Table
             && !all_failed_at_start
         {
-            print_notice("a member counts only its own clients; run this on each member");
+            print_notice("a member counts only its own clients; add --all for the whole ensemble");
         }
         let is_last = args.count.is_none_or(|count| round >= count);
         match results.print(ctx, view.columns(output)) {

@@ -17,7 +17,7 @@ pub enum TopView {
     Subtrees,
     /// The hosts whose sessions make the most requests.
     Hosts,
-    /// The sessions with the most requests.
+    /// The sessions with the most requests or bytes.
     Clients,
     /// The most recent slow requests, and where they spent their time.
     Slow,
@@ -31,9 +31,20 @@ impl TopView {
             (TopView::Paths | TopView::Subtrees, _) => {
                 &["server", "path", "reads_per_s", "writes_per_s"]
             }
-            (TopView::Clients, _) => {
+            // Scripts depend on the number of fields in plain output.
+            (TopView::Clients, OutputFormat::Plain) => {
                 &["server", "session", "address", "reads_per_s", "writes_per_s"]
             }
+            (TopView::Clients, _) => &[
+                "server",
+                "session",
+                "address",
+                "reads_per_s",
+                "writes_per_s",
+                "bytes_in_per_s",
+                "bytes_out_per_s",
+                "login",
+            ],
             (TopView::Slow, OutputFormat::Table) => {
                 &["server", "at", "total_ms", "op", "path", "session", "address", "stages"]
             }
@@ -48,7 +59,7 @@ impl TopView {
     pub fn ranks(self) -> (&'static [u8], usize) {
         match self {
             TopView::Paths | TopView::Subtrees | TopView::Hosts => (&[3, 0, 1, 2], 2),
-            TopView::Clients => (&[4, 0, 3, 1, 2], 3),
+            TopView::Clients => (&[7, 0, 5, 1, 2, 6, 3, 4], 3),
             TopView::Slow => (&[5, 3, 0, 2, 1, 7, 6, 4], 2),
         }
     }
@@ -67,10 +78,8 @@ impl TopView {
             let answer = client.json("GET", path)?;
             let entries =
                 answer[list].as_array().ok_or_else(|| client.unexpected_response(path))?;
-            if self == TopView::Slow && answer["threshold_ms"] == 0 {
-                let server = &client.address;
-                let text =
-                    format!("{server} does not record slow requests; set agent.slowRequestMs");
+            if let Some(limitation) = self.limitation(&answer, output) {
+                let text = format!("{} {limitation}", client.address);
                 remark.send(text).expect("the receiver outlives the requests");
             }
             let row = |entry| {
@@ -79,6 +88,23 @@ impl TopView {
             Ok(entries.iter().take(limit).map(row).collect())
         });
         ServerRows { remarks: remarks.try_iter().collect(), ..rows }
+    }
+
+    /// Explains what a server's answer lacks. The text follows the server's address.
+    fn limitation(self, answer: &Value, output: OutputFormat) -> Option<&'static str> {
+        match self {
+            TopView::Slow if answer["threshold_ms"] == 0 => {
+                Some("does not record slow requests; set agent.slowRequestMs")
+            }
+            TopView::Clients if output == OutputFormat::Table => {
+                match answer["shows_logins"].as_bool() {
+                    Some(true) => None,
+                    Some(false) => Some("shows logins only to an administrator"),
+                    None => Some("runs an earlier release, which reports no logins or bytes"),
+                }
+            }
+            _ => None,
+        }
     }
 }
 

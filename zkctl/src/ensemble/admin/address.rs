@@ -3,8 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use crate::base::failure::{CommandFailure, Result};
+use crate::base::parallel::in_parallel;
 use crate::ensemble::client_addresses::join_host_port;
-use crate::session::four_letter::host;
+use crate::ensemble::diagnostics;
+use crate::session::four_letter::{Endpoint, host};
 
 /// The default value of `admin.serverPort`.
 const DEFAULT_PORT: &str = "8080";
@@ -82,11 +84,29 @@ impl AdminAddress {
         Ok(AdminAddress::Port { server: format!("{name}:{port}"), tls, prefix })
     }
 
+    /// Asks the server at a TLS client port for its HTTPS admin port.
+    ///
+    /// The server chooses only the port number, so it cannot direct a password to another host.
+    pub fn discover(client_port: &Endpoint) -> Option<AdminAddress> {
+        if !client_port.security.has_tls() {
+            return None;
+        }
+        let port = diagnostics::query(client_port)?.admin_https_port?;
+        let server = join_host_port(host(&client_port.address), &port.to_string());
+        Some(AdminAddress::Port { server, tls: true, prefix: String::new() })
+    }
+
     /// Returns the default admin addresses for the given client addresses.
     ///
     /// The local service's socket is used only if `servers` refers to that service. A command meant
-    /// for another server must never reach the local one.
-    pub fn defaults(servers: &[String], socket: &Path, tls: bool) -> Vec<AdminAddress> {
+    /// for another server must never reach the local one. The default port is used for each server
+    /// for which `discover` finds no address.
+    pub fn defaults(
+        servers: &[String],
+        socket: &Path,
+        tls: bool,
+        discover: impl Fn(&String) -> Option<AdminAddress> + Sync,
+    ) -> Vec<AdminAddress> {
         if let [only] = servers
             && only.ends_with(SERVICE_CLIENT_PORT)
             && socket.exists()
@@ -96,9 +116,10 @@ impl AdminAddress {
         }
 
         let mut addresses = Vec::new();
-        for server in servers {
+        for (server, discovered) in servers.iter().zip(in_parallel(servers, discover)) {
             let server = join_host_port(host(server), DEFAULT_PORT);
-            let address = AdminAddress::Port { server, tls, prefix: String::new() };
+            let address =
+                discovered.unwrap_or(AdminAddress::Port { server, tls, prefix: String::new() });
             if !addresses.contains(&address) {
                 addresses.push(address);
             }
@@ -160,7 +181,7 @@ mod tests {
         let existing = std::env::temp_dir();
         let usual = |servers: &[&str], socket: &Path| {
             let servers: Vec<String> = servers.iter().map(|text| (*text).to_owned()).collect();
-            AdminAddress::defaults(&servers, socket, false)
+            AdminAddress::defaults(&servers, socket, false, |_| None)
         };
         let local = [port("localhost:8080", false, "")];
         assert_eq!(usual(&["localhost:2181"], &existing), [AdminAddress::Socket(existing.clone())]);

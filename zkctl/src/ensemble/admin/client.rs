@@ -20,13 +20,11 @@ use super::address::AdminAddress;
 use super::http::{self, AdminResponse, ResponseHead};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::parallel::in_parallel;
-use crate::ensemble::servers::{request_timeout, servers};
+use crate::ensemble::servers::servers;
 use crate::output::printer::printable;
+use crate::session::client_session::ConnectOptions;
 use crate::session::context::CommandContext;
 use crate::session::four_letter;
-
-/// The environment variable that provides the default for `--admin`.
-const ADMIN_ENV_VAR: &str = "ZKCTL_ADMIN";
 
 /// The maximum number of characters to show from a server's error message.
 const ERROR_CHARS_MAX: usize = 500;
@@ -60,25 +58,40 @@ impl<T: Read + Write> HttpStream for T {}
 
 impl AdminClient {
     /// Returns a client for each admin port that the command targets. If `all` is true, the command
-    /// targets every member of the ensemble.
+    /// targets every member of the ensemble, and the context's admin address does not apply.
     pub fn for_command(ctx: &mut CommandContext<'_>, all: bool) -> Result<Vec<AdminClient>> {
         let tls = ctx.target.tls().is_some();
-        let default_admin = || ctx.default_admin.clone().filter(|text| !text.trim().is_empty());
+        let default_admin =
+            || ctx.default_admin.clone().filter(|text| !all && !text.trim().is_empty());
         let named = ctx.admin.clone().or_else(default_admin);
         let is_named = named.is_some();
         let addresses = match named {
             Some(_) if all => {
-                let message = format!(
-                    "--all cannot be combined with an admin address; list each member in --admin, \
-                     the context or {ADMIN_ENV_VAR} instead"
-                );
+                let message = "--all cannot be combined with --admin; omit one of them";
                 return Err(CommandFailure::usage(message));
             }
             Some(text) => AdminAddress::parse_list(&text, tls)?,
-            None => AdminAddress::defaults(&servers(ctx, all)?, Path::new(SERVICE_SOCKET), tls),
+            None => {
+                let servers = servers(ctx, all)?;
+                let target = &ctx.target;
+                let discover = |server: &String| AdminAddress::discover(&target.endpoint(server));
+                AdminAddress::defaults(&servers, Path::new(SERVICE_SOCKET), tls, discover)
+            }
         };
+        addresses
+            .into_iter()
+            .map(|address| AdminClient::new(&ctx.target, address, is_named))
+            .collect()
+    }
 
-        let digest = ctx.target.auth.iter().find(|(scheme, _)| scheme == "digest");
+    /// Returns a client for the HTTPS admin port of the server with this client address, if the
+    /// server reports such a port and the credentials can be used there.
+    pub fn discover(target: &ConnectOptions, server: &str) -> Option<AdminClient> {
+        AdminClient::new(target, AdminAddress::discover(&target.endpoint(server))?, false).ok()
+    }
+
+    fn new(target: &ConnectOptions, address: AdminAddress, is_named: bool) -> Result<AdminClient> {
+        let digest = target.auth.iter().find(|(scheme, _)| scheme == "digest");
         let digest = digest.map(|(_, credential)| credential.clone());
         if digest.iter().flatten().any(u8::is_ascii_control) {
             return Err(CommandFailure::usage(
@@ -86,19 +99,14 @@ impl AdminClient {
             ));
         }
 
-        let limit = request_timeout(ctx).max(Duration::from_millis(1));
-        let client = |address: AdminAddress| {
-            let user = sasl_login(ctx.target.sasl.as_ref(), &address, is_named);
-            AdminClient {
-                address,
-                digest: digest.clone(),
-                security: ctx.target.security.loaded().clone(),
-                user,
-                limit,
-                names_address_in_errors: true,
-            }
-        };
-        Ok(addresses.into_iter().map(client).collect())
+        Ok(AdminClient {
+            user: sasl_login(target.sasl.as_ref(), &address, is_named),
+            address,
+            digest,
+            security: target.security.loaded().clone(),
+            limit: Duration::from_millis(target.call_timeout_ms.max(1)),
+            names_address_in_errors: true,
+        })
     }
 
     /// Creates a client for a Unix socket.
@@ -469,7 +477,7 @@ impl ServerRows {
 
 /// Escapes control characters in all strings within `value`. The JSON parser's nesting limit bounds
 /// the recursion.
-fn escape_strings(value: Value) -> Value {
+pub fn escape_strings(value: Value) -> Value {
     match value {
         Value::String(text) => printable(&text).into(),
         Value::Array(list) => list.into_iter().map(escape_strings).collect(),

@@ -1,0 +1,19 @@
+//! Asks a server for its warnings and related details.
+//!
+//! This uses the four-letter word `self`, which needs no login, quorum or whitelist entry.
+
+use zk_wire::status::{MemberDiagnostics, MemberStatus};
+
+use crate::session::connect_diagnosis::with_short_timeout;
+use crate::session::four_letter::{Endpoint, FourLetterResponse, ask};
+
+/// The reason why a running server reports no diagnostics.
+pub const UNSUPPORTED: &str = "it runs ZooKeeper or an earlier release of zk-agent";
+
+/// Returns a server's diagnostics, or `None` if it is unreachable or does not support them.
+pub fn query(server: &Endpoint) -> Option<MemberDiagnostics> {
+    let FourLetterResponse::Text(text) = ask(&with_short_timeout(server), "self") else {
+        return None;
+    };
+    MemberStatus::parse(&text)?.diagnostics
+}
