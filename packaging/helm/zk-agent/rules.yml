@@ -179,8 +179,7 @@ groups:
             The disk that holds the transaction log is full, and the server is refusing writes.
 
             Free up space or enlarge the disk, but do not delete the server's files manually. The server recovers
-            without a restart. If the disk is not full, look for `disk: files_removed` in the log, because a removed
-            data directory also triggers this alert.
+            without a restart. `zkctl health` shows why the log cannot be written.
           manual: docs/guides/troubleshoot-disks-and-memory.md#the-disk-is-full
 
       - alert: ZkAgentDiskFilling
@@ -250,7 +249,7 @@ groups:
 
             Find the reason in the `snapshot_failed` log entry. Check the free space and permissions of `dataDir`.
 
-      # A server forgets the time when it restarts, and the host that took the backups may be gone.
+      # The host that took the backups may be gone.
       - alert: ZkAgentBackupOld
         expr: |
           time() - max by (namespace, job, ensemble) (max_over_time(zk_agent_last_backup_timestamp_seconds[14d])) > 2 * 86400
