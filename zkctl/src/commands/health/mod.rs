@@ -1,8 +1,8 @@
 //! The `health` command, which checks that servers are running, have a quorum and are up to date.
 
+mod warnings;
 pub mod checks;
 mod differences;
-mod warnings;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
