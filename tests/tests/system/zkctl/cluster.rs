@@ -20,7 +20,9 @@ pub fn check(server: &TestServer) {
         json.contains("\"health\":\"well\",\"mode\":\"standalone\",\"version\":\"3."),
         "{json}"
     );
-    assert!(good(server, &["health", "-o", "table"]).starts_with("SERVER "));
+    let table = zkctl(server.address(), &["health", "-o", "table"]);
+    assert!(table.exit == 0 && table.out.starts_with("SERVER "), "{table:?}");
+    assert_eq!(table.error.contains("cannot report warnings"), server.kind().is_apache());
 
     assert_eq!(good(server, &["word", "ruok"]), "imok\n");
     assert!(good(server, &["srvr"]).contains("Mode: standalone\n"));
