@@ -41,6 +41,7 @@ impl RunningServer {
             sasl: self.clients.sasl.settings(),
             now: self.now,
             is_stopping: self.lifecycle.is_stop_requested(),
+            high_memory_percent: self.memory.high_usage_percent(),
             action: None,
         }
     }
@@ -104,6 +105,7 @@ impl RunningServer {
         self.step(Event::SettingsReloaded {
             hold_ms: new.core.hold_ms,
             logs_authors: new.core.logs_authors,
+            enforce_quota: new.core.enforce_quota,
         });
         self.disk.limit_history(new.disk.history);
         self.memory.tree_percent = new.tree_memory_percent;

@@ -6,7 +6,6 @@
 use zk_wire::ensemble::{HostPort, MemberSpec, is_wildcard};
 
 use crate::session::four_letter::host;
-use crate::session::secure;
 
 /// The default client port.
 const DEFAULT_PORT: &str = "2181";
@@ -42,13 +41,8 @@ pub fn plaintext_address(server: &MemberSpec) -> Option<String> {
 
 impl ClientAddressResolver {
     /// Creates a resolver that takes missing ports from the `named` servers.
-    pub fn new(named: &[String]) -> ClientAddressResolver {
-        ClientAddressResolver { tls: secure::security().has_tls(), named: named.to_vec() }
-    }
-
-    /// Selects TLS or plaintext ports, overriding the command line.
-    pub fn with_tls(self, tls: bool) -> ClientAddressResolver {
-        ClientAddressResolver { tls, ..self }
+    pub fn new(named: &[String], tls: bool) -> ClientAddressResolver {
+        ClientAddressResolver { tls, named: named.to_vec() }
     }
 
     /// Returns whether the member's port must be guessed because its `server.N` line has none.

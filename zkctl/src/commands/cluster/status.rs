@@ -11,11 +11,12 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::status::ServerMode;
 
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::parallel::in_parallel;
 use crate::base::{host, zoo_cfg};
 use crate::commands::health::certificate_remark;
 use crate::ensemble::admin::local_report;
 use crate::ensemble::client_addresses::ClientAddressResolver;
-use crate::ensemble::member_probe::{ObservedMember, ServingState, in_parallel, serving};
+use crate::ensemble::member_probe::{ObservedMember, ServingState, serving};
 use crate::ensemble::member_states::{member_prober, role, standalone_failure, states};
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{configuration, request_timeout};
@@ -33,12 +34,12 @@ fn is_same_server(one: &str, other: &str) -> bool {
 }
 
 /// Returns the membership in `conf`, if it includes any of the `named` servers.
-fn configured_membership(conf: &Path, named: &[String]) -> Result<Option<Ensemble>> {
+fn configured_membership(conf: &Path, named: &[String], tls: bool) -> Result<Option<Ensemble>> {
     if !conf.exists() {
         return Ok(None);
     }
     Ok(zoo_cfg::members(conf)?.filter(|ensemble| {
-        let client_addresses = ClientAddressResolver::new(named);
+        let client_addresses = ClientAddressResolver::new(named, tls);
         ensemble.servers.values().any(|server| {
             named.iter().any(|named| is_same_server(named, &client_addresses.resolve(server)))
         })
@@ -60,20 +61,20 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
             }
             report.is_serving
         }),
-        None => quorum_is_lost(&named, request_timeout(ctx)),
+        None => quorum_is_lost(&ctx.target.endpoints(&named), request_timeout(ctx)),
     };
 
+    let tls = ctx.target.tls().is_some();
     let membership = match &report {
         Some(report) => Some(report.membership.clone().ok_or_else(|| standalone_failure(ctx))?),
         None if !is_quorum_lost => {
             Some(configuration(ctx)?.ok_or_else(|| standalone_failure(ctx))?)
         }
-        None => configured_membership(Path::new(zoo_cfg::SERVICE_CONFIG), &named).unwrap_or_else(
-            |failure| {
+        None => configured_membership(Path::new(zoo_cfg::SERVICE_CONFIG), &named, tls)
+            .unwrap_or_else(|failure| {
                 eprintln!("zkctl: only the servers given by -s are shown: {failure}");
                 None
-            },
-        ),
+            }),
     };
     let all = match &membership {
         Some(membership) => states(&prober, membership, report.as_ref()),
@@ -198,7 +199,7 @@ mod tests {
         let conf = directory.path().join("zoo.cfg");
         host::write(&conf, "dataDir=/d\nserver.1=a:1:2;2181\nserver.2=b:1:2;2181\n").unwrap();
         let membership_for =
-            |named: &str| configured_membership(&conf, &[named.to_owned()]).unwrap();
+            |named: &str| configured_membership(&conf, &[named.to_owned()], false).unwrap();
         assert_eq!(membership_for("b:2181").map(|ensemble| ensemble.servers.len()), Some(2));
         assert_eq!(membership_for("c:2181"), None);
         directory.close().unwrap();

@@ -4,24 +4,22 @@
 //! passwords (`system_properties` and `initial_configuration`). If a request fails, the failure is
 //! recorded and collection continues.
 
-use std::time::Duration;
-
 use serde_json::Value;
 use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::{PropertiesDocument, is_secret};
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::parallel::in_parallel;
 use crate::base::zoo_cfg;
 use crate::commands::health::checks;
 use crate::ensemble::admin::client::AdminClient;
 use crate::ensemble::client_addresses::ClientAddressResolver;
-use crate::ensemble::member_probe::in_parallel;
-use crate::ensemble::servers::{CONFIG_ZNODE, parse_config, request_timeout};
+use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
 use crate::output::printer::{printable, printable_multiline};
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{FourLetterResponse, ask, forbidden_message};
+use crate::session::four_letter::{Endpoint, FourLetterResponse, ask, forbidden_message};
 
 /// The maximum number of members to query in addition to the servers given by `-s`. The bundle's
 /// index records how many were skipped.
@@ -135,15 +133,14 @@ impl PortDiagnostics {
 /// Queries the admin ports, the servers given by `-s`, and the other members of their ensemble.
 pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<PortDiagnostics>> {
     let named = addresses(&ctx.target.servers)?;
-    let limit = request_timeout(ctx);
     let mut sources = in_parallel(clients, collect_admin_port);
-    sources.extend(in_parallel(&named, |server| collect_client_port(server, limit)));
+    sources.extend(in_parallel(&ctx.target.endpoints(&named), collect_client_port));
 
     let mut ensemble = PortDiagnostics::new(DiagnosticsSource::Membership, &named.join(","));
     match members(ctx, &named, &sources) {
-        Ok(None) => return Ok(sources),
+        Ok(None) => {}
         Ok(Some(members)) => {
-            let client_addresses = ClientAddressResolver::new(&named);
+            let client_addresses = ClientAddressResolver::new(&named, ctx.target.tls().is_some());
             let mut others: Vec<String> =
                 members.servers.values().map(|member| client_addresses.resolve(member)).collect();
             others.sort();
@@ -157,14 +154,42 @@ pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<
                 ensemble.add_missing("members", &reason);
                 others.truncate(MEMBERS_MAX);
             }
-            sources.extend(in_parallel(&others, |server| collect_client_port(server, limit)));
+            sources.extend(in_parallel(&ctx.target.endpoints(&others), collect_client_port));
         }
         Err(failure) => ensemble.add_missing("members", &failure.message),
     }
+    add_admin_ports(ctx, &mut sources);
     if !ensemble.missing.is_empty() {
         sources.push(ensemble);
     }
     Ok(sources)
+}
+
+/// Adds the admin port of each responding server, unless it has already been collected. A
+/// four-letter word is no longer missing if that port has provided the same information.
+fn add_admin_ports(ctx: &CommandContext<'_>, sources: &mut Vec<PortDiagnostics>) {
+    for index in 0..sources.len() {
+        let PortDiagnostics { kind: DiagnosticsSource::ClientPort, address, mode: Some(_), .. } =
+            &sources[index]
+        else {
+            continue;
+        };
+        let client = AdminClient::local_at(ctx, address)
+            .or_else(|| AdminClient::discover(&ctx.target, address));
+        let Some(client) = client else { continue };
+
+        let admin_address = client.address.to_string();
+        let collected = sources.iter().position(|source| source.address == admin_address);
+        let admin_index = collected.unwrap_or_else(|| {
+            sources.push(collect_admin_port(&client));
+            sources.len() - 1
+        });
+        for (word_file, replacement) in [("conf.txt", SETTINGS), ("mntr.txt", "metrics.txt")] {
+            if sources[admin_index].file(replacement).is_some() {
+                sources[index].missing.retain(|(item, _)| *item != word_file);
+            }
+        }
+    }
 }
 
 /// Reads the membership through a session, falling back to the collected settings. Returns `None`
@@ -214,10 +239,10 @@ fn read_membership(ctx: &CommandContext<'_>, named: &[String]) -> Result<Option<
     parse_config(&data.unwrap_or_default())
 }
 
-fn collect_client_port(server: &str, limit: Duration) -> PortDiagnostics {
-    let mut source = PortDiagnostics::new(DiagnosticsSource::ClientPort, server);
+fn collect_client_port(server: &Endpoint) -> PortDiagnostics {
+    let mut source = PortDiagnostics::new(DiagnosticsSource::ClientPort, &server.address);
     for (name, word) in [("srvr.txt", "srvr"), ("mntr.txt", "mntr"), ("conf.txt", "conf")] {
-        match ask(server, word, limit) {
+        match ask(server, word) {
             FourLetterResponse::Text(text) if word == "srvr" => {
                 let status = ServerStatus::parse(&text);
                 source.describe(status.version.as_deref(), status.mode.map(ReportedMode::Role));
@@ -290,7 +315,12 @@ fn fetch(client: &AdminClient, path: &str) -> Result<String> {
     if path == "/metrics" {
         return client.text("GET", path);
     }
-    let answer = client.json("GET", path)?;
+    let mut answer = client.json("GET", path)?;
+    // A bundle is shared with other people, and only administrators may see logins.
+    let clients = answer.get_mut("clients").and_then(Value::as_array_mut).into_iter().flatten();
+    for login in clients.filter_map(|client| client.get_mut("login")) {
+        *login = Value::Null;
+    }
     let text = match (path, answer["error"].as_str()) {
         // ZooKeeper reports errors with HTTP status 200.
         (_, Some(error)) => return Err(CommandFailure::new(exit::FAILED, error)),

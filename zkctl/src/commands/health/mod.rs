@@ -1,5 +1,6 @@
 //! The `health` command, which checks that servers are running, have a quorum and are up to date.
 
+mod warnings;
 pub mod checks;
 mod differences;
 
@@ -11,14 +12,16 @@ use zk_wire::Zxid;
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::diagnostics;
 use crate::ensemble::member_probe::ObservedMember;
 use crate::ensemble::reachability::PeerReachability;
-use crate::ensemble::servers::{locate_members, request_timeout};
+use crate::ensemble::servers::locate_members;
 use crate::output::printer::{self, OutputFormat};
 use crate::output::table_labels::StatusLabel;
-use crate::session::client_session::{ClientSession, ConnectOptions};
+use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{DISK_IS_FULL, FourLetterResponse, ask, forbidden_message};
+use crate::session::four_letter::{DISK_IS_FULL, forbidden_message};
+use crate::session::server_condition::{ServerCondition, query_status};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -50,7 +53,7 @@ enum HealthState {
     Unreachable,
     /// The server is running without a quorum, so it is either read-only or not serving requests.
     NoQuorum,
-    /// The server is serving requests but lags behind the leader.
+    /// The server is serving requests but has not confirmed that it is up to date.
     Behind,
     /// The server has another problem. It may be overloaded, unreachable from a peer or out of disk
     /// space, have inconsistent data, or report no mode or leader.
@@ -75,6 +78,8 @@ struct HealthFinding {
     state: HealthState,
     status: ServerStatus,
     remark: String,
+    /// The server's own warnings, or `None` if they are unknown.
+    warnings: Option<Vec<String>>,
 }
 
 impl HealthFinding {
@@ -84,6 +89,7 @@ impl HealthFinding {
             state: HealthState::Unreachable,
             status: ServerStatus::default(),
             remark: remark.to_owned(),
+            warnings: None,
         }
     }
 }
@@ -107,69 +113,62 @@ fn examine(ctx: &CommandContext<'_>, server: &str, synced: bool) -> HealthFindin
         // A sync completes only after the server has received the leader's earlier transactions.
         if let Err(failure) = with_session(ctx, server, |conn| conn.sync("/")) {
             finding.state = HealthState::Behind;
-            finding.remark = format!("not synchronised: {failure}");
+            finding.remark = if failure.exit_code == exit::NO_AUTH {
+                format!("--synced needs a valid login: {failure}")
+            } else {
+                format!("not synchronised: {failure}")
+            };
         }
     }
     finding
 }
 
 fn probe(ctx: &CommandContext<'_>, server: &str) -> HealthFinding {
-    let mut finding = HealthFinding::unreachable(server, "");
-    match ask(server, "srvr", request_timeout(ctx)) {
-        FourLetterResponse::Text(text) => finding.status = ServerStatus::parse(&text),
-        FourLetterResponse::NotServing => {
-            finding.state = HealthState::NoQuorum;
-            finding.remark = StatusLabel::NoQuorum.script_text().to_owned();
-            return finding;
-        }
-        FourLetterResponse::Unreachable(reason) => {
-            finding.remark = format!("not reached: {reason}");
-            return finding;
-        }
-        // Since `srvr` is disabled, open a session to find out whether the server is serving.
-        FourLetterResponse::Forbidden => {
-            match with_session(ctx, server, |conn| conn.stat("/").map(|_| ())) {
-                Ok(()) => {
-                    finding.state = HealthState::Healthy;
-                    finding.remark = forbidden_message("srvr");
-                }
-                Err(failure) => {
-                    finding.state = HealthState::NoQuorum;
-                    finding.remark = failure.to_string();
-                }
-            }
-            return finding;
-        }
-    }
-    (finding.state, finding.remark) = assess(&finding.status);
-    finding
+    let (condition, status) = query_status(&ctx.target.endpoint(server));
+    let try_session = || with_session(ctx, server, |conn| conn.stat("/").map(drop));
+    let (state, remark) = assess(condition, &status, try_session);
+    HealthFinding { server: server.to_owned(), state, status, remark, warnings: None }
 }
 
-/// Returns the health of a server that has answered `srvr`, and a remark that may be empty.
-fn assess(status: &ServerStatus) -> (HealthState, String) {
-    if let Some(trouble) = &status.data_problem {
-        return (HealthState::Unhealthy, crate::output::printer::printable(trouble));
-    }
-
+/// Returns a server's health, and a remark that may be empty. If `srvr` is forbidden, `try_session`
+/// determines whether the server is serving.
+fn assess(
+    condition: ServerCondition,
+    status: &ServerStatus,
+    try_session: impl FnOnce() -> Result<()>,
+) -> (HealthState, String) {
     let waiting = status.outstanding_requests.unwrap_or(0);
-    match status.mode {
-        None => (HealthState::Unhealthy, StatusLabel::NoRole.script_text().to_owned()),
-        Some(ServerMode::ReadOnly) => {
+    match condition {
+        ServerCondition::Unreachable(reason) => {
+            (HealthState::Unreachable, format!("not reached: {reason}"))
+        }
+        ServerCondition::Forbidden => match try_session() {
+            Ok(()) => (HealthState::Healthy, forbidden_message("srvr")),
+            Err(failure) => (HealthState::NoQuorum, failure.to_string()),
+        },
+        ServerCondition::DataProblem(problem) => (HealthState::Unhealthy, problem),
+        ServerCondition::NoQuorum => {
+            (HealthState::NoQuorum, StatusLabel::NoQuorum.script_text().to_owned())
+        }
+        ServerCondition::NoMode => {
+            (HealthState::Unhealthy, StatusLabel::NoRole.script_text().to_owned())
+        }
+        ServerCondition::ReadOnly => {
             (HealthState::NoQuorum, "read-only: it has no quorum".to_owned())
         }
-        Some(_) if status.is_disk_full => {
+        ServerCondition::DiskFull(_) => {
             let remark = match &status.space_warning {
                 Some(cause) => format!("{DISK_IS_FULL}; {cause}"),
                 None => DISK_IS_FULL.to_owned(),
             };
             (HealthState::Unhealthy, remark)
         }
-        Some(_) if waiting > OUTSTANDING_MAX => {
+        ServerCondition::Serving(_) if waiting > OUTSTANDING_MAX => {
             (HealthState::Unhealthy, format!("{waiting} requests wait"))
         }
         // A server that is low on memory stays healthy, so that clients can reach it to delete
         // znodes.
-        Some(_) => {
+        ServerCondition::Serving(_) => {
             let warning = status.memory_warning.as_ref().or(status.space_warning.as_ref());
             let remark = warning.cloned().or_else(|| certificate_remark(status));
             (HealthState::Healthy, remark.unwrap_or_default())
@@ -210,11 +209,43 @@ fn add_member_faults(findings: &mut Vec<HealthFinding>, members: &[ObservedMembe
     }
 }
 
+/// Fetches a server's warnings, and prints those that its remark does not already contain.
+fn report_warnings(ctx: &CommandContext<'_>, finding: &mut HealthFinding) {
+    if finding.state == HealthState::Unreachable {
+        return;
+    }
+    let server = &finding.server;
+    finding.warnings = warnings::query(&ctx.target.endpoint(server), &finding.status);
+    if finding.warnings.is_none() && ctx.printer.output == OutputFormat::Table {
+        printer::print_notice(&format!(
+            "{server} cannot report warnings: {}",
+            diagnostics::UNSUPPORTED
+        ));
+    }
+    for warning in finding.warnings.iter().flatten() {
+        if !finding.remark.contains(warning) {
+            warnings::print(server, warning);
+        }
+    }
+}
+
 pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
-    let (servers, members) = locate_members(ctx, args.all)?;
+    let (servers, members) = locate_members(ctx, args.all).inspect_err(|failure| {
+        // Reading the membership needs a session, and a warning may explain why that timed out.
+        if failure.exit_code == exit::TIMEOUT {
+            for server in addresses(&ctx.target.servers).unwrap_or_default() {
+                report_warnings(ctx, &mut probe(ctx, &server));
+            }
+        }
+    })?;
     let mut findings: Vec<HealthFinding> =
         servers.iter().map(|server| examine(ctx, server, args.synced)).collect();
     add_member_faults(&mut findings, &members);
+    if !args.alive {
+        for finding in &mut findings {
+            report_warnings(ctx, finding);
+        }
+    }
     for warning in differences::warnings(&members) {
         printer::print_notice(&warning);
     }
@@ -254,7 +285,7 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
     let rows = findings.iter().map(|finding| {
         let status = &finding.status;
         let version = status.version.as_deref().and_then(|text| text.split(',').next());
-        vec![
+        let mut row = vec![
             json!(finding.server),
             json!(StatusLabel::from_health(passes(finding.state)).script_text()),
             json!(status.mode.map(ServerMode::name)),
@@ -270,7 +301,11 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
             json!(status.znodes),
             if finding.remark.is_empty() { Value::Null } else { json!(finding.remark) },
             json!(status.certificate_days.iter().map(|(_, days)| days).min()),
-        ]
+        ];
+        if ctx.printer.is_json() {
+            row.push(json!(finding.warnings));
+        }
+        row
     });
     print(ctx, rows.collect())?;
     verdict
@@ -291,6 +326,9 @@ fn print(ctx: &mut CommandContext<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> 
         "remark",
         "certificate_days",
     ];
+    if ctx.printer.is_json() {
+        columns.push("warnings");
+    }
     if ctx.printer.output == OutputFormat::Table {
         columns.splice(5..8, ["conns", "queued", "avg_ms"]);
         columns[10] = "cert_days";
@@ -356,6 +394,7 @@ pub fn wait_until_healthy(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::session::server_condition::{classify, sample_responses};
 
     #[test]
     fn versions_are_shortened() {
@@ -374,5 +413,16 @@ mod tests {
         assert!(soon.starts_with("its certificate for servers expires in 30 days"), "{soon}");
         let expired = remark("Certificate days left: clients -1");
         assert!(expired.starts_with("its certificate for clients has expired"), "{expired}");
+    }
+
+    #[test]
+    fn each_condition_has_its_exit_code() {
+        let exit_code = |response| {
+            let (condition, status) = classify(&response);
+            assess(condition, &status, || Ok(())).0.exit()
+        };
+        let expected =
+            [0, exit::CHECK_FAILED, exit::NO_QUORUM, exit::CHECK_FAILED, exit::NO_QUORUM];
+        assert_eq!(sample_responses().map(exit_code), expected);
     }
 }
