@@ -49,7 +49,11 @@ impl ServingState {
             ServerCondition::Serving(mode) | ServerCondition::DiskFull(mode) => match reported.zxid
             {
                 Some(zxid) => {
-                    return ServingState::Serving { mode, zxid, reported: Some(Box::new(reported)) };
+                    return ServingState::Serving {
+                        mode,
+                        zxid,
+                        reported: Some(Box::new(reported)),
+                    };
                 }
                 None => ServerFault::InMode(mode),
             },

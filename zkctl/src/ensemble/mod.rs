@@ -9,3 +9,5 @@ pub mod tls_stores;
 pub mod member_tls;
 pub mod reachability;
 pub mod member_states;
+pub mod remote;
+pub mod remote_config;

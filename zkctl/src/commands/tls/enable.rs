@@ -14,7 +14,6 @@ use zk_wire::properties::PropertiesDocument;
 use super::args::TlsEnableArgs;
 use super::check;
 use super::members::{RolloutMember, at_host, members};
-use super::remote_config::RemoteConfig;
 use super::steps::{
     QuorumTlsStep, TlsConfigState, advance_config, changes, without_restart_marker,
 };
@@ -22,6 +21,7 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::ask_confirmation;
 use crate::commands::safe_to_stop::{is_member_safe, up_to_date_members};
 use crate::ensemble::member_probe::MemberProber;
+use crate::ensemble::remote_config::RemoteConfig;
 use crate::output::printer::{OutputFormat, print_notice};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::host;

@@ -8,11 +8,11 @@ use zk_wire::ensemble::Ensemble;
 
 use super::args::TlsEnableArgs;
 use super::authority::{self, now_s};
-use super::remote::RemoteHost;
-use super::remote_config::RemoteConfig;
 use super::steps::{DesiredTlsSettings, TlsConfigState};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::{MemberProber, ObservedMember};
+use crate::ensemble::remote::RemoteHost;
+use crate::ensemble::remote_config::RemoteConfig;
 use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;

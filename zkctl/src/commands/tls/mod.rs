@@ -14,8 +14,6 @@ mod probe;
 mod rejections;
 mod check_config;
 mod check;
-mod remote;
-mod remote_config;
 mod members;
 mod enable;
 
@@ -34,7 +32,6 @@ use authority::{CertificateAuthority, CertificateSubject};
 use crl::CrlFile;
 
 pub use check_config::find_rejected_certificates;
-pub use remote::RemoteHost;
 
 /// The subcommands that manage TLS certificates.
 #[derive(Clone, Debug, clap::Subcommand)]
