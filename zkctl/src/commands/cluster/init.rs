@@ -25,6 +25,8 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Configures and starts the local server as one of the given hosts.
 pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> {
     let local = LocalServerConfig::read(ctx, &args.local)?;
+    let set_aside = args.set_aside || local.is_unused_with_new_log_dir()?;
+    let args = &ClusterInitArgs { set_aside, ..args.clone() };
     let (membership, id) = args.ports.membership(&args.hosts, args.id, local.allows_plaintext())?;
     // Query the peers before reading the local data. In the other order, a server that synchronizes
     // in between would appear to be out of date.

@@ -57,6 +57,8 @@ impl JoiningMember {
 /// Joins the ensemble, replacing the member `dead` if one is given.
 pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) -> Result<()> {
     let local = LocalServerConfig::read(ctx, &args.local)?;
+    let set_aside = args.set_aside || local.is_unused_with_new_log_dir()?;
+    let args = &JoinArgs { set_aside, ..args.clone() };
     let membership = active_membership(ctx)?;
     let observed = MemberProber::new(ctx)?.members(&membership);
     let is_tls_only = ctx.target.tls().is_some() && !has_plain_port(&membership, &observed);

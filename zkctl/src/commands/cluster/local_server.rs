@@ -302,6 +302,30 @@ impl<'a> LocalServerConfig<'a> {
             .ok_or_else(|| CommandFailure::new(exit::FAILED, message))
     }
 
+    /// Returns whether `dataLogDir` was set after the first start of a server that has no znodes.
+    /// Such a server cannot start until its files are set aside.
+    ///
+    /// An empty log directory proves nothing, because its disk may be unmounted. The complete log
+    /// must be readable in `dataDir`.
+    pub fn is_unused_with_new_log_dir(&self) -> Result<bool> {
+        let log_dir = self.settings.path(names::DATA_LOG_DIR);
+        if self.membership.is_some()
+            || !log_dir.is_some_and(|dir| holds_no_data(Path::new(&dir)))
+            || self.summarize_data(&[]).is_ok()
+        {
+            return Ok(false);
+        }
+        let mut settings = self.settings.clone();
+        settings.remove(|key| key == names::DATA_LOG_DIR);
+        let trial = tempfile::NamedTempFile::new()?;
+        std::fs::write(&trial, settings.bytes())?;
+        let mut command = Command::new(host::find_agent()?);
+        command.args(["recover", "--dry-run", "--json", "--config"]).arg(trial.path());
+        let json = serde_json::from_str(&host::run(&mut command)?.stdout).unwrap_or_default();
+        Ok(StoredDataSummary::from_json(&json)
+            .is_some_and(|stored| stored.znodes == 0 && stored.zxid.epoch() == 0))
+    }
+
     /// Summarizes the server's own data. Unreadable data is treated as empty if `will_discard` is
     /// set.
     pub fn own_data(&self, will_discard: bool) -> Result<StoredDataSummary> {
@@ -315,6 +339,16 @@ impl<'a> LocalServerConfig<'a> {
             }),
         }
     }
+}
+
+/// Returns whether a directory tree is readable and contains only empty files, such as locks.
+fn holds_no_data(dir: &Path) -> bool {
+    let is_empty = |entry: std::fs::DirEntry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => holds_no_data(&entry.path()),
+        Ok(metadata) => metadata.len() == 0,
+        Err(_) => false,
+    };
+    dir.read_dir().is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_empty)))
 }
 
 fn resolve_data_dir(config: &ServerConfig, args: &LocalServerArgs) -> Result<PathBuf> {
