@@ -5,11 +5,13 @@
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use nix::unistd;
 use serde_json::json;
 use zk_config::ServerConfig;
 use zk_config::names::SASL_USERS;
+use zk_config::packaged_unit::default_admin_socket;
 use zk_secure::sasl::digest::user_lines;
 use zk_wire::properties::PropertiesDocument;
 
@@ -18,8 +20,12 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, file_failure};
 use crate::base::password::{PasswordArgs, parse_user_name};
 use crate::base::zoo_cfg;
+use crate::ensemble::admin::AdminClient;
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
+
+/// How long to wait for the server to report its settings.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Manages the users of this host's server.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -69,6 +75,11 @@ struct UserFiles {
     settings: PropertiesDocument,
     path: PathBuf,
     lines: Vec<String>,
+}
+
+/// Returns whether a setting names a SASL user who is an administrator.
+pub fn is_superuser_key(key: &str) -> bool {
+    key.split('.').next() == Some("superUser")
 }
 
 fn user_in_line(line: &str) -> Option<&str> {
@@ -121,9 +132,10 @@ impl UserFiles {
 
     /// Returns the configuration keys that make this user an administrator.
     fn super_keys(&self, name: &str) -> Vec<String> {
-        let is_super = |key: &str| key.split('.').next() == Some("superUser");
-        let keys =
-            self.settings.entries().filter(|(key, value)| is_super(key) && value.trim() == name);
+        let keys = self
+            .settings
+            .entries()
+            .filter(|(key, value)| is_superuser_key(key) && value.trim() == name);
         keys.map(|(key, _)| key.to_owned()).collect()
     }
 
@@ -192,6 +204,16 @@ impl UserFiles {
         Ok(())
     }
 
+    /// Returns whether the server reports that it is running without a users file.
+    fn is_unknown_to_server(&self) -> bool {
+        let configured = self.settings.path("agent.adminSocket").map(PathBuf::from);
+        configured
+            .or_else(|| default_admin_socket(&self.conf))
+            .and_then(|socket| AdminClient::for_socket(&socket, REPLY_TIMEOUT).settings().ok())
+            .and_then(|text| PropertiesDocument::parse(text.as_bytes()).ok())
+            .is_some_and(|running| running.value(SASL_USERS).is_none())
+    }
+
     fn check(&self) -> Result<()> {
         let output = host::check_config(&self.conf, &self.conf)?;
         match output.code {
@@ -225,7 +247,7 @@ fn change(confs: &[PathBuf], edit: impl Fn(&mut UserFiles) -> Result<()>) -> Res
             }
             return Err(failure);
         }
-        needs_restart |= new.settings.bytes() != old.settings.bytes();
+        needs_restart |= new.settings.bytes() != old.settings.bytes() || new.is_unknown_to_server();
     }
 
     if needs_restart {
