@@ -11,3 +11,4 @@ pub mod reachability;
 pub mod member_states;
 pub mod remote;
 pub mod remote_config;
+pub mod rollout;

@@ -5,7 +5,11 @@
 //! they treat them inside quotes.
 
 use std::io::{Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
+use std::sync::{Arc, OnceLock};
+
+use tempfile::TempDir;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
@@ -20,6 +24,45 @@ const ERROR_BYTES_MAX: u64 = 4 << 10;
 const OUTPUT_MARKER: &str = "zkctl-script-begins";
 /// The exit code of ssh when it cannot connect or log in.
 const SSH_FAILED: i32 = 255;
+/// Limits the wait for a failed host, and lets consecutive scripts share one login.
+const SSH_OPTIONS: &str =
+    "-o ConnectTimeout=20 -o ServerAliveInterval=20 -o ControlMaster=auto -o ControlPersist=15";
+
+/// The options that determine how zkctl reaches the servers' hosts.
+#[derive(Clone, Debug, clap::Args)]
+pub struct SshArgs {
+    /// The remote shell, which is called as COMMAND HOST SCRIPT (default: ssh for other hosts;
+    /// scripts for this host run directly)
+    #[arg(long, value_name = "COMMAND")]
+    pub ssh: Option<String>,
+    /// Use passwordless sudo to become root on each host
+    #[arg(long)]
+    pub sudo: bool,
+    /// The private directory for ssh's control sockets, if one could be created.
+    #[arg(skip)]
+    socket_dir: Arc<OnceLock<Option<TempDir>>>,
+}
+
+impl SshArgs {
+    /// Prepares to run scripts on a host.
+    pub fn host(&self, name: &str) -> Result<RemoteHost> {
+        let mut host = RemoteHost::new(name, self.ssh.as_deref(), self.sudo)?;
+        // Any other remote shell may not accept additional options.
+        if let Some(transport) = &mut host.transport
+            && matches!(Vec::from_iter(transport.split(' '))[..], ["ssh"] | ["ssh", "-l", _])
+            && let Some(dir) = self.socket_dir.get_or_init(create_socket_dir)
+        {
+            *transport += &format!(" {SSH_OPTIONS} -o ControlPath={}/%C", dir.path().display());
+        }
+        Ok(host)
+    }
+}
+
+/// Creates the directory in `/tmp`, because `TMPDIR` may be too long for the path of a socket.
+fn create_socket_dir() -> Option<TempDir> {
+    let private = std::fs::Permissions::from_mode(0o700);
+    tempfile::Builder::new().prefix("zkctl-").permissions(private).tempdir_in("/tmp").ok()
+}
 
 /// A host on which zkctl can run scripts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,6 +105,11 @@ impl RemoteHost {
         command
     }
 
+    /// Runs a script that needs no input, and discards its output.
+    pub fn execute(&self, script: &str) -> Result<()> {
+        self.run(script, b"").map(drop)
+    }
+
     /// Runs a script and returns its standard output.
     pub fn run(&self, script: &str, input: &[u8]) -> Result<Vec<u8>> {
         let failed =
@@ -95,12 +143,15 @@ impl RemoteHost {
 
         let error = String::from_utf8_lossy(&error);
         let reason = error.trim().trim_end_matches('.');
-        let mut reason =
-            if reason.is_empty() { status.to_string() } else { reason.replace('\n', "; ") };
+        let mut reason = if reason.is_empty() {
+            status.to_string()
+        } else {
+            reason.lines().collect::<Vec<_>>().join("; ")
+        };
         if self.transport.is_some() && status.code() == Some(SSH_FAILED) {
             reason += &format!(
-                "; run ssh {} once to accept its host key, and either let root log in with an ssh \
-                 key or specify --ssh 'ssh -l USER' --sudo",
+                "; check that the host is up and that ssh {} logs in as root with an ssh key, or \
+                 specify --ssh 'ssh -l USER' --sudo",
                 self.name
             );
         }

@@ -1,4 +1,4 @@
-//! Reads and atomically replaces files on a server's host, for `tls enable`.
+//! Reads and atomically replaces files on a server's host.
 //!
 //! Each file is written under a temporary name and renamed once it is complete, so a broken
 //! connection leaves the old file intact. `zoo.cfg` keeps its owner and mode. The server's key is
@@ -10,7 +10,12 @@ use zk_wire::properties::PropertiesDocument;
 
 use super::remote::RemoteHost;
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::SERVICE_USER;
 use crate::base::quoting::sh_quoted;
+
+/// Validates the configuration file `$n`, with the running service's credentials if it has any.
+const CHECK_SCRIPT: &str = "{ c=/run/credentials/zk-agent.service; [ ! -r $c ] || export \
+                            CREDENTIALS_DIRECTORY=$c; zk-agent check-config \"$n\" > /dev/null; }";
 
 /// A server's configuration file on a possibly remote host.
 #[derive(Clone, Debug)]
@@ -27,6 +32,31 @@ fn receive_script(bytes: usize) -> String {
         "cat > \"$n\" && {{ [ \"$(wc -c < \"$n\")\" -eq {bytes} ] || {{ echo the connection was \
          lost >&2; false; }}; }}"
     )
+}
+
+impl RemoteHost {
+    /// Returns whether a file or directory exists.
+    pub fn has_file(&self, path: &str) -> Result<bool> {
+        Ok(!self.run(&format!("[ ! -e {} ] || echo yes", sh_quoted(path)), b"")?.is_empty())
+    }
+
+    /// Reads a file. A missing file is treated as empty.
+    pub fn read_file(&self, path: &str) -> Result<Vec<u8>> {
+        self.run(&format!("f={}; [ ! -e \"$f\" ] || cat \"$f\"", sh_quoted(path)), b"")
+    }
+
+    /// Replaces a file, keeping its owner and mode. Only root and the packaged service can read a
+    /// new file.
+    pub fn install(&self, path: &str, bytes: &[u8]) -> Result<()> {
+        let script = format!(
+            "f=$(readlink -m -- {}) && n=$f.new && rm -f \"$n\" && if [ -e \"$f\" ]; then cp -p \
+             \"$f\" \"$n\"; else install -D -g {SERVICE_USER} -m 640 /dev/null \"$n\"; fi && {} && \
+             sync \"$n\" && mv -f \"$n\" \"$f\"",
+            sh_quoted(path),
+            receive_script(bytes.len())
+        );
+        self.run(&script, bytes).map(drop)
+    }
 }
 
 impl RemoteConfig {
@@ -49,6 +79,22 @@ impl RemoteConfig {
         Ok(RemoteConfig { remote: remote.clone(), path, document })
     }
 
+    /// Returns the file's current contents, which the server or another command may have changed.
+    pub fn read_again(&self) -> Result<RemoteConfig> {
+        RemoteConfig::read(&self.remote, &self.path)
+    }
+
+    /// Fails if the server would reject `text` as its configuration.
+    pub fn check(&self, text: &PropertiesDocument) -> Result<()> {
+        let bytes = text.bytes();
+        let script = format!(
+            "n=$(mktemp {}.XXXXXX) && trap 'rm -f \"$n\"' EXIT && {} && {CHECK_SCRIPT}",
+            sh_quoted(&self.path),
+            receive_script(bytes.len())
+        );
+        self.remote.run(&script, &bytes).map(drop)
+    }
+
     /// Returns the path of `name` in the configuration directory.
     pub fn sibling_path(&self, name: &str) -> String {
         Path::new(&self.path).with_file_name(name).display().to_string()
@@ -60,8 +106,8 @@ impl RemoteConfig {
         let script = format!(
             "f={} && n=$f.new && rm -f \"$n\" && cp -p \"$f\" \"$n\" && {} && {{ [ \"$(stat -c \
              %u:%g \"$n\")\" = \"$(stat -c %u:%g \"$f\")\" ] || {{ echo \"$f belongs to another \
-             user: run it as root, or with --sudo\" >&2; false; }}; }} && zk-agent check-config \
-             \"$n\" > /dev/null && sync \"$n\" && mv -f \"$n\" \"$f\"",
+             user: run it as root, or with --sudo\" >&2; false; }}; }} && {CHECK_SCRIPT} && \
+             sync \"$n\" && mv -f \"$n\" \"$f\"",
             sh_quoted(&self.path),
             receive_script(bytes.len())
         );
@@ -82,16 +128,11 @@ impl RemoteConfig {
         self.remote.run(&script, bytes).map(|_| ())
     }
 
-    /// Writes the CA certificate. Fails if the file contains a different CA, because other programs
-    /// may depend on it.
-    pub fn write_ca(&self, path: &str, bytes: &[u8]) -> Result<()> {
-        let existing = self
-            .remote
-            .run(&format!("f={}; [ ! -e \"$f\" ] || cat \"$f\"", sh_quoted(path)), b"")?;
-        if existing == bytes {
-            return Ok(());
-        }
-        if !existing.is_empty() {
+    /// Returns whether the CA certificate is installed. Fails if the file contains a different CA,
+    /// because other programs may depend on it.
+    pub fn has_ca(&self, path: &str, bytes: &[u8]) -> Result<bool> {
+        let existing = self.remote.read_file(path)?;
+        if !existing.is_empty() && existing != bytes {
             let message = format!(
                 "{}: {path} belongs to another CA; specify that CA's directory with --dir, or \
                  remove the file if nothing uses it",
@@ -99,7 +140,14 @@ impl RemoteConfig {
             );
             return Err(CommandFailure::new(exit::EXISTS, message));
         }
+        Ok(!existing.is_empty())
+    }
 
+    /// Writes the CA certificate, unless it is already installed.
+    pub fn write_ca(&self, path: &str, bytes: &[u8]) -> Result<()> {
+        if self.has_ca(path, bytes)? {
+            return Ok(());
+        }
         let script = format!(
             "umask 022 && f={} && n=$f.new && rm -f \"$n\" && {} && sync \"$n\" && mv -f \"$n\" \
              \"$f\"",

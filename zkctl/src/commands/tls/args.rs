@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::value_parser;
 
 use crate::base::duration::whole_seconds;
+use crate::ensemble::remote::SshArgs;
 
 /// The arguments of `tls init`, which `tls host` also accepts.
 #[derive(Clone, Debug, clap::Args)]
@@ -89,13 +90,8 @@ pub struct TlsEnableArgs {
     /// The path of the configuration file on each host
     #[arg(long, value_name = "FILE", default_value = crate::base::zoo_cfg::SERVICE_CONFIG)]
     pub conf: String,
-    /// The remote shell, which is called as COMMAND HOST SCRIPT (default: ssh for other hosts;
-    /// scripts for this host run directly)
-    #[arg(long, value_name = "COMMAND")]
-    pub ssh: Option<String>,
-    /// Use passwordless sudo to become root on each host
-    #[arg(long)]
-    pub sudo: bool,
+    #[command(flatten)]
+    pub remote: SshArgs,
     /// The command that restarts the server on each host
     #[arg(long, value_name = "COMMAND", default_value = "systemctl restart zk-agent")]
     pub restart: String,

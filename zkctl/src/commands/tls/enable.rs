@@ -5,7 +5,6 @@
 //! progress is stored in each server's `zoo.cfg`, so the command can be interrupted and run again.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 use serde_json::json;
 use zk_wire::ensemble::Ensemble;
@@ -15,21 +14,22 @@ use super::args::TlsEnableArgs;
 use super::check;
 use super::members::{RolloutMember, at_host, members};
 use super::steps::{
-    QuorumTlsStep, TlsConfigState, advance_config, changes, without_restart_marker,
+    QuorumTlsStep, TlsConfigState, advance_config, changes, may_have_plaintext_port,
+    without_restart_marker,
 };
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::ask_confirmation;
 use crate::commands::safe_to_stop::{is_member_safe, up_to_date_members};
 use crate::ensemble::member_probe::MemberProber;
 use crate::ensemble::remote_config::RemoteConfig;
+use crate::ensemble::rollout::{RolloutWait, restart_rank};
 use crate::output::printer::{OutputFormat, print_notice};
+use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::host;
 
 /// The event that is reported once a restarted server has caught up.
 const IN_SYNC_EVENT: &str = "serves, and has what the others have";
-
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The state of the running command.
 struct TlsRollout<'a, 'b> {
@@ -72,18 +72,12 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<()> {
 
 impl TlsRollout<'_, '_> {
     /// Returns the indexes of the members in restart order.
-    ///
-    /// A server with a pending restart comes first, because it may be down, in which case no other
-    /// server can be stopped. The leader comes last, so that each step causes only one election.
     fn restart_order(&self) -> Vec<usize> {
         let mut order = Vec::new();
         for (index, member) in self.members.iter().enumerate() {
             let is_leader = self.prober.probe(&member.address).status.is_leader();
-            order.push((
-                !TlsConfigState::from_config(&member.conf.document).needs_restart,
-                is_leader,
-                index,
-            ));
+            let needs_restart = TlsConfigState::from_config(&member.conf.document).needs_restart;
+            order.push((restart_rank(needs_restart, is_leader), index));
         }
         order.sort_unstable();
         order.into_iter().map(|(.., index)| index).collect()
@@ -206,20 +200,25 @@ impl TlsRollout<'_, '_> {
         timeout_message: &str,
         mut reason_to_wait: impl FnMut(&Self) -> Option<String>,
     ) -> Result<()> {
-        let deadline = Instant::now() + Duration::from_secs(self.args.wait.into());
-        let mut last_reason = String::new();
+        let mut wait = RolloutWait::new(self.args.wait);
         while let Some(reason) = reason_to_wait(self) {
             self.ctx.check_interrupt()?;
-            if Instant::now() >= deadline {
+            if wait.has_expired() {
                 let failure =
                     CommandFailure::new(exit::CHECK_FAILED, format!("{timeout_message}: {reason}"));
                 return Err(at_host(&self.members[index].conf.remote, &failure));
             }
-            if reason != last_reason {
-                self.print_event(index, step, &format!("waits: {reason}"))?;
-                last_reason = reason;
+            if wait.is_new_reason(&reason) {
+                let event = match self.ctx.printer.output {
+                    OutputFormat::Table => format!(
+                        "waiting: {}",
+                        reason.replace(StatusLabel::NotServing.script_text(), "is not serving")
+                    ),
+                    _ => format!("waits: {reason}"),
+                };
+                self.print_event(index, step, &event)?;
             }
-            std::thread::sleep(POLL_INTERVAL);
+            wait.pause();
         }
         Ok(())
     }
@@ -293,11 +292,17 @@ impl TlsRollout<'_, '_> {
         if self.ctx.printer.is_json() {
             return self.ctx.printer.value(&json!({ "event": "done", "clients": reachable }));
         }
-        print_notice(
-            "the plaintext client port is still open; once all clients use TLS, remove clientPort \
-             and the ;PORT suffix of each server line from zoo.cfg, and restart one server at a \
-             time",
-        );
+        if self
+            .members
+            .iter()
+            .any(|member| may_have_plaintext_port(&member.conf.document, member.id))
+        {
+            print_notice(
+                "the plaintext client port is still open; once all clients use TLS, remove \
+                 clientPort and the ;PORT suffix of each server line from zoo.cfg, and restart one \
+                 server at a time",
+            );
+        }
         if reachable.is_empty() {
             return self.ctx.printer.line("TLS is on.");
         }

@@ -5,6 +5,10 @@
 //! marker comment identifies a file that has not yet taken effect, so no other state is needed.
 //! Unrelated lines are left unchanged.
 
+use std::path::Path;
+
+use zk_config::names::DYNAMIC_CONFIG_FILE;
+use zk_config::{ServerConfig, membership};
 use zk_wire::properties::PropertiesDocument;
 
 /// The comment that marks an edited file until the restarted server is serving.
@@ -81,6 +85,15 @@ impl TlsConfigState {
             data_dir: config.path("dataDir"),
         }
     }
+}
+
+/// Returns `false` if the file shows that server `id` accepts only TLS clients.
+pub fn may_have_plaintext_port(document: &PropertiesDocument, id: i64) -> bool {
+    let config = ServerConfig::of_document(Path::new("zoo.cfg"), document);
+    let is_tls_only = membership::static_membership(config.values())
+        .and_then(|lines| config.client_endpoints(&lines, Some(id)))
+        .is_ok_and(|endpoints| endpoints.tls_only().is_some());
+    !is_tls_only || document.value(DYNAMIC_CONFIG_FILE).is_some()
 }
 
 /// Sets the key store and trust store for a key prefix, unless either is already configured.
