@@ -11,9 +11,9 @@ use crate::base::failure::{CommandFailure, EXIT_CODES, Result};
 use crate::cli::notes;
 use crate::commands::{
     acl, backup, bench, cluster, config, context, create, debug, demo, diff, digest, du, edit,
-    elect, ephemerals, export, find, get, health, history, import, lock, log_level, ls, migrate,
-    multi, quota, reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top, tree, ui,
-    undelete, user, wait, watch, word,
+    elect, ensemble, ephemerals, export, find, get, health, history, import, lock, log_level, ls,
+    migrate, multi, quota, reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top,
+    tree, ui, undelete, user, wait, watch, word,
 };
 use crate::output::printer::OutputFormat;
 use crate::session::client_session::{ConnectOptions, DEFAULT_SERVERS};
@@ -262,6 +262,9 @@ pub enum CliCommand {
     /// Check whether a server can be stopped without losing the quorum
     #[command(after_help = notes::SAFE_TO_STOP)]
     SafeToStop(safe_to_stop::SafeToStopArgs),
+    /// Create and manage a secured ensemble on all of its hosts, through SSH
+    #[command(subcommand)]
+    Ensemble(ensemble::EnsembleCommand),
     /// Set up, change and recover an ensemble
     #[command(subcommand, after_help = notes::CLUSTER)]
     Cluster(cluster::ClusterCommand),

@@ -11,9 +11,9 @@ use crate::cli::manual;
 use crate::commands::health::{self, checks};
 use crate::commands::{
     acl, backup, bench, cluster, config, context, cp, create, debug, demo, diff, digest, du, edit,
-    elect, ephemerals, export, find, get, history, import, lock, log_level, ls, members, migrate,
-    multi, mv, quota, reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top, tree, ui,
-    undelete, user, wait, watch, word,
+    elect, ensemble, ephemerals, export, find, get, history, import, lock, log_level, ls, members,
+    migrate, multi, mv, quota, reconfig, restore, rm, safe_to_stop, sessions, set, stat, tls, top,
+    tree, ui, undelete, user, wait, watch, word,
 };
 use crate::output::printer::OutputPrinter;
 use crate::session::context::CommandContext;
@@ -65,6 +65,7 @@ fn dispatch(ctx: &mut CommandContext<'_>, command: &CliCommand) -> Result<()> {
         CliCommand::Health(args) if ctx.admin.is_some() => checks::health(ctx, args),
         CliCommand::Health(args) => health::health(ctx, args),
         CliCommand::Cluster(command) => cluster::run(ctx, command),
+        CliCommand::Ensemble(command) => ensemble::run(ctx, command),
         CliCommand::Demo(command) => demo::run(ctx, command),
         CliCommand::Migrate(command) => migrate::run(ctx, command),
         CliCommand::Tls(command) => tls::run(ctx, command),
@@ -194,6 +195,7 @@ fn is_long_running(command: &CliCommand) -> bool {
             | CliCommand::Bench(_)
             | CliCommand::Backup(_)
             | CliCommand::Shell
+            | CliCommand::Ensemble(_)
             | CliCommand::User(_)
             | CliCommand::Digest(_)
             | CliCommand::Tls(tls::TlsCommand::Enable(_))

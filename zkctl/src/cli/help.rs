@@ -12,7 +12,7 @@ pub const GROUPS: [(&str, &str); 8] = [
     ("Changes and coordination", "history undelete watch wait lock elect"),
     ("Checking servers", "health top sessions members config srvr word sync safe-to-stop"),
     ("Troubleshooting", "log-level debug bench"),
-    ("Setting up servers", "demo cluster reconfig tls user digest migrate backup restore"),
+    ("Setting up servers", "demo ensemble cluster reconfig tls user digest migrate backup restore"),
     ("General", "shell ui context completions man version"),
     ("In the shell", "cd pwd connect source quit"),
 ];

@@ -48,3 +48,4 @@ pub mod backup;
 pub mod restore;
 pub mod ui;
 pub mod context;
+pub mod ensemble;

@@ -17,7 +17,8 @@ mod join;
 mod recover;
 mod clear_data;
 
-pub use args::ClusterCommand;
+pub use args::{ClusterCommand, DEFAULT_DATA_DIR};
+pub use local_server::is_loopback;
 
 use crate::base::failure::{Result, exit};
 use crate::ensemble::member_tls::{TlsConnectTarget, with_route};

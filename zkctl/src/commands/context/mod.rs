@@ -80,6 +80,27 @@ pub fn load_context(name: Option<&str>) -> Result<Option<(String, ContextOptions
     Ok(Some((name.to_owned(), file.section(name)?.entries.iter().map(option).collect())))
 }
 
+/// Returns whether a context with this name exists and has different values for these options.
+pub fn conflicts(name: &str, options: &ContextOptions) -> Result<bool> {
+    Ok(ContextsFile::load(true)?.section(name).is_ok_and(|section| {
+        options
+            .iter()
+            .any(|(key, value)| section.get(key).is_none_or(|entry| entry.value != *value))
+    }))
+}
+
+/// Saves a context, which becomes the default if there is none. Returns whether it is the default.
+pub fn save(name: &str, options: ContextOptions) -> Result<bool> {
+    let args = SetContextArgs { name: name.to_owned(), unset: Vec::new(), options };
+    set(&ContextsFile::load(true)?, &args)?;
+    let file = ContextsFile::load(false)?;
+    if file.current.is_some() {
+        return Ok(is_current(&file, name));
+    }
+    set_current(&file, Some(name))?;
+    Ok(true)
+}
+
 /// Formats an option as a command-line argument. Returns `None` for a flag that is turned off.
 pub fn to_argument(key: &str, value: &str) -> Option<String> {
     match file::kind_of(key) {

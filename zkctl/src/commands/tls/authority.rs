@@ -25,7 +25,7 @@ pub const DAY: Duration = Duration::from_secs(86_400);
 const CA_DAYS: u32 = 3650;
 /// The file mode of issued certificates. Unlike the CA's key, they are group-readable.
 const ISSUED_MODE: u32 = 0o640;
-const KEY_MODE: u32 = 0o600;
+pub const KEY_MODE: u32 = 0o600;
 pub const PUBLIC_MODE: u32 = 0o644;
 
 /// The subject of a certificate.
@@ -76,6 +76,11 @@ impl CertificateAuthority {
         write(&dir.join("ca.key"), &key.serialize_pem(), KEY_MODE, false)?;
         write(&dir.join("ca.pem"), &signed.pem(), PUBLIC_MODE, false)?;
         CertificateAuthority::open(dir)
+    }
+
+    /// Opens the CA in `dir`, or creates one if the directory has none.
+    pub fn open_or_create(dir: &Path) -> Result<CertificateAuthority> {
+        if dir.join("ca.pem").exists() { Self::open(dir) } else { Self::create(dir) }
     }
 
     /// Opens and locks the CA in `dir`.

@@ -15,7 +15,9 @@ use zk_secure::certificate::{self, CertificateInfo, MalformedField};
 use zk_secure::store;
 use zk_secure::trust::SignedData;
 
-use super::authority::{CertificateAuthority, DAY, PUBLIC_MODE, file_failure, now_s, write};
+use super::authority::{
+    self, CertificateAuthority, CertificateSubject, DAY, PUBLIC_MODE, file_failure, now_s, write,
+};
 use super::serials::CertificateSerial;
 use crate::base::failure::Result;
 
@@ -40,6 +42,25 @@ impl CrlFile {
                 let reason = "this CRL belongs to another CA; move it out of the directory";
                 Err(file_failure(&path(authority.dir()), reason))
             }
+        }
+    }
+
+    /// Reads the list in `dir` without the CA's key, and without verifying its signature.
+    pub fn unverified(dir: &Path) -> Result<CrlFile> {
+        let issuer_der = authority::read(&dir.join("ca.pem"))?.subject_der;
+        let stored = CrlFile::read(dir)?.filter(|(list, _)| list.issuer_der == issuer_der);
+        let revoked_at_s = stored.map(|(list, _)| list.revoked_at_s).unwrap_or_default();
+        Ok(CrlFile { issuer_der, revoked_at_s })
+    }
+
+    /// Adds the entries of a DER-encoded list. Returns `false` if it is not a list of this CA.
+    pub fn merge(&mut self, encoded: &[u8]) -> bool {
+        match CrlFile::decode(encoded) {
+            Ok(other) if other.issuer_der == self.issuer_der => {
+                self.revoked_at_s.extend(other.revoked_at_s);
+                true
+            }
+            _ => false,
         }
     }
 
@@ -126,6 +147,23 @@ impl CrlFile {
             return Err(MalformedField { field: "content" });
         }
         Ok(CrlFile { issuer_der, revoked_at_s })
+    }
+}
+
+impl CertificateAuthority {
+    /// Issues a certificate, unless the subject has one that is neither expired nor revoked.
+    pub fn issue_unless_valid(&self, subject: &CertificateSubject, days: u32) -> Result<PathBuf> {
+        let file = self.file_of(&subject.name);
+        if file.exists() {
+            let current = authority::read(&file)?;
+            if self.has_issued(&current)
+                && current.not_after > now_s()
+                && !CrlFile::open(self)?.contains(&current)
+            {
+                return Ok(file);
+            }
+        }
+        self.issue(subject, days, true)
     }
 }
 

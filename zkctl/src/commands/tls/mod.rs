@@ -5,10 +5,10 @@
 //! their own files, but never the CA's key. `enable` is the only subcommand that changes servers.
 
 mod args;
-mod serials;
-mod authority;
-mod crl;
-mod revoke;
+pub mod serials;
+pub mod authority;
+pub mod crl;
+pub mod revoke;
 mod steps;
 mod probe;
 mod rejections;
@@ -120,12 +120,12 @@ fn init(ctx: &mut CommandContext<'_>, args: &TlsInitArgs) -> Result<()> {
     let dir = args.dir.display();
     let first = &subjects[0].name;
     ctx.printer.text(&format!(
-        "{dir}/ca.key signs everything else: keep it off the servers, and keep a copy.\n\
-         Servers that run get the files and TLS by one command:\n\n\
+        "{dir}/ca.key is the CA's private key. Keep a safe copy, and keep it off the servers.\n\
+         If your servers do not use TLS yet, enable it with:\n\n\
          zkctl -s {first}:{port} tls enable --dir {dir}\n\n\
-         By hand: copy {dir}/ca.pem to each host, and to each its own file, readable by the user \
-         zk-agent alone.\n\
-         On {first} these lines of zoo.cfg open a port for TLS:\n\n\
+         Without SSH, copy {dir}/ca.pem and each host's own certificate to that host, and let \
+         only the zk-agent user read them.\n\
+         Then add these lines to zoo.cfg, shown here for {first}:\n\n\
          secureClientPort=2281\n\
          ssl.keyStore.location=/etc/zk-agent/{first}.pem\n\
          ssl.trustStore.location=/etc/zk-agent/ca.pem\n\n\
@@ -222,7 +222,7 @@ fn renew(ctx: &mut CommandContext<'_>, args: &RenewArgs) -> Result<()> {
 }
 
 /// Checks that a name can be used as a file name.
-fn validate_name(name: &str) -> Result<String> {
+pub fn validate_name(name: &str) -> Result<String> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
     if name.is_empty() || name.starts_with('.') || !name.chars().all(is_allowed) || name == "ca" {
         return Err(CommandFailure::usage(format!(
@@ -233,7 +233,7 @@ fn validate_name(name: &str) -> Result<String> {
 }
 
 /// Returns `host`, followed by the IP addresses that it resolves to on this machine.
-fn names_and_addresses(host: &str) -> Vec<String> {
+pub fn names_and_addresses(host: &str) -> Vec<String> {
     let mut hosts = vec![host.to_owned()];
     if host.parse::<IpAddr>().is_err()
         && let Ok(resolved) = (host, 0).to_socket_addrs()

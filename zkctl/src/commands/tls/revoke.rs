@@ -38,7 +38,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &RevokeArgs) -> Result<()> {
 
 /// Returns all serial numbers issued to the name `target`. If there are none, treats `target` as
 /// the path of a certificate.
-fn find_serials(
+pub fn find_serials(
     authority: &CertificateAuthority,
     target: &str,
 ) -> Result<BTreeSet<CertificateSerial>> {

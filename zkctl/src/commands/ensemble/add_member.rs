@@ -1,0 +1,229 @@
+//! Implements `ensemble add-member`, which sets up a host like the leader and lets it join.
+//!
+//! The host is admitted only after it has all of its files. A repeated job therefore skips the
+//! setup of a host that is both in the membership and configured as a member.
+
+use std::collections::BTreeMap;
+
+use zk_config::hosts::is_wildcard;
+use zk_config::keys::is_membership_key;
+use zk_config::names::{
+    CLIENT_PORT, CLIENT_PORT_ADDRESS, DYNAMIC_CONFIG_FILE, SASL_USERS, SECURE_CLIENT_PORT,
+};
+use zk_wire::properties::PropertiesDocument;
+use zkclient::Sasl;
+
+use super::args::AddMemberArgs;
+use super::credentials::host_subject;
+use super::job::{EnsembleJob, refuse};
+use super::members::{self, ListedMember, ManagedMember, command_line, zkctl};
+use super::new_host;
+use super::stores::{self, CRL_FILE, KEY_STORE, TRUST_STORE};
+use crate::base::failure::Result;
+use crate::base::host;
+use crate::base::quoting::sh_quoted;
+use crate::commands::cluster::is_loopback;
+use crate::commands::tls::authority::CertificateAuthority;
+use crate::ensemble::remote::RemoteHost;
+use crate::ensemble::remote_config::RemoteConfig;
+
+/// The endings of the keys whose files are the same on all members.
+const SHARED_FILES: [&str; 5] =
+    [TRUST_STORE, CRL_FILE, SASL_USERS, "passwordPath", "java.security.auth.login.config"];
+/// The packaged unit's environment file, which can contain settings.
+const ENVIRONMENT_FILE: &str = "/etc/zk-agent/zoo.env";
+const MANUAL_REMEDY: &str = "prepare the host yourself, and run zkctl cluster join there";
+
+/// Adds the host, and writes the new membership to every member's configuration file.
+pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
+    let name = &args.host;
+    let mut listed = members::list(job)?;
+    let own_entry = listed.iter().find(|member| member.host == *name).cloned();
+    if let Some(id) = args.replace {
+        check_replaceable(&listed, id, own_entry.as_ref())?;
+    }
+    listed.retain(|member| member.host != *name && Some(member.id) != args.replace);
+    let others = members::reach(job, listed)?;
+    let serving = others.iter().filter(|member| member.listed.is_serving);
+    let Some(model) = serving.max_by_key(|member| member.listed.is_leader) else {
+        return refuse("no other member is serving; see zkctl cluster status");
+    };
+    let mut conf = members::read_host(job, name)?;
+    if own_entry.is_none() || !new_host::has_membership(&conf.document) {
+        set_up(job, args, model, &mut conf)?;
+    }
+
+    let ports = port_options(model);
+    job.step(model.name(), &format!("admit {name}"), |_| {
+        model.remote().execute(&format!("{} {ports}", zkctl(&["cluster", "admit", name])))
+    })?;
+    job.step(name, "join the ensemble, and start the timers", |job| {
+        join(job, args, model, &conf.remote)?;
+        members::wait_until_synced(job, &conf.remote)?;
+        new_host::enable_units(&conf.remote)
+    })?;
+    for remote in others.iter().map(ManagedMember::remote).chain([&conf.remote]) {
+        job.step(&remote.name, "save the membership", |job| {
+            job.retry(&remote.name, |_| remote.execute(&zkctl(&["cluster", "save-list"])))
+        })?;
+    }
+    job.finish(&format!(
+        "{name} is serving. Update your context and the clients' connection strings."
+    ))
+}
+
+fn check_replaceable(
+    listed: &[ListedMember],
+    id: i64,
+    own_entry: Option<&ListedMember>,
+) -> Result<()> {
+    match listed.iter().find(|member| member.id == id) {
+        Some(member) if member.is_serving && own_entry.is_none_or(|own| own.id != id) => {
+            refuse(format!("server {id} is still serving; stop it, or omit --replace"))
+        }
+        None if own_entry.is_none() => {
+            refuse(format!("there is no server {id}; see zkctl members"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Gives the host its own certificate, and the settings and shared files of `model`.
+fn set_up(
+    job: &mut EnsembleJob<'_, '_>,
+    args: &AddMemberArgs,
+    model: &ManagedMember,
+    conf: &mut RemoteConfig,
+) -> Result<()> {
+    let key_store = conf.sibling_path(&format!("{}.pem", args.host));
+    let next = adapted_settings(model, &args.host, &key_store);
+    new_host::check(conf, &next)?;
+    let mut files = shared_files(model)?;
+
+    let key_store_count = stores::paths(&model.conf, KEY_STORE).len();
+    if key_store_count > 0 {
+        let dir = &args.issuer.dir;
+        let authority = CertificateAuthority::open(dir)?;
+        if stores::certificates(model, &[authority.info()])?.len() < key_store_count {
+            return refuse(format!(
+                "{} has a certificate from another CA; {MANUAL_REMEDY}",
+                model.name()
+            ));
+        }
+        let subject = host_subject(dir, &args.host)?;
+        job.step(
+            &dir.display().to_string(),
+            &format!("issue a certificate for {}", args.host),
+            |_| {
+                let file = authority.issue_unless_valid(&subject, args.issuer.days)?;
+                files.insert(key_store, host::read(&file)?.into_bytes());
+                Ok(())
+            },
+        )?;
+    }
+    job.step(&args.host, &format!("install the users and settings of {}", model.name()), |_| {
+        for (path, bytes) in &files {
+            conf.remote.install(path, bytes)?;
+        }
+        new_host::configure(conf, &next)
+    })
+}
+
+fn shared_files(model: &ManagedMember) -> Result<BTreeMap<String, Vec<u8>>> {
+    if model.remote().has_file("/run/credentials/zk-agent.service")? {
+        return refuse(format!("{} uses systemd credentials; {MANUAL_REMEDY}", model.name()));
+    }
+    let mut paths: Vec<_> =
+        SHARED_FILES.iter().flat_map(|ending| stores::paths(&model.conf, ending)).collect();
+    if model.remote().has_file(ENVIRONMENT_FILE)? {
+        paths.push(ENVIRONMENT_FILE.to_owned());
+    }
+    let mut files = BTreeMap::new();
+    for path in paths {
+        let bytes = model.remote().run(&command_line(&["cat", "--", &path]), b"")?;
+        if String::from_utf8_lossy(&bytes).contains("Krb5LoginModule") {
+            return refuse(format!(
+                "with Kerberos, each host needs its own keytab; {MANUAL_REMEDY}"
+            ));
+        }
+        files.insert(path, bytes);
+    }
+    Ok(files)
+}
+
+/// Returns whether a listening address is valid on only one host.
+fn is_host_specific(address: &str) -> bool {
+    !is_wildcard(address) && !is_loopback(address)
+}
+
+/// Returns the settings of `model` without its membership, and with the new host's own values.
+fn adapted_settings(model: &ManagedMember, host: &str, key_store: &str) -> PropertiesDocument {
+    let mut settings = model.conf.document.clone();
+    settings
+        .remove(|key| is_membership_key(key) || [DYNAMIC_CONFIG_FILE, "peerType"].contains(&key));
+    // The client ports may have been defined only in the `server.N` line.
+    if let Some(plain) = &model.endpoints.plain {
+        settings.set(CLIENT_PORT, &plain.port.to_string());
+        settings.set(CLIENT_PORT_ADDRESS, &plain.host);
+    }
+    if let Some(secure) = &model.endpoints.secure {
+        settings.set(SECURE_CLIENT_PORT, &secure.port.to_string());
+    }
+    let mut adapted = settings.clone();
+    for (key, _) in settings.entries() {
+        let Some(value) = settings.value(key) else { continue };
+        let is_address = ["PortAddress", ".serverAddress", ".httpHost"]
+            .iter()
+            .any(|ending| key.ends_with(ending));
+        if key.ends_with(KEY_STORE) {
+            adapted.set(key, key_store);
+        } else if is_address && is_host_specific(value) {
+            adapted.set(key, host);
+        }
+    }
+    adapted
+}
+
+/// Returns the quoted options that give a new member the same ports as `model`.
+fn port_options(model: &ManagedMember) -> String {
+    let mut options = command_line(&["--ports", &model.listed.peer_ports]);
+    if let Some(plain) = &model.endpoints.plain {
+        options += &format!(" --client-port={}", plain.port);
+        if is_host_specific(&plain.host) {
+            options += " --listen=host";
+        }
+    }
+    options
+}
+
+/// Runs `cluster join` or `cluster replace` on the new host, with the job's SASL login if any.
+fn join(
+    job: &EnsembleJob<'_, '_>,
+    args: &AddMemberArgs,
+    model: &ManagedMember,
+    remote: &RemoteHost,
+) -> Result<()> {
+    // Without a port, the command finds the TLS port and certificate in the host's configuration.
+    let server = match &model.endpoints.plain {
+        Some(plain) if !is_loopback(&plain.host) => model.client_address(false),
+        _ if model.name().contains(':') => format!("[{}]", model.name()),
+        _ => model.name().to_owned(),
+    };
+    let action = args.replace.map_or_else(|| "join".to_owned(), |id| format!("replace {id}"));
+    let mut script = format!(
+        "zkctl -s {} --timeout={} cluster {action} --host={} {}",
+        sh_quoted(&server),
+        job.args.wait,
+        sh_quoted(&args.host),
+        port_options(model)
+    );
+    if args.observer {
+        script += " --observer";
+    }
+    let Some(Sasl::Digest { user, password }) = &job.ctx.target.sasl else {
+        return remote.execute(&script);
+    };
+    script += &format!(" --user={} --password-file=/dev/stdin", sh_quoted(user));
+    // sshd may provide standard input as a socket, which cannot be opened by name.
+    remote.run(&format!("cat | {script}"), password.as_bytes()).map(drop)
+}

@@ -1,0 +1,143 @@
+//! Implements `ensemble add-app`. An application logs in with a certificate, so no server changes.
+
+use std::path::Path;
+
+use zk_wire::Acl;
+use zk_wire::ensemble::HostPort;
+use zkclient::calls::Mode;
+
+use super::args::AddApplicationArgs;
+use super::certificates::{X509_SUPERUSER, check_no_rotation};
+use super::client_settings::{CERTIFICATE_DIR, ClientSettings};
+use super::credentials::{client_subject, stored_password};
+use super::job::{EnsembleJob, refuse};
+use super::members::{self, ManagedMember};
+use super::stores;
+use crate::base::failure::Result;
+use crate::base::host;
+use crate::commands::quota::{self, QuotaRecord};
+use crate::commands::tls::authority::{self, CertificateAuthority, KEY_MODE};
+use crate::commands::user::is_superuser_key;
+use crate::output::acl_text;
+use crate::output::printer::print_notice;
+use crate::session::client_session::ClientSession;
+use crate::session::context::child;
+
+/// Creates an application's subtree, certificate and settings, keeping those that already exist.
+pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<()> {
+    let name = &args.name;
+    let dir = &args.issuer.dir;
+    check_no_rotation(dir)?;
+    let authority = CertificateAuthority::open(dir)?;
+    let subject = client_subject(dir, name)?;
+    let members = members::reach_all(job)?;
+    let mut servers = Vec::new();
+    for member in &members {
+        check_name(member, name)?;
+        stores::certificates(member, &[authority.info()])?;
+        let Some(HostPort { port, .. }) = member.endpoints.secure else {
+            return refuse(format!("{} has no TLS port; run zkctl tls enable", member.name()));
+        };
+        servers.push(HostPort { host: member.name().to_owned(), port });
+    }
+    if job.ctx.target.servers.contains('/') {
+        return refuse("the subtree belongs below the real root; use a context without a chroot");
+    }
+    let path = format!("/{name}");
+    let acl_entry = format!("x509:CN={name}:cdrwa");
+    let acl = acl_text::parse(&acl_entry)?;
+    let session = job.ctx.conn()?;
+    session.sync("/")?;
+    let exists = session.exists(&path, false)?.is_some();
+    if exists && !session.get_acl(&path)?.0.contains(&acl[0]) {
+        return refuse(format!(
+            "{path} exists and belongs to someone else; choose another name, or hand it over with \
+             zkctl acl set -R {path} {acl_entry}"
+        ));
+    }
+    if session.get_acl("/")?.0 == Acl::open() {
+        print_notice(&format!(
+            "any client can delete {path} while it is empty; restrict the ACL of /"
+        ));
+    }
+    if members.iter().any(|member| member.conf.document.is_on("sessionRequireClientSASLAuth")) {
+        print_notice("the members require SASL, so the application also needs a user");
+    }
+
+    if !exists {
+        job.step(&path, &format!("create with the ACL {acl_entry}"), |_| {
+            session.create(&path, Some(b""), &acl, Mode::Persistent).map(drop)
+        })?;
+    }
+    if args.hard_count.is_some() || args.hard_bytes.is_some() {
+        job.step(&path, "set the quota", |_| set_quota(&session, &path, args))?;
+        if !members.iter().all(|member| member.conf.document.is_on("enforceQuota")) {
+            print_notice(
+                "to enforce the quota, run: zkctl ensemble restart --set enforceQuota=true",
+            );
+        }
+    }
+    let settings = ClientSettings { name, servers: &servers };
+    let settings_dir = dir.join("apps").join(name);
+    let dir = dir.display().to_string();
+    job.step(&dir, "write the certificate and the client settings", |_| {
+        authority.issue_unless_valid(&subject, args.issuer.days)?;
+        write_settings(&settings_dir, &settings)
+    })?;
+    job.finish(&format!(
+        "Copy {dir}/ca.pem and {dir}/{name}.pem to {CERTIFICATE_DIR} on the application's hosts.\n\
+         Connect to {} with the settings in {}.\n\
+         Java code must create znodes with CREATOR_ALL_ACL, or other applications can change them.",
+        settings.connection_string(),
+        settings_dir.display()
+    ))
+}
+
+fn check_name(member: &ManagedMember, name: &str) -> Result<()> {
+    let is_administrator = member.conf.document.entries().any(|(key, value)| {
+        (key == X509_SUPERUSER || is_superuser_key(key))
+            && value.trim_start_matches("CN=").eq_ignore_ascii_case(name)
+    });
+    let holder = match name {
+        _ if is_administrator => "an administrator",
+        _ if member.name().eq_ignore_ascii_case(name) => "a member",
+        "client" => "the shared client certificate",
+        "zookeeper" => "the servers' own subtree",
+        _ => return Ok(()),
+    };
+    refuse(format!("{name} is the name of {holder}; choose another name"))
+}
+
+/// Makes a znode read-only for everyone but the administrators, unless it is already restricted.
+pub fn protect(session: &ClientSession, path: &str) -> Result<()> {
+    if session.get_acl(path)?.0 == Acl::open() {
+        session.set_acl(path, &acl_text::parse("world:anyone:r")?, -1)?;
+    }
+    Ok(())
+}
+
+/// Sets a quota that the application cannot change.
+fn set_quota(session: &ClientSession, path: &str, args: &AddApplicationArgs) -> Result<()> {
+    let mut limits = QuotaRecord::none();
+    if let Some(count) = args.hard_count {
+        limits.set_count_hard(count.into());
+    }
+    if let Some(bytes) = args.hard_bytes {
+        limits.set_bytes_hard(bytes);
+    }
+    for warning in quota::set_limits(session, path, &limits)? {
+        print_notice(&warning);
+    }
+    let base = quota::quota_path(path);
+    protect(session, &base)?;
+    protect(session, &child(&base, quota::LIMITS))?;
+    protect(session, &child(&base, quota::USAGE))
+}
+
+fn write_settings(dir: &Path, settings: &ClientSettings<'_>) -> Result<()> {
+    host::create_dir(dir)?;
+    let password = stored_password(&dir.join("clickhouse.pw"))?;
+    authority::write(&dir.join("clickhouse.xml"), &settings.clickhouse(&password), KEY_MODE, true)?;
+    host::write(&dir.join("java.options"), &settings.java())?;
+    host::write(&dir.join("libzkclient.cpp"), &settings.libzkclient())
+}

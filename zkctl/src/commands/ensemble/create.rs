@@ -1,0 +1,183 @@
+//! Implements `ensemble create`, which turns unused hosts into a secured ensemble.
+//!
+//! The servers require TLS and a login from their first start as members. A repeated job recognizes
+//! the members that it has already configured by their CA and settings, and keeps their data.
+
+use std::path::Path;
+
+use zk_config::names::{
+    CLIENT_PORT, CLIENT_PORT_ADDRESS, DATA_DIR, DATA_LOG_DIR, SECURE_CLIENT_PORT,
+};
+use zk_wire::properties::PropertiesDocument;
+use zkclient::Tls;
+
+use super::application::protect;
+use super::args::CreateEnsembleArgs;
+use super::certificates::X509_SUPERUSER;
+use super::credentials::{client_subject, host_subject, stored_password};
+use super::job::{EnsembleJob, refuse};
+use super::members::{self, configured_hosts, zkctl};
+use super::stores::{CRL_FILE, KEY_STORE, TRUST_STORE};
+use super::{new_host, users};
+use crate::base::failure::{CommandFailure, Result};
+use crate::base::host;
+use crate::commands::context::{self, ContextOptions};
+use crate::commands::quota;
+use crate::commands::tls::authority::CertificateAuthority;
+use crate::commands::tls::crl::CrlFile;
+use crate::ensemble::client_addresses::join_host_port;
+use crate::ensemble::remote_config::RemoteConfig;
+use crate::session::client_session::ClientSession;
+
+/// The administrator's user name, and the common name of the administrator's certificate.
+const ADMINISTRATOR: &str = "admin";
+const TLS_PORT: &str = "2281";
+
+/// Creates the ensemble, and saves a context for its administrator.
+pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Result<()> {
+    let dir = &args.issuer.dir;
+    let mut subjects = vec![client_subject(dir, ADMINISTRATOR)?];
+    for name in &args.hosts {
+        if subjects.iter().any(|subject| subject.name.eq_ignore_ascii_case(name)) {
+            let message = format!("{name} is listed twice, or is the administrator's name");
+            return Err(CommandFailure::usage(message));
+        }
+        subjects.push(host_subject(dir, name)?);
+    }
+    let options = context_options(args)?;
+    if context::conflicts(&args.name, &options)? {
+        return refuse(format!(
+            "the context {} is already in use; choose another with --name",
+            args.name
+        ));
+    }
+    let mut hosts = Vec::new();
+    for name in &args.hosts {
+        let conf = members::read_host(job, name)?;
+        check_host(&conf, args)?;
+        hosts.push(conf);
+    }
+
+    job.step(&dir.display().to_string(), "create the CA and the credentials", |_| {
+        let authority = CertificateAuthority::open_or_create(dir)?;
+        for subject in &subjects {
+            authority.issue_unless_valid(subject, args.issuer.days)?;
+        }
+        CrlFile::open(&authority)?.save(&authority).map(drop)
+    })?;
+    for conf in hosts.iter().filter(|conf| !new_host::has_membership(&conf.document)) {
+        job.step(&conf.remote.name, "install the certificate, users and settings", |_| {
+            configure(conf, args)
+        })?;
+    }
+    for (id, conf) in (1..).zip(&hosts) {
+        job.step(&conf.remote.name, &format!("start server {id} and its timers"), |_| {
+            let id_option = format!("--id={id}");
+            let mut words = vec!["cluster", "init", &id_option];
+            words.extend(args.hosts.iter().map(String::as_str));
+            conf.remote.execute(&zkctl(&words))?;
+            new_host::enable_units(&conf.remote)
+        })?;
+    }
+    job.step("/", "allow only administrators to write", |job| {
+        for conf in &hosts {
+            members::wait_until_synced(job, &conf.remote)?;
+        }
+        // Using every member also proves that the administrator can log in to each.
+        args.hosts.iter().try_for_each(|name| job.retry(name, |job| protect_root(job, dir, name)))
+    })?;
+    let mut is_default = false;
+    job.step("contexts", &format!("save the context {:?}", args.name), |_| {
+        is_default = context::save(&args.name, options)?;
+        Ok(())
+    })?;
+    let selection = if is_default { String::new() } else { format!(" --context {}", args.name) };
+    job.finish(&format!(
+        "The ensemble is serving. Keep a safe copy of {}, which holds the CA's key.\n\
+         Next, run: zkctl{selection} ensemble add-app NAME",
+        dir.display()
+    ))
+}
+
+fn context_options(args: &CreateEnsembleArgs) -> Result<ContextOptions> {
+    // On a member, commands use the admin socket only if the context names just the local server.
+    let local = args.hosts.iter().find(|name| host::is_local_host(name));
+    let hosts = local.map_or(&args.hosts[..], std::slice::from_ref);
+    let servers: Vec<_> = hosts.iter().map(|name| join_host_port(name, TLS_PORT)).collect();
+    let dir = std::path::absolute(&args.issuer.dir)?;
+    Ok(vec![
+        ("servers".to_owned(), servers.join(",")),
+        ("ca".to_owned(), dir.join("ca.pem").display().to_string()),
+        ("cert".to_owned(), dir.join(format!("{ADMINISTRATOR}.pem")).display().to_string()),
+    ])
+}
+
+/// Checks that a host is unused, or that an earlier run of this job has made it a member.
+fn check_host(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> Result<()> {
+    let local_ca = args.issuer.dir.join("ca.pem");
+    let ca = if local_ca.exists() { host::read(&local_ca)? } else { String::new() };
+    let has_ca = conf.has_ca(&conf.sibling_path("ca.pem"), ca.as_bytes())?;
+    let next = secured_settings(conf, args);
+    let has_settings = next.entries().all(|(key, _)| next.value(key) == conf.document.value(key));
+    if has_ca && has_settings && configured_hosts(&conf.document)? == args.hosts {
+        return Ok(());
+    }
+    new_host::check(conf, &next)
+}
+
+fn secured_settings(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> PropertiesDocument {
+    let mut settings = conf.document.clone();
+    settings.remove(|key| [CLIENT_PORT, CLIENT_PORT_ADDRESS, "portUnification"].contains(&key));
+    for (key, directory) in [(DATA_DIR, &args.data_dir), (DATA_LOG_DIR, &args.log_dir)] {
+        if let Some(directory) = directory {
+            settings.set(key, directory);
+        }
+    }
+    settings.set(SECURE_CLIENT_PORT, TLS_PORT);
+    settings.set("sslQuorum", "true");
+    for prefix in ["ssl.", "ssl.quorum."] {
+        for (ending, file) in tls_files(conf) {
+            settings.set(&format!("{prefix}{ending}"), &conf.sibling_path(&file));
+        }
+    }
+    // A client needs a certificate or a SASL login. The digest scheme would accept any password.
+    settings.set("ssl.clientAuth", "want");
+    settings.set("enforce.auth.enabled", "true");
+    settings.set("enforce.auth.schemes", "sasl,x509");
+    settings.set(X509_SUPERUSER, &format!("CN={ADMINISTRATOR}"));
+    settings.set("enforceQuota", "true");
+    settings
+}
+
+/// Returns the files that a host gets from the CA's directory, with the endings of their keys.
+fn tls_files(conf: &RemoteConfig) -> [(&'static str, String); 3] {
+    [
+        (TRUST_STORE, "ca.pem".to_owned()),
+        (KEY_STORE, format!("{}.pem", conf.remote.name)),
+        (CRL_FILE, "revoked.crl".to_owned()),
+    ]
+}
+
+fn configure(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> Result<()> {
+    let dir = &args.issuer.dir;
+    for (_, file) in tls_files(conf) {
+        conf.remote.install(&conf.sibling_path(&file), host::read(&dir.join(&file))?.as_bytes())?;
+    }
+    let password = stored_password(&dir.join(format!("{ADMINISTRATOR}.pw")))?;
+    users::add_on_host(&conf.remote, ADMINISTRATOR, &password, true)?;
+    let mut conf = conf.read_again()?;
+    let next = secured_settings(&conf, args);
+    new_host::configure(&mut conf, &next)
+}
+
+fn protect_root(job: &EnsembleJob<'_, '_>, dir: &Path, host: &str) -> Result<()> {
+    let certificate = Some(dir.join(format!("{ADMINISTRATOR}.pem")).into());
+    let mut target = job.ctx.target.clone();
+    target.servers = join_host_port(host, TLS_PORT);
+    let target = target.with_tls(Tls { certificate, ..Tls::new(dir.join("ca.pem")) })?;
+    let session = ClientSession::open(&target)?;
+    for path in ["/", "/zookeeper", quota::ROOT] {
+        protect(&session, path)?;
+    }
+    session.close()
+}

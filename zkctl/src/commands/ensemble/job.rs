@@ -1,0 +1,131 @@
+//! Runs the steps of a job, shows its progress, and reports how far a failed job got.
+//!
+//! Every change must be made in [`EnsembleJob::step`], which a dry run skips.
+
+use serde_json::json;
+
+use super::args::JobArgs;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::ask_confirmation;
+use crate::ensemble::rollout::RolloutWait;
+use crate::session::context::CommandContext;
+
+/// A running `zkctl ensemble` command.
+pub struct EnsembleJob<'a, 'b> {
+    pub ctx: &'a mut CommandContext<'b>,
+    pub args: &'a JobArgs,
+    /// The hosts, directories and znodes on which a step has been completed.
+    changed: Vec<String>,
+    /// The target of the step that has started but not completed.
+    unfinished: Option<String>,
+}
+
+/// Returns the error for a job that must not continue.
+pub fn refuse<T>(message: impl Into<String>) -> Result<T> {
+    Err(CommandFailure::new(exit::CHECK_FAILED, message))
+}
+
+impl<'a, 'b> EnsembleJob<'a, 'b> {
+    /// Runs a job. If it fails, the error also lists what was changed.
+    pub fn run(
+        ctx: &'a mut CommandContext<'b>,
+        args: &'a JobArgs,
+        work: impl FnOnce(&mut Self) -> Result<()>,
+    ) -> Result<()> {
+        let mut job = EnsembleJob { ctx, args, changed: Vec::new(), unfinished: None };
+        work(&mut job).map_err(|failure| {
+            // Ctrl-C also ends ssh, whose error would be misleading.
+            let failure = job.ctx.check_interrupt().err().unwrap_or(failure);
+            CommandFailure { message: format!("{failure}. {}", job.describe_changes()), ..failure }
+        })
+    }
+
+    fn describe_changes(&self) -> String {
+        let changed = self.changed.join(", ");
+        let progress = match &self.unfinished {
+            None if changed.is_empty() => return "Nothing was changed".to_owned(),
+            None => format!("The job changed {changed}"),
+            Some(target) if changed.is_empty() => {
+                format!("The job stopped at {target}, and changed nothing else")
+            }
+            Some(target) => format!("The job changed {changed}, and stopped at {target}"),
+        };
+        format!("{progress}; it is safe to run again")
+    }
+
+    /// Announces a change to `target`, and makes it unless this is a dry run.
+    pub fn step(
+        &mut self,
+        target: &str,
+        description: &str,
+        change: impl FnOnce(&mut Self) -> Result<()>,
+    ) -> Result<()> {
+        self.ctx.check_interrupt()?;
+        self.report(target, description)?;
+        if self.args.dry_run {
+            return Ok(());
+        }
+        self.unfinished = Some(target.to_owned());
+        change(self)?;
+        self.unfinished = None;
+        if !self.changed.iter().any(|changed| changed == target) {
+            self.changed.push(target.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Prints a line of progress.
+    pub fn report(&mut self, target: &str, event: &str) -> Result<()> {
+        if self.ctx.printer.is_json() {
+            return self.ctx.printer.value(&json!({ "target": target, "event": event }));
+        }
+        self.ctx.printer.line(&format!("{target}: {event}"))
+    }
+
+    /// Prints the result of the job.
+    pub fn finish(&mut self, summary: &str) -> Result<()> {
+        let dry_run = self.args.dry_run;
+        let summary = if dry_run { "This was a dry run, so nothing was changed." } else { summary };
+        if self.ctx.printer.is_json() {
+            return self
+                .ctx
+                .printer
+                .value(&json!({ "event": "done", "dry_run": dry_run, "summary": summary }));
+        }
+        self.ctx.printer.line(summary)
+    }
+
+    /// Fails unless the operator accepts a consequence of the job.
+    pub fn confirm(&self, consequence: &str) -> Result<()> {
+        if self.args.yes
+            || self.args.dry_run
+            || ask_confirmation(&format!("Warning: {consequence}. Continue?"))?
+        {
+            return Ok(());
+        }
+        Err(CommandFailure::new(exit::UNCONFIRMED, format!("{consequence}; add --yes to confirm")))
+    }
+
+    /// Repeats `attempt` until it succeeds. Returns its last error once `--wait` has passed.
+    pub fn retry<T>(
+        &mut self,
+        target: &str,
+        mut attempt: impl FnMut(&Self) -> Result<T>,
+    ) -> Result<T> {
+        let mut wait = RolloutWait::new(self.args.wait);
+        loop {
+            let failure = match attempt(self) {
+                Ok(value) => return Ok(value),
+                Err(failure) => failure,
+            };
+            self.ctx.check_interrupt()?;
+            if wait.has_expired() {
+                return Err(failure);
+            }
+            if wait.is_new_reason(&failure.message) {
+                self.report(target, &format!("waiting ({failure})"))?;
+            }
+            wait.pause();
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Finds the members of the ensemble, and reads their configuration.
+//!
+//! The membership comes from a server's admin socket instead of a client session, so that a job can
+//! repair expired certificates or a lost password.
+
+use std::path::Path;
+
+use serde_json::Value;
+use zk_config::client::ClientEndpoints;
+use zk_config::hosts::is_wildcard;
+use zk_config::{ServerConfig, membership};
+use zk_wire::properties::PropertiesDocument;
+
+use super::job::{EnsembleJob, refuse};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::quoting::sh_quoted;
+use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE, SERVICE_CONFIG};
+use crate::ensemble::client_addresses::join_host_port;
+use crate::ensemble::remote::RemoteHost;
+use crate::ensemble::remote_config::RemoteConfig;
+use crate::session::client_session::{DEFAULT_SERVERS, addresses};
+use crate::session::four_letter::host;
+
+/// The port that `-s` implies. It also selects a server that accepts only TLS.
+const DEFAULT_PORT: u16 = 2181;
+
+/// A row of `zkctl members`.
+#[derive(Clone)]
+pub struct ListedMember {
+    pub id: i64,
+    pub host: String,
+    /// The quorum port and the election port, as `PORT:PORT`.
+    pub peer_ports: String,
+    pub is_voter: bool,
+    pub is_leader: bool,
+    pub is_serving: bool,
+}
+
+/// A member whose host has been reached.
+pub struct ManagedMember {
+    pub listed: ListedMember,
+    /// The configuration at the start of the job.
+    pub conf: RemoteConfig,
+    pub endpoints: ClientEndpoints,
+}
+
+impl ListedMember {
+    fn from_json(row: &Value, asked_host: &str) -> Option<ListedMember> {
+        let (rest, election_port) = row["quorum"][0].as_str()?.rsplit_once(':')?;
+        let (host, quorum_port) = rest.rsplit_once(':')?;
+        let mode = row["mode"].as_str()?;
+        Some(ListedMember {
+            id: row["id"].as_i64()?,
+            host: if is_wildcard(host) { asked_host } else { host }.to_owned(),
+            peer_ports: format!("{quorum_port}:{election_port}"),
+            is_voter: row["role"] == "participant",
+            is_leader: mode == "leader",
+            is_serving: matches!(mode, "leader" | "follower" | "observer"),
+        })
+    }
+}
+
+impl ManagedMember {
+    fn read(job: &EnsembleJob<'_, '_>, listed: ListedMember) -> Result<ManagedMember> {
+        let conf = read_host(job, &listed.host)?;
+        let mut settings = conf.document.clone();
+        if let Some(path) = settings.path(DYNAMIC_CONFIG_FILE) {
+            let dynamic = RemoteConfig::read(&conf.remote, &conf.sibling_path(&path))?;
+            for (key, value) in dynamic.document.entries() {
+                settings.set(key, value);
+            }
+        }
+        let config = ServerConfig::of_document(Path::new(SERVICE_CONFIG), &settings);
+        let lines = membership::static_membership(config.values())?;
+        let endpoints = config.client_endpoints(&lines, Some(listed.id))?;
+        Ok(ManagedMember { listed, conf, endpoints })
+    }
+
+    pub fn name(&self) -> &str {
+        &self.listed.host
+    }
+
+    pub fn remote(&self) -> &RemoteHost {
+        &self.conf.remote
+    }
+
+    /// Returns the address for clients that use TLS, or for clients that do not.
+    pub fn client_address(&self, uses_tls: bool) -> String {
+        let secure = self.endpoints.secure.as_ref();
+        let plain = self.endpoints.plain.as_ref();
+        let endpoint = if uses_tls { secure.or(plain) } else { plain.or(secure) };
+        let port = endpoint.map_or(DEFAULT_PORT, |endpoint| endpoint.port);
+        join_host_port(self.name(), &port.to_string())
+    }
+
+    /// Makes the server reload its files, if it is running.
+    pub fn reload(&self) -> Result<()> {
+        self.remote().execute("systemctl try-reload-or-restart zk-agent")
+    }
+}
+
+/// Checks that a job can manage a host, and reads its configuration file.
+pub fn read_host(job: &EnsembleJob<'_, '_>, name: &str) -> Result<RemoteConfig> {
+    job.ctx.check_interrupt()?;
+    let remote = job.args.remote.host(name)?;
+    remote.execute(
+        "[ \"$(id -u)\" = 0 ] || { echo 'this job needs root; add --sudo' >&2; exit 1; }; \
+         command -v zk-agent && command -v zkctl || \
+         { echo install the zk-agent and zkctl packages first >&2; exit 1; }",
+    )?;
+    RemoteConfig::read(&remote, SERVICE_CONFIG)
+}
+
+/// Joins words into a command line on which the shell interprets none of them.
+pub fn command_line(words: &[&str]) -> String {
+    words.iter().map(|word| sh_quoted(word)).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns a script that runs zkctl for a host's own server, ignoring any context saved there.
+pub fn zkctl(words: &[&str]) -> String {
+    format!("zkctl -s {DEFAULT_SERVERS} -o json {}", command_line(words))
+}
+
+/// Runs a script that prints JSON, and interprets its output.
+pub fn query<T>(
+    remote: &RemoteHost,
+    script: &str,
+    interpret: impl FnOnce(Value) -> Option<T>,
+) -> Result<T> {
+    serde_json::from_slice(&remote.run(script, b"")?).ok().and_then(interpret).ok_or_else(|| {
+        let message =
+            format!("{}: unexpected output from {script}; upgrade the packages", remote.name);
+        CommandFailure::new(exit::FAILED, message)
+    })
+}
+
+/// Waits until a host's server has caught up with the leader.
+pub fn wait_until_synced(job: &mut EnsembleJob<'_, '_>, remote: &RemoteHost) -> Result<()> {
+    job.retry(&remote.name, |_| remote.execute(&zkctl(&["--timeout=10", "wait", "--synced"])))
+}
+
+/// Returns the hosts in a file's `server.N` lines, in ID order.
+pub fn configured_hosts(settings: &PropertiesDocument) -> Result<Vec<String>> {
+    let membership = zoo_cfg::static_members(settings)?.unwrap_or_default();
+    Ok(membership.servers.values().map(|server| server.addresses[0].host.clone()).collect())
+}
+
+/// Asks `hosts` for the membership, and prefers the answer of a server that has a leader.
+pub fn list_from(job: &EnsembleJob<'_, '_>, hosts: &[String]) -> Result<Vec<ListedMember>> {
+    let mut answer = refuse("no member could be asked; select the ensemble with --context or -s");
+    for name in hosts {
+        job.ctx.check_interrupt()?;
+        let listed: Result<Vec<ListedMember>> =
+            query(&job.args.remote.host(name)?, &zkctl(&["members"]), |rows| {
+                rows.as_array()?.iter().map(|row| ListedMember::from_json(row, name)).collect()
+            });
+        match listed {
+            Ok(listed) if listed.iter().any(|member| member.is_leader) => return Ok(listed),
+            _ if answer.is_ok() => {}
+            Ok(listed) if listed.is_empty() => {
+                answer = refuse(format!(
+                    "{name} is standalone; select an ensemble with --context or -s"
+                ));
+            }
+            listed => answer = listed,
+        }
+    }
+    answer
+}
+
+/// Lists the members of the ensemble that the context or `-s` selects.
+pub fn list(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMember>> {
+    let named = addresses(&job.ctx.target.servers)?;
+    let hosts: Vec<String> = named.iter().map(|address| host(address).to_owned()).collect();
+    list_from(job, &hosts).or_else(|failure| {
+        // The configuration file of a stopped server still leads to the other members.
+        read_host(job, &hosts[0])
+            .and_then(|conf| list_from(job, &configured_hosts(&conf.document)?))
+            .map_err(|_| failure)
+    })
+}
+
+/// Reaches each of the listed members.
+pub fn reach(job: &EnsembleJob<'_, '_>, listed: Vec<ListedMember>) -> Result<Vec<ManagedMember>> {
+    let members = listed
+        .into_iter()
+        .map(|member| ManagedMember::read(job, member))
+        .collect::<Result<Vec<_>>>()?;
+    // Another port may belong to a demo or a tunnel, and thus to another ensemble.
+    let named = &addresses(&job.ctx.target.servers)?[0];
+    let ports =
+        members.iter().flat_map(|member| member.endpoints.iter()).map(|endpoint| endpoint.port);
+    if !ports.chain([DEFAULT_PORT]).any(|port| named.ends_with(&format!(":{port}"))) {
+        return refuse(format!(
+            "{named} is not a client port of zk-agent.service; correct the context or -s"
+        ));
+    }
+    Ok(members)
+}
+
+/// Reaches all members. Fails if any host is unreachable.
+pub fn reach_all(job: &EnsembleJob<'_, '_>) -> Result<Vec<ManagedMember>> {
+    reach(job, list(job)?)
+}

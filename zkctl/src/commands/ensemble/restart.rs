@@ -1,0 +1,230 @@
+//! Restarts the members one at a time, and reverts a change that a server does not survive.
+//!
+//! A host keeps its old configuration in `zoo.cfg.before-restart` until its server has passed the
+//! checks, so that a repeated job can still revert the change of an interrupted one.
+
+use zk_config::keys::is_membership_key;
+use zk_config::names::{DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE};
+use zk_wire::Code;
+use zk_wire::properties::{PropertiesDocument, is_secret};
+
+use super::args::RestartArgs;
+use super::job::{EnsembleJob, refuse};
+use super::members::{self, ListedMember, ManagedMember, command_line, zkctl};
+use crate::base::failure::{CommandFailure, Result};
+use crate::ensemble::remote_config::RemoteConfig;
+use crate::ensemble::rollout::restart_rank;
+use crate::ensemble::servers::CONFIG_ZNODE;
+use crate::session::client_session::ClientSession;
+
+/// Runs `ensemble restart`.
+pub fn restart(job: &mut EnsembleJob<'_, '_>, args: &RestartArgs) -> Result<()> {
+    let changes = SettingChanges::from_args(args)?;
+    let members = members::reach_all(job)?;
+    RollingRestart::prepare(job, &members, changes)?.run(job)?;
+    job.finish("All members have restarted and are in sync.")
+}
+
+/// The keys to change, each with its new value or with `None` to remove it.
+#[derive(Default)]
+pub struct SettingChanges(Vec<(String, Option<String>)>);
+
+impl SettingChanges {
+    fn from_args(args: &RestartArgs) -> Result<SettingChanges> {
+        let mut changes: Vec<_> = args.unset.iter().map(|key| (key.clone(), None)).collect();
+        for setting in &args.set {
+            let (key, value) = setting
+                .split_once('=')
+                .ok_or_else(|| CommandFailure::usage("--set needs the form KEY=VALUE"))?;
+            changes.push((key.trim().to_owned(), Some(value.trim().to_owned())));
+        }
+        for (key, value) in &changes {
+            let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+            let reason = if key.is_empty() || !key.chars().all(is_allowed) {
+                "is not the name of a setting"
+            } else if is_membership_key(key) || key == DYNAMIC_CONFIG_FILE {
+                "changes the membership; use zkctl ensemble add-member or zkctl cluster remove"
+            } else if key == DATA_DIR || key == DATA_LOG_DIR {
+                "would leave the data behind; use zk-agent move-data on each host"
+            } else if is_secret(key) && value.is_some() {
+                "is a secret, which other users can see in an argument; edit each member's file"
+            } else {
+                continue;
+            };
+            return Err(CommandFailure::usage(format!("{key:?} {reason}")));
+        }
+        Ok(SettingChanges(changes))
+    }
+
+    fn applied_to(&self, settings: &PropertiesDocument) -> PropertiesDocument {
+        let mut settings = settings.clone();
+        for (key, value) in &self.0 {
+            match value {
+                Some(value) => settings.set(key, value),
+                None => settings.remove(|existing| existing == key),
+            }
+        }
+        settings
+    }
+
+    fn describe_restart(&self) -> String {
+        let changes = self.0.iter().map(|(key, value)| match value {
+            Some(value) => format!("set {key}={value}, "),
+            None => format!("remove {key}, "),
+        });
+        changes.collect::<String>() + "restart"
+    }
+}
+
+/// A rolling restart that has passed its checks.
+pub struct RollingRestart<'a> {
+    members: &'a [ManagedMember],
+    changes: SettingChanges,
+    /// Whether the job has an administrator's rights, which a restart must not take away.
+    is_administrator: bool,
+    /// Whether there are enough voters to keep a quorum while one of them restarts.
+    can_keep_quorum: bool,
+}
+
+impl<'a> RollingRestart<'a> {
+    /// Checks the new configuration on every host, and checks that the job can log in.
+    pub fn prepare(
+        job: &mut EnsembleJob<'_, '_>,
+        members: &'a [ManagedMember],
+        changes: SettingChanges,
+    ) -> Result<RollingRestart<'a>> {
+        for member in members {
+            member.conf.check(&changes.applied_to(&member.conf.document))?;
+        }
+        if !members.iter().any(|member| member.listed.is_leader) {
+            return refuse("the ensemble has no leader; see zkctl cluster status");
+        }
+        // An interrupted job may have left one member with a setting that rejects the login.
+        let serving = members.iter().filter(|member| member.listed.is_serving);
+        let is_administrator = serving
+            .map(|member| log_in(job, member))
+            .max_by_key(|login| login.as_ref().ok().copied())
+            .expect("the leader is serving")
+            .map_err(|failure| failure.with_context("a restart needs a context that can log in"))?;
+        let can_keep_quorum = members.iter().filter(|member| member.listed.is_voter).count() >= 3;
+        if !can_keep_quorum {
+            job.confirm("with fewer than three voters, each restart interrupts the service")?;
+        }
+        Ok(RollingRestart { members, changes, is_administrator, can_keep_quorum })
+    }
+
+    /// Restarts every member, and stops at the first one that fails.
+    pub fn run(&self, job: &mut EnsembleJob<'_, '_>) -> Result<()> {
+        let mut remaining = Vec::new();
+        for member in self.members {
+            remaining.push((member, self.interrupted_change(&member.conf)?));
+        }
+        while !remaining.is_empty() {
+            let leader_id = job.retry("ensemble", |job| self.leader(job))?.id;
+            remaining.sort_by_key(|(member, previous)| {
+                let may_be_down = previous.is_some() || !member.listed.is_serving;
+                restart_rank(may_be_down, member.listed.id == leader_id)
+            });
+            let (member, previous) = remaining.remove(0);
+            job.step(member.name(), &self.changes.describe_restart(), |job| {
+                self.change(job, member, previous)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Returns the configuration that an interrupted run of the same job has replaced.
+    fn interrupted_change(&self, conf: &RemoteConfig) -> Result<Option<PropertiesDocument>> {
+        let bytes = conf.remote.read_file(&backup_path(conf))?;
+        let previous = PropertiesDocument::parse(&bytes).ok();
+        Ok(previous
+            .filter(|previous| self.changes.applied_to(previous).bytes() == conf.document.bytes()))
+    }
+
+    fn leader(&self, job: &EnsembleJob<'_, '_>) -> Result<ListedMember> {
+        let hosts: Vec<_> = self.members.iter().map(|member| member.name().to_owned()).collect();
+        match members::list_from(job, &hosts)?.into_iter().find(|member| member.is_leader) {
+            Some(leader) => Ok(leader),
+            None => refuse("there is no leader"),
+        }
+    }
+
+    fn change(
+        &self,
+        job: &mut EnsembleJob<'_, '_>,
+        member: &ManagedMember,
+        previous: Option<PropertiesDocument>,
+    ) -> Result<()> {
+        self.wait_until_safe(job, member)?;
+        let mut conf = member.conf.read_again()?;
+        let previous = previous.unwrap_or_else(|| conf.document.clone());
+        let next = self.changes.applied_to(&conf.document);
+        if next == previous {
+            return self.restart_server(job, member);
+        }
+
+        let backup = backup_path(&conf);
+        let remove_backup = command_line(&["rm", "-f", &backup]);
+        member.remote().install(&backup, &previous.bytes())?;
+        conf.write(&next)?;
+        let Err(failure) = self.restart_server(job, member) else {
+            return member.remote().execute(&remove_backup);
+        };
+
+        job.ctx.check_interrupt()?;
+        job.report(member.name(), "restore the previous configuration, restart")?;
+        let reverted = conf.write(&previous).and_then(|()| {
+            self.wait_until_safe(job, member)?;
+            self.restart_server(job, member)?;
+            member.remote().execute(&remove_backup)
+        });
+        refuse(match reverted {
+            Ok(()) => {
+                format!("{failure}; {} is running with its previous configuration", member.name())
+            }
+            Err(second) => format!("{failure}; reverting to {backup} also failed: {second}"),
+        })
+    }
+
+    fn wait_until_safe(&self, job: &mut EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<()> {
+        if !self.can_keep_quorum {
+            return Ok(());
+        }
+        let check = zkctl(&["safe-to-stop", "--wait=2", &format!("--id={}", member.listed.id)]);
+        job.retry(member.name(), |job| {
+            job.args.remote.host(&self.leader(job)?.host)?.execute(&check)
+        })
+        .or_else(|failure| {
+            refuse(format!("restarting {} could break the quorum: {failure}", member.name()))
+        })
+    }
+
+    fn restart_server(&self, job: &mut EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<()> {
+        member.remote().execute("systemctl restart zk-agent")?;
+        members::wait_until_synced(job, member.remote())?;
+        let is_administrator = job.retry(member.name(), |job| log_in(job, member))?;
+        if self.is_administrator && !is_administrator {
+            return refuse(format!("{} no longer accepts you as an administrator", member.name()));
+        }
+        Ok(())
+    }
+}
+
+fn backup_path(conf: &RemoteConfig) -> String {
+    format!("{}.before-restart", conf.path)
+}
+
+/// Logs in to one member, and returns whether the session has an administrator's rights.
+fn log_in(job: &EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<bool> {
+    let mut target = job.ctx.target.clone();
+    target.servers = member.client_address(target.tls().is_some());
+    let session = ClientSession::open(&target)?;
+    // Only an administrator passes this znode's ACL. The impossible version prevents the write.
+    let is_administrator = match session.set(CONFIG_ZNODE, None, i32::MIN) {
+        Err(failure) if failure.code == Some(Code::NO_AUTH) => false,
+        Err(failure) if failure.code != Some(Code::BAD_VERSION) => return Err(failure),
+        _ => true,
+    };
+    session.close()?;
+    Ok(is_administrator)
+}

@@ -1,0 +1,183 @@
+//! Implements `ensemble rotate-ca`, which replaces the CA without needing its key.
+//!
+//! The new CA stays in the subdirectory `next` until all members have switched to it. Every member
+//! trusts the new CA before any presents a new certificate, and every member presents one before
+//! any stops trusting the old CA.
+
+use std::fs;
+use std::path::Path;
+
+use super::args::{IssuerArgs, RotateCaArgs, RotationPhase};
+use super::certificates::{self, next_ca_dir, unrevoked_subjects};
+use super::job::{EnsembleJob, refuse};
+use super::members::{self, ManagedMember};
+use super::stores::{self, TRUST_STORE, decode_certificates, encode_pem};
+use crate::base::failure::Result;
+use crate::base::host;
+use crate::commands::tls::authority::{self, CertificateAuthority, file_failure};
+use crate::commands::tls::crl::CrlFile;
+
+/// The copy of the old CA's certificate in the new CA's directory.
+const PREVIOUS_CA: &str = "previous-ca.crt";
+
+/// A trust store on a member's host.
+struct InstalledTrustStore<'a> {
+    member: &'a ManagedMember,
+    path: String,
+    certificates: Vec<Vec<u8>>,
+}
+
+impl<'a> InstalledTrustStore<'a> {
+    /// Reads the trust stores that contain `ca`.
+    fn trusting(members: &'a [ManagedMember], ca: &Vec<u8>) -> Result<Vec<Self>> {
+        let mut trust_stores = Vec::new();
+        for member in members {
+            for path in stores::paths(&member.conf, TRUST_STORE) {
+                let bytes = member.remote().read_file(&path)?;
+                let certificates = decode_certificates(&bytes);
+                if certificates.is_empty() || str::from_utf8(&bytes).is_err() {
+                    return refuse(format!(
+                        "{}: {path} is not a PEM trust store; convert it first",
+                        member.name()
+                    ));
+                }
+                if certificates.contains(ca) {
+                    trust_stores.push(InstalledTrustStore { member, path, certificates });
+                }
+            }
+        }
+        Ok(trust_stores)
+    }
+
+    fn save(&self) -> Result<()> {
+        let text = encode_pem("CERTIFICATE", &self.certificates);
+        self.member.remote().install(&self.path, text.as_bytes())
+    }
+}
+
+/// Runs one phase of the rotation.
+pub fn rotate(job: &mut EnsembleJob<'_, '_>, args: &RotateCaArgs) -> Result<()> {
+    let members = members::reach_all(job)?;
+    match args.phase {
+        RotationPhase::Start => start(job, &args.issuer, &members),
+        RotationPhase::Finish => finish(job, &args.issuer, &members),
+    }
+}
+
+fn start(
+    job: &mut EnsembleJob<'_, '_>,
+    issuer: &IssuerArgs,
+    members: &[ManagedMember],
+) -> Result<()> {
+    let bundle = issuer.dir.join("ca.pem");
+    let next_dir = next_ca_dir(&issuer.dir);
+    let old_info = authority::read(&bundle)?;
+    for member in members {
+        stores::certificates(member, &[&old_info])?;
+    }
+    let old_ca = first_certificate(&bundle)?;
+    let trust_stores = InstalledTrustStore::trusting(members, &old_ca)?;
+    let subjects = unrevoked_subjects(&issuer.dir, members)?;
+
+    let mut new_ca = Vec::new();
+    job.step(&next_dir.display().to_string(), "create the new CA and certificates", |_| {
+        let next = CertificateAuthority::open_or_create(&next_dir)?;
+        new_ca = first_certificate(&next.path())?;
+        if new_ca == old_ca {
+            return refuse("a rotation is unfinished; run zkctl ensemble rotate-ca finish");
+        }
+        for subject in &subjects {
+            next.issue_unless_valid(subject, issuer.days)?;
+        }
+        let both = [old_ca, new_ca.clone()];
+        host::write(&next_dir.join(PREVIOUS_CA), &encode_pem("CERTIFICATE", &both[..1]))?;
+        host::write(&bundle, &encode_pem("CERTIFICATE", &both))
+    })?;
+    for mut trust_store in trust_stores {
+        job.step(trust_store.member.name(), "trust both CAs", |_| {
+            if !trust_store.certificates.contains(&new_ca) {
+                trust_store.certificates.push(new_ca.clone());
+            }
+            trust_store.save()?;
+            trust_store.member.reload()
+        })?;
+    }
+    job.finish(&format!(
+        "Give each client {} and its certificate from {}. Then run: zkctl ensemble \
+         rotate-ca finish",
+        bundle.display(),
+        next_dir.display()
+    ))
+}
+
+fn finish(
+    job: &mut EnsembleJob<'_, '_>,
+    issuer: &IssuerArgs,
+    members: &[ManagedMember],
+) -> Result<()> {
+    let next_dir = next_ca_dir(&issuer.dir);
+    let previous = next_dir.join(PREVIOUS_CA);
+    if !previous.exists() {
+        return refuse("no rotation is in progress; begin one with zkctl ensemble rotate-ca start");
+    }
+    let next = CertificateAuthority::open(&next_dir)?;
+    let old_info = authority::read(&previous)?;
+    let old_ca = first_certificate(&previous)?;
+    let new_ca = first_certificate(&next.path())?;
+    let mut trust_stores = InstalledTrustStore::trusting(members, &old_ca)?;
+    if let Some(outdated) = trust_stores.iter().find(|store| !store.certificates.contains(&new_ca))
+    {
+        return refuse(format!(
+            "{} does not trust the new CA yet; run zkctl ensemble rotate-ca start again",
+            outdated.member.name()
+        ));
+    }
+    let mut installations = Vec::new();
+    for member in members {
+        for installed in stores::certificates(member, &[&old_info, next.info()])? {
+            installations.push((member, installed));
+        }
+    }
+    job.confirm("clients that still use the old files will be unable to connect")?;
+
+    for (member, installed) in installations {
+        job.step(member.name(), "install the new certificate", |_| {
+            next.issue_unless_valid(&installed.subject()?, issuer.days)?;
+            certificates::install(member, &installed, &next)
+        })?;
+    }
+    let mut list = CrlFile::open(&next)?;
+    for member in members {
+        job.step(member.name(), "stop trusting the old CA", |_| {
+            for store in
+                trust_stores.iter_mut().filter(|store| store.member.name() == member.name())
+            {
+                store.certificates.retain(|certificate| *certificate != old_ca);
+                store.save()?;
+            }
+            let file = list.save(&next)?;
+            stores::install_revocations(member, &mut list, &file)
+        })?;
+    }
+    let dir = issuer.dir.display().to_string();
+    job.step(&dir, "replace the old CA and certificates", |_| promote(&next_dir, &issuer.dir))?;
+    job.finish(&format!(
+        "The CA is replaced. Give each client {dir}/ca.pem, which no longer has the old CA."
+    ))
+}
+
+/// Moves the new CA's files to `dir`. The source stays complete until all files have been copied.
+fn promote(next_dir: &Path, dir: &Path) -> Result<()> {
+    for entry in fs::read_dir(next_dir).map_err(|error| file_failure(next_dir, error))? {
+        let entry = entry?;
+        let source = entry.path();
+        host::write_like(&dir.join(entry.file_name()), host::read(&source)?.as_bytes(), &source)?;
+    }
+    let discarded = tempfile::tempdir_in(dir).map_err(|error| file_failure(dir, error))?;
+    fs::rename(next_dir, discarded.path()).map_err(|error| file_failure(next_dir, error))
+}
+
+fn first_certificate(path: &Path) -> Result<Vec<u8>> {
+    let first = decode_certificates(host::read(path)?.as_bytes()).into_iter().next();
+    first.ok_or_else(|| file_failure(path, "the file contains no certificate"))
+}

@@ -1,0 +1,132 @@
+//! Reads and updates the key stores, trust stores and revocation lists on a member's host.
+//!
+//! Updates keep the certificates and revocation lists of other CAs. Private keys are never fetched.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use zk_secure::certificate::{self, CertificateInfo};
+use zk_secure::store;
+
+use super::job::refuse;
+use super::members::{ManagedMember, command_line};
+use crate::base::failure::Result;
+use crate::base::host;
+use crate::commands::tls::authority::{CertificateSubject, file_failure};
+use crate::commands::tls::crl::CrlFile;
+use crate::commands::tls::validate_name;
+use crate::ensemble::remote_config::RemoteConfig;
+
+/// The endings of the keys that name TLS files. Each port has its own prefix.
+pub const KEY_STORE: &str = "keyStore.location";
+pub const TRUST_STORE: &str = "trustStore.location";
+pub const CRL_FILE: &str = "crlFile";
+
+/// The number of bytes that fill a line of a PEM file (RFC 7468).
+const PEM_LINE_BYTES: usize = 48;
+
+/// The certificate in one of a member's key stores.
+pub struct InstalledCertificate {
+    pub path: String,
+    pub info: CertificateInfo,
+}
+
+impl InstalledCertificate {
+    /// Returns the subject with which the certificate can be issued again.
+    pub fn subject(&self) -> Result<CertificateSubject> {
+        let name = validate_name(self.info.subject.trim_start_matches("CN="))?;
+        Ok(CertificateSubject { name, hosts: certificate::host_names(&self.info), is_server: true })
+    }
+}
+
+/// Returns the files that are named by keys with the given ending.
+pub fn paths(conf: &RemoteConfig, ending: &str) -> BTreeSet<String> {
+    let entries = conf.document.entries().filter(|(key, _)| key.ends_with(ending));
+    entries.filter_map(|(key, _)| conf.document.path(key)).collect()
+}
+
+/// Returns a member's certificates from the given CAs. Fails if it has none.
+pub fn certificates(
+    member: &ManagedMember,
+    issuers: &[&CertificateInfo],
+) -> Result<Vec<InstalledCertificate>> {
+    let mut installed = Vec::new();
+    for path in paths(&member.conf, KEY_STORE) {
+        let script =
+            command_line(&["sed", "-n", "--", "/BEGIN CERTIFICATE/,/END CERTIFICATE/p", &path]);
+        if let Some(encoded) = decode_certificates(&member.remote().run(&script, b"")?).first()
+            && let Ok(info) = certificate::read(encoded)
+            && issuers.iter().any(|issuer| issuer.subject_der == info.issuer_der)
+        {
+            installed.push(InstalledCertificate { path, info });
+        }
+    }
+    if installed.is_empty() {
+        return refuse(format!(
+            "the configuration of {} names no PEM certificate from this CA; select the ensemble's \
+             CA with --dir",
+            member.name()
+        ));
+    }
+    Ok(installed)
+}
+
+/// Returns the DER certificates in a store, or none if it is not a readable store.
+pub fn decode_certificates(bytes: &[u8]) -> Vec<Vec<u8>> {
+    let trusted = store::load_trusted(bytes, "").into_iter().flat_map(|loaded| loaded.value);
+    trusted.map(|encoded| encoded.to_vec()).collect()
+}
+
+/// Encodes DER objects as a PEM file.
+pub fn encode_pem(label: &str, objects: &[Vec<u8>]) -> String {
+    let encode = |object: &Vec<u8>| {
+        let lines: Vec<_> =
+            object.chunks(PEM_LINE_BYTES).map(|line| STANDARD.encode(line)).collect();
+        format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
+    };
+    objects.iter().map(encode).collect()
+}
+
+/// Adds the revocations in a member's file to `list`, and returns the file's lists from other CAs.
+pub fn merge_revocations(
+    member: &ManagedMember,
+    path: &str,
+    list: &mut CrlFile,
+) -> Result<Vec<Vec<u8>>> {
+    let bytes = member.remote().read_file(path)?;
+    if bytes.is_empty() {
+        return Ok(Vec::new());
+    }
+    let installed = store::load_crls(&bytes)
+        .map_err(|error| file_failure(Path::new(path), error).with_context(member.name()))?;
+    let mut foreign = Vec::new();
+    for encoded in installed {
+        if !list.merge(&encoded) {
+            foreign.push(encoded.to_vec());
+        }
+    }
+    Ok(foreign)
+}
+
+/// Installs `file`, the signed form of `list`, for every port that has a trust store.
+pub fn install_revocations(member: &ManagedMember, list: &mut CrlFile, file: &Path) -> Result<()> {
+    let mut conf = member.conf.read_again()?;
+    let mut next = conf.clone();
+    for prefix in conf.document.entries().filter_map(|(key, _)| key.strip_suffix(TRUST_STORE)) {
+        let key = format!("{prefix}{CRL_FILE}");
+        if next.document.value(&key).is_none() {
+            next.document.set(&key, &conf.sibling_path("revoked.crl"));
+        }
+    }
+    for path in paths(&next, CRL_FILE) {
+        let foreign = merge_revocations(member, &path, list)?;
+        let text = host::read(file)? + &encode_pem("X509 CRL", &foreign);
+        member.remote().install(&path, text.as_bytes())?;
+    }
+    if next.document != conf.document {
+        conf.write(&next.document)?;
+    }
+    member.reload()
+}
