@@ -122,4 +122,5 @@ def main() -> None:
     print(f"all {rounds} rounds are there")
 
 
-main()
+if __name__ == "__main__":
+    main()

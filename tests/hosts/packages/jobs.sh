@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# jobs.sh [defaults|secured] - runs the procedures of the manual's how-to pages as they are written.
+# jobs.sh [recommended|defaults|secured] - runs the procedures of the manual's how-to pages as they are written.
 #
 # Goal: each procedure works with the packaged configuration and units, and leaves the data that its page promises.
 # Method: five hosts run systemd as PID 1. In a `console` block, a prompt such as "zk1# " names the host of a command,
 # and "all# " stands for zk1, zk2 and zk3.
-# The secured run fails if a section has such a block and is not run here. Commands run on a terminal, so this script's output
+# The recommended run must cover every section with the prompt "admin# ", and the secured run all other sections.
+# Commands run on a terminal, so this script's output
 # is the source of the sample output on the pages. The samples are not compared, because IDs, times and roles vary.
-# Without an argument, the procedures run twice:
+# Without an argument, the procedures run on three setups:
+#   recommended  from `zkctl ensemble create`, with data and log disks and an administrator's host (jobs/recommended.sh)
 #   defaults  with the packaged configuration
 #   secured   with TLS only and required logins, which the security guide sets up first. Where a page gives other steps
 #             for a secured ensemble, this run follows them. As in the guide, only zk1 has a zkctl context.
@@ -18,15 +20,17 @@ top=$(cd "$(dirname "$0")/../../.." && pwd)
 . "$top/tests/lib/common.sh"
 run=${1:-}
 case $run in
-    defaults | secured) ;;
-    '') "$0" defaults; exec "$0" secured ;;
-    *) fail "usage: jobs.sh [defaults|secured]" ;;
+    recommended | defaults | secured) ;;
+    '') "$0" recommended; "$0" defaults; exec "$0" secured ;;
+    *) fail "usage: jobs.sh [recommended|defaults|secured]" ;;
 esac
 debs=${DEBS:-${CARGO_TARGET_DIR:-$top/target}/deb}
 # Exit codes of zkctl.
 ACCESS_DENIED=6
 CHECK_FAILED=10
 three='zk1 zk2 zk3'
+admin_host=zk1
+if [ "$run" = recommended ]; then admin_host='admin'; fi
 temp_dir
 export HOSTS_DIR=$work/docker HOSTS_ROOT=ssh
 # shellcheck source=/dev/null
@@ -57,13 +61,13 @@ awk -v work="$work" '
     { sub(/^ +/, "") }
     /^```/ { fenced = !fenced }
     fenced && sub(/^all# /, "") { $0 = "zk1# " $0 "\nzk2# " $0 "\nzk3# " $0 }
-    fenced && /^zk[0-9]# / { print > (work "/commands/" heading) }
+    fenced && /^(zk[0-9]|admin)# / { print > (work "/commands/" heading) }
     !fenced && sub(/^#+ /, "") { heading = $0 }
     /^\*\*To verify/, /^$/ {
         for (rest = $0; match(rest, /`zkctl [^`]*`/); rest = substr(rest, RSTART + RLENGTH))
             print substr(rest, RSTART + 1, RLENGTH - 2) > (work "/checks/" heading)
     }
-' "$top"/docs/{getting-started,guides}/*.md
+' "$top"/docs/{getting-started,guides}/*.md "$top/docs/reference/administration-without-ssh.md"
 # tests/hosts/deploy/migrate.sh runs this section.
 rm "$work/commands/Migrate the servers"
 
@@ -78,21 +82,28 @@ steps() { # steps HEADING [EDIT]: runs the section's commands, after applying th
     local prompt line
     say "$1"
     [ -s "$work/commands/$1" ] || fail "the section \"$1\" has no commands"
-    while read -r prompt line; do on_terminal "${prompt%#}" "$line"; done < <(sed "${2:-}" "$work/commands/$1")
+    while read -r prompt line; do on_terminal "${prompt%#}" "$line"; done < <(sed "s/^admin#/$admin_host#/; ${2:-}" "$work/commands/$1")
 }
 
-verify() { # verify HEADING [CODE]: runs the section's checks on zk1, which must exit with CODE (0)
+verify() { # verify HEADING [CODE]: runs the section's checks as the administrator, which must exit with CODE (0)
     local line
     touch "$work/run/$1" "$work/checks/$1"
     say "verifying"
     while read -r line; do
-        wait_for as_reader zk1 "$line; [ \$? = ${2:-0} ]" || fail "$line: $(as_reader zk1 "$line" 2>&1)"
+        wait_for as_reader "$admin_host" "$line; [ \$? = ${2:-0} ]" || fail "$line: $(as_reader "$admin_host" "$line" 2>&1)"
     done < "$work/checks/$1"
 }
 
 job() { # job HEADING [CODE]
     steps "$1"
     verify "$@"
+}
+
+check_coverage() { # check_coverage -l|-L: all sections with (-l) or without (-L) the administrator's prompt have run
+    local file
+    while read -r file; do
+        [ -e "$work/run/${file##*/}" ] || fail "the section \"${file##*/}\" was not run"
+    done < <(grep "$1" '^admin# ' "$work"/commands/*)
 }
 
 # holds HOSTS IDS ZNODES: these are the members, in force and in the files, and each has these znodes.
@@ -138,11 +149,12 @@ prepare() { # prepare HOSTS [EDIT]: only a secured ensemble has files to copy to
     log_in "$1"
 }
 
-joining_job() { # joining_job HEADING [EDIT]: follows the section's instructions for this kind of ensemble
-    local variant='/cluster admit/d'
+join_without_ssh() { # join_without_ssh HOST MEMBERS [ACTION]: follows the instructions for this kind of ensemble
+    local variant='/cluster admit/d' host
     if is_secured; then variant='s/-s zk1/& --user alice --password-file alice.pw/'; fi
-    steps "$1" "$variant; ${2:-}"
-    verify "$1"
+    steps 'Add a server without SSH' "$variant; /save-list/d; s/zk4/$1/; s/cluster join/cluster ${3:-join}/"
+    for host in $2; do steps 'Add a server without SSH' "/^zk2/!d; s/^zk2/$host/"; done
+    verify 'Add a server without SSH'
 }
 
 hold_lock() { # hold_lock HOST: and put the holder's session into the block that frees the lock
@@ -164,17 +176,23 @@ install_hosts() {
         try "zk$n" "echo 'APT::Get::Assume-Yes true; Quiet 2;' > /etc/apt/apt.conf.d/test
             echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/test"
     done
-    on zk1 "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan -T $DEADLINE_S zk2 zk3 zk4 zk5 > ~/.ssh/known_hosts"
-    on 'zk2 zk3 zk4 zk5' "mkdir -p ~/.ssh && echo '$(try zk1 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
+    if [ "$admin_host" = admin ]; then
+        host_start admin zk "$net.10"
+        host_copy "$debs"/zkctl_*.deb admin:/srv
+        on admin 'dpkg --force-unsafe-io -i zkctl_*.deb'
+    fi
+    on "$admin_host" "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan -T $DEADLINE_S zk{1..5} > ~/.ssh/known_hosts"
+    on "$three zk4 zk5" "mkdir -p ~/.ssh && echo '$(try "$admin_host" 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
 
-    job 'Build from source and install the packages'
+    admin_host=zk1 job 'Build from source and install the packages'
     on 'zk4 zk5' 'apt install ./*.deb > /dev/null 2>&1'
 }
 
 secure_the_ensemble() {
-    steps 'Create an ensemble'
+    steps 'Create an ensemble without SSH'
     job 'Enable TLS'
     job 'Renew certificates'
+    job 'Install certificates without SSH'
     own=$(try zk1 'sed -n s/^ssl.keyStore.location=//p /etc/zk-agent/zoo.cfg')
     on zk1 "cp $own /etc/zk-agent/closed.pem && chmod 600 /etc/zk-agent/closed.pem"
     on zk1 "sed 's|$own|/etc/zk-agent/closed.pem|' /etc/zk-agent/zoo.cfg > /etc/zk-agent/closed.cfg"
@@ -183,7 +201,8 @@ secure_the_ensemble() {
     on zk1 'rm /etc/zk-agent/closed.*'
     on "$three" 'echo a > alice.pw && echo b > bob.pw && echo c > admin.pw'
     steps 'Require authentication'
-    steps 'Rolling restart'
+    on zk1 'zkctl user add alice --password-file alice.pw 2>&1 | grep "next start"'
+    steps 'Restart without SSH'
     verify 'Require authentication' "$ACCESS_DENIED"
     prints zk1 'ss -Hltn sport = 2181' ''
     on zk1 'zkctl health 2>&1 | grep "accepts only TLS"'
@@ -194,7 +213,8 @@ secure_the_ensemble() {
 
 access_procedures() {
     job 'Protect the root znode' "$ACCESS_DENIED"
-    job 'Add a user'
+    job 'Manage users without SSH'
+    verify 'Add a user'
     job 'Restrict access to a znode with an ACL' "$ACCESS_DENIED"
     prints zk1 'zkctl --user bob --password-file bob.pw get /private' secret
     on zk1 'zkctl --user alice --password-file alice.pw lock /private/lock -- true'
@@ -220,6 +240,7 @@ set_up_contexts() {
     on zk1 '! zkctl debug bundle 2>&1 | grep "not reached"'
 
     job 'Use zkctl on a secured ensemble'
+    on zk1 'zkctl tls enable 2> said && ! grep "still open" said'
     access_procedures
     # A context of several servers names no socket.
     on zk1 'zkctl context set all --servers zk2:2281,zk1:2281 --ca zk-tls/ca.pem --cert zk-tls/client.pem'
@@ -257,16 +278,18 @@ standalone_procedures() {
 
 membership_procedures() {
     on 'zk2 zk3 zk4' 'zkctl ls /'
-    job 'Create an ensemble'
+    job 'Create an ensemble without SSH'
     holds "$three" '1 2 3' a
     is_secured || on zk4 'zkctl -s zk1 cluster join --host zk5 2>&1 | grep "not an address of this host"'
-    prepare 'zk4 zk5'
+    prepare zk4
     # The manual describes adding an observer as a variation of these steps.
-    joining_job 'Add a server' '/zk5/d; /^zk4.*save-list/d; s/cluster join/& --observer/'
+    join_without_ssh zk4 "$three" 'join --observer'
     on zk4 'zkctl srvr | grep "Mode: observer"'
     holds "$three zk4" '1 2 3 4' a
     # This promotes zk4, and adds zk5 as a new host.
-    joining_job 'Add a server'
+    join_without_ssh zk4 "$three"
+    steps 'Add a server' /zk4/d
+    if is_secured; then log_in zk5; fi
     prints zk4 'zkctl members | grep -c participant' 5
     holds "$three zk4 zk5" '1 2 3 4 5' a
     job 'Remove a server'
@@ -278,7 +301,7 @@ routine_procedures() {
     on zk2 'zkctl srvr | grep "Mode: leader"'
     on zk1 'zkctl set -p /app/config x'
     job 'Set a quota'
-    job 'Rolling restart'
+    job 'Restart without SSH'
     on zk1 'zkctl quota set /app --hard-count 2 && zkctl create /app/third 2>&1 | grep "hard quota is exceeded"'
     if is_secured; then
         on zk1 'zkctl acl set -R /zookeeper/quota world:anyone:r'
@@ -321,7 +344,7 @@ restore_procedures() {
     on zk3 'systemctl stop zk-agent'
     reinstall 'zk4 zk5'
     prepare zk4 's/tls host/& --replace/'
-    joining_job 'Replace a failed server'
+    join_without_ssh zk4 'zk1 zk2' 'replace 3'
     holds 'zk1 zk2 zk4' '1 2 4' 'a b'
 }
 
@@ -339,7 +362,8 @@ lost_quorum_procedures() {
     on zk1 'zkctl create /c'
     holds 'zk1 zk4 zk5' '1 2 3' 'a b c'
     steps 'Bring back former members'
-    joining_job 'Add a server' 'y/2345/4523/; s/cluster join/& --set-aside/'
+    join_without_ssh zk2 'zk1 zk4 zk5' 'join --set-aside'
+    join_without_ssh zk3 'zk1 zk2 zk4 zk5' 'join --set-aside'
     verify 'Bring back former members'
     holds "$three zk4 zk5" '1 2 3 4 5' 'a b c'
 
@@ -370,19 +394,20 @@ relocation_procedures() {
 
 certificate_procedures() {
     local host
-    on zk1 'zkctl tls client bob && zkctl tls check zk{1,2,3}:2281 --cert zk-tls/bob.pem'
+    on zk1 'zkctl tls client billing && zkctl tls check zk{1,2,3}:2281 --cert zk-tls/billing.pem'
     job 'Revoke a certificate' "$CHECK_FAILED"
     on "$three" 'journalctl -u zk-agent | grep "was revoked"'
     holds "$three" '1 2 3' ''
 
     # A client must keep its lock throughout the rotation.
     hold_lock zk2
+    on zk1 'cp -r zk-tls zk-tls-old'
     job 'Rotate the CA'
     log_in "$three"
     prints zk1 'zkctl lock /jobs/nightly --who | cut -f 2' "$holder"
     for host in $three; do on zk1 "! zkctl tls check $host:2281 --cert zk-tls-old/client.pem"; done
     on zk1 'zkctl rm -R /jobs'
-    steps 'Rolling restart'
+    steps 'Restart without SSH'
     holds "$three" '1 2 3' ''
 }
 
@@ -419,6 +444,15 @@ drop_in_examples() {
     on zk2 'systemctl stop zk-agent.socket zk-agent && test -d /run/zk-agent'
 }
 
+if [ "$run" = recommended ]; then
+    # shellcheck source=tests/hosts/packages/jobs/recommended.sh
+    . "$top/tests/hosts/packages/jobs/recommended.sh"
+    recommended_procedures
+    check_coverage -l
+    say "all jobs of the $run run are done after $SECONDS s"
+    exit
+fi
+
 install_hosts
 if is_secured; then
     secure_the_ensemble
@@ -433,6 +467,6 @@ relocation_procedures
 if is_secured; then
     certificate_procedures
     drop_in_examples
-    diff <(ls "$work/commands") <(ls "$work/run") || fail "the pages have sections that were not run"
+    check_coverage -L
 fi
 say "all jobs of the $run run are done after $SECONDS s"

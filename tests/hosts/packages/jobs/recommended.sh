@@ -1,0 +1,238 @@
+# shellcheck shell=bash
+# The recommended run of jobs.sh, which sources this file.
+#
+# Goal: each job of `zkctl ensemble` works as the manual says, refuses what would do harm, and can be repeated.
+# Method: the jobs run on a separate host and reach the servers through sshd. Meanwhile, an application holds a lock and writes.
+: "${top:?}" "${work:?}" "${three:?}" "${debs:?}"
+
+refused() { # refused 'JOB ARGUMENTS' PATTERN
+    on admin "! zkctl ensemble $1 > said 2>&1; status=\$?; cat said; [ \$status = 0 ] && grep -q -e '$2' said"
+}
+
+host_states() {
+    local host
+    for host in $three zk4; do try "$host" 'sha256sum /etc/zk-agent/*; systemctl show -P InvocationID zk-agent'; done
+}
+all_states() {
+    host_states
+    try admin 'find zk-tls ~/.config -type f -exec sha256sum {} + 2> /dev/null | sort'
+}
+unchanged() { # unchanged STATES COMMAND..: the function STATES prints the same before and after the command
+    "$1" > "$work/before"
+    "${@:2}"
+    "$1" | diff "$work/before" - || fail "changed by: ${*:2}"
+}
+dry_run() { unchanged all_states steps "$1" "s/\$/ --dry-run/; ${2:-}"; } # dry_run HEADING [EDIT]
+
+# Runs a job and sends it a signal instead of running the first script that matches.
+interrupt() { # interrupt SIGNAL 'HOST*SCRIPT' 'JOB ARGUMENTS'
+    on admin "export SIGNAL=$1 PATTERN='$2*'; rm -f interrupted
+        ! (export JOB_PID=\$BASHPID; exec zkctl ensemble $3 --ssh ./interrupting-ssh.sh) && test -e interrupted"
+}
+
+has_members() { # has_members HOSTS IDS
+    local host
+    prints admin 'zkctl members | cut -f 1' "$2"
+    for host in $1; do
+        prints "$host" "grep -Po '^server[.]\K[0-9]+' /etc/zk-agent/zoo.cfg" "$2"
+        prints "$host" 'ss -Hltn sport = 2181; systemctl is-active zk-agent-{backup,verify}.timer' 'active active'
+        on "$host" 'ls /mnt/log/zk-agent/log-* /mnt/data/myid'
+        prints admin "zkctl -s $host:2281 --ca zk-tls/ca.pem --auth digest:any:thing ls / 2> /dev/null; echo \$?" "$ACCESS_DENIED"
+        on admin "zkctl -s $host:2281 --ca zk-tls/ca.pem --user admin --password-file zk-tls/admin.pw ls /"
+    done
+}
+
+log_disk_on_a_new_host() {
+    local init='zkctl cluster init zk4 zk5'
+    on zk4 'zkctl create /precious'
+    on 'zk4 zk5' 'systemctl stop zk-agent && install -d -o zk-agent /var/lib/zk-agent/log
+        echo dataLogDir=/var/lib/zk-agent/log >> /etc/zk-agent/zoo.cfg'
+    on zk4 "$init 2>&1 | grep 'cannot be read'"
+    # This is how an unmounted log disk looks.
+    on zk4 'zk-agent move-data --config /etc/zk-agent/zoo.cfg && mv /var/lib/zk-agent/log/zk-agent unmounted'
+    on zk4 "$init 2>&1 | grep 'cannot be read'"
+    refused 'create zk4 zk1 zk2' 'zk4.*Nothing was changed'
+    on zk5 "$init"
+    reinstall 'zk4 zk5'
+}
+
+creation_jobs() {
+    local create='create zk1 zk2 zk3 --data-dir /mnt/data --log-dir /mnt/log'
+    on zk2 "sed -i '1s/^/\xef\xbb\xbf/; s/\$/\r/' /etc/zk-agent/zoo.cfg
+        printf 'maxClientCnxns=70\r\nclientPort=2181\r\nmaxClientCnxns=80' >> /etc/zk-agent/zoo.cfg"
+    on zk3 'zkctl create /precious'
+    refused "$create" 'zk3 has znodes.*Nothing was changed'
+    on zk3 'zkctl rm /precious'
+    refused 'create zk1 zk2 zk3 --log-dir /mnt/missing' 'mount its disk'
+    refused "create zk1 zk2 'zk3;id'" 'not a valid'
+    dry_run 'Create an ensemble'
+    interrupt KILL 'zk2*cluster*init' "$create"
+    on admin "zkctl ensemble $create"
+    unchanged host_states steps 'Create an ensemble'
+
+    reinstall "$three"
+    on "$three" 'rm -rf /mnt/{data,log}/* /etc/zk-agent/{users,*.pem}'
+    on admin 'rm -r zk-tls ~/.config/zkctl'
+    time job 'Create an ensemble'
+    has_members "$three" '1 2 3'
+}
+
+application_jobs() {
+    local name
+    dry_run 'Add an application'
+    unchanged host_states job 'Add an application'
+    unchanged all_states steps 'Add an application'
+    for name in admin ZK2 zookeeper; do refused "add-app $name" 'choose another name'; done
+    on admin 'zkctl ensemble add-app billing --hard-count 1'
+    on admin 'zkctl --cert zk-tls/billing.pem create /billing/second 2>&1 | grep "quota is exceeded"'
+    for name in 'quota del /billing' 'create /top' 'create /orders/foreign'; do
+        prints admin "zkctl --cert zk-tls/billing.pem $name; echo \$?" "$ACCESS_DENIED"
+    done
+}
+
+# The clients run outside of the hosts, so the settings get the hosts' addresses and another directory.
+pasted_settings() {
+    local name
+    try admin 'tar -c -C zk-tls ca.pem orders.pem -C apps/orders .' | tar -x -C "$work" --one-top-level=app
+    sed -Ei "s|/etc/zk-tls|$work/app|; s/\bzk([123])\b/${net:?}.1\1/g" "$work"/app/*.{options,xml,cpp}
+    "$top/tests/hosts/packages/jobs/clients.sh" "$work/app" "$debs" "$(docker inspect -f '{{.State.Pid}}' admin)" ||
+        fail 'a client cannot use its settings'
+    for name in java cpp ddl; do
+        on admin "zkctl --cert zk-tls/orders.pem stat /orders/$name > /dev/null"
+        prints admin "zkctl --cert zk-tls/billing.pem set /orders/$name x; echo \$?" "$ACCESS_DENIED"
+    done
+}
+
+start_writer() {
+    on admin 'mkdir /etc/zk-tls && cp zk-tls/{ca,orders}.pem /etc/zk-tls'
+    on admin 'systemd-run --unit writer -p RuntimeMaxSec=3600 --same-dir -E ZKCTL_SERVERS=zk1:2281,zk2:2281,zk3:2281/orders \
+        -E ZKCTL_CA=/etc/zk-tls/ca.pem -E ZKCTL_CERT=/etc/zk-tls/orders.pem zkctl --session-timeout 40s lock /lock -- \
+        sh -c "while sleep 1; do zkctl create --sequential /write- >> acknowledged; done"'
+    on admin 'zkctl --timeout 60 wait /orders/lock --children 1'
+    holder=$(try admin 'zkctl lock /orders/lock --who' | cut -f 2)
+}
+
+check_writer() {
+    on admin 'touch checked'
+    wait_for try admin 'test acknowledged -nt checked' || fail 'the application no longer writes'
+    prints admin 'zkctl lock /orders/lock --who | cut -f 2' "$holder"
+    on admin 'tr -d / < acknowledged > expected && zkctl ls /orders > stored && ! grep -vxFf stored expected && wc -l expected'
+}
+
+restart_jobs() {
+    dry_run 'Rolling restart'
+    unchanged host_states refused 'restart --set tickTime=soon' 'Nothing was changed'
+    refused 'restart --set dataDir=/mnt' move-data
+    on zk1 'zkctl cluster move-leader 1'
+    job 'Rolling restart' | tee "$work/said"
+    [ "$(grep 'restart$' "$work/said" | tail -1 | cut -d : -f 1)" = zk1 ] || fail 'the leader was not restarted last'
+    on "$three" 'grep -x maxClientCnxns=200 /etc/zk-agent/zoo.cfg'
+
+    local lockout='restart --set X509AuthenticationProvider.superUser=CN=nobody'
+    interrupt INT '*wait*--synced' "$lockout"
+    refused "$lockout" 'no longer accepts you.*running with its previous configuration'
+    refused 'restart --set sslQuorum=false --wait 10' 'running with its previous configuration'
+    on "$three" '! grep -e nobody -e sslQuorum=false /etc/zk-agent/zoo.cfg && test ! -e /etc/zk-agent/zoo.cfg.before-restart'
+
+    on zk3 'systemctl stop ssh'
+    unchanged host_states refused restart 'zk3: ssh.*Nothing was changed'
+    on zk3 'systemctl start ssh'
+    # Another server fails after the job has begun.
+    on zk1 'zkctl cluster move-leader 2'
+    refused "restart --wait 3 --ssh 'case \$2 in *safe-to-stop*) ssh -n zk3 systemctl stop zk-agent; esac; ssh'" 'could break the quorum'
+    on admin 'zkctl ensemble restart > said && head -1 said | grep "zk3: restart"'
+}
+
+user_jobs() {
+    local as_bob='--ca zk-tls/ca.pem --user bob --password-file bob.pw'
+    on admin "echo 'a \$secret; of \"bob\"' > bob.pw"
+    dry_run 'Add a user'
+    job 'Add a user'
+    on admin "for host in $three; do zkctl -s \$host:2281 $as_bob ls / || exit; done"
+    refused 'remove-user admin' 'last administrator'
+    job 'Change or reset a password, or remove a user'
+    prints admin "zkctl -s zk3:2281 $as_bob ls /; echo \$?" "$ACCESS_DENIED"
+    interrupt KILL '*systemctl restart' 'add-user bob --super --password-file bob.pw'
+    steps 'Add a user' 's/$/ --super/'
+    on admin "zkctl -s zk3:2281 $as_bob ls /billing"
+}
+
+certificate_jobs() {
+    dry_run 'Renew certificates'
+    job 'Renew certificates'
+    on admin 'ssh zk2 cat /etc/zk-agent/zk2.pem | cmp - zk-tls/zk2.pem && cp -r zk-tls outdated'
+    refused 'revoke zk2' 'zk2 uses a certificate'
+    refused 'revoke admin' 'the administrator uses a certificate'
+    dry_run 'Revoke a certificate'
+    job 'Revoke a certificate' "$CHECK_FAILED"
+    # An outdated copy of the list must not give a revoked client its access back.
+    on admin 'cp outdated/revoked.crl zk-tls'
+    job "If a server's key has leaked"
+    on admin '! zkctl tls check --cert zk-tls/billing.pem zk1:2281 && ! zkctl tls check --cert outdated/zk3.pem zk1:2281'
+    on zk3 "ip address add $net.23/24 dev eth0"
+    job 'Reissue a certificate for a new address'
+
+    on admin 'rm zk-tls/ca.key'
+    dry_run 'Rotate the CA' /finish/d
+    interrupt KILL 'zk2*reload' 'rotate-ca start'
+    refused 'rotate-ca finish --yes' 'zk3 does not trust the new CA'
+    steps 'Rotate the CA' /finish/d
+    on admin 'test ! -e zk-tls/next/billing.pem && cp zk-tls/{ca,next/orders}.pem /etc/zk-tls'
+    refused 'rotate-ca finish' 'add --yes'
+    interrupt KILL 'zk2*revoked.crl' 'rotate-ca finish --yes'
+    steps 'Rotate the CA' /start/d
+    verify 'Rotate the CA'
+    on admin '! zkctl tls check --cert outdated/orders.pem zk3:2281'
+}
+
+member_jobs() {
+    dry_run 'Add a server' /zk5/d
+    refused 'add-member zk4 --replace 3' 'still serving'
+    interrupt KILL 'zk4*cluster join' 'add-member zk4'
+    on admin 'zkctl ensemble add-member zk4 --observer && zkctl members | grep observer'
+    job 'Add a server'
+    has_members "$three zk4 zk5" '1 2 3 4 5'
+    steps 'Remove a server'
+}
+
+replacement_jobs() {
+    reinstall zk4
+    on zk4 'rm -rf /mnt/{data,log}/*'
+    on zk3 'systemctl stop zk-agent ssh'
+    job 'Replace a failed server'
+    unchanged host_states steps 'Replace a failed server'
+    has_members 'zk1 zk2 zk4' '1 2 4'
+}
+
+per_host_procedures() {
+    job 'Move the leader'
+    job 'Rolling upgrade'
+    job 'Replace the data of a member'
+    job 'Schedule daily backups'
+    on zk2 'systemctl start zk-agent-verify'
+    admin_host=zk1 diagnostic_procedures
+}
+
+secrets_stay_private() {
+    on admin "(cat bob.pw zk-tls/admin.pw; sed -n 3p zk-tls/ca.key) > secrets && ! grep -Ff secrets ssh-arguments"
+    on admin '! ssh zk1 "journalctl; cat /etc/zk-agent/*.*" | grep -Ff secrets'
+}
+
+recommended_procedures() {
+    local group
+    HOSTS_OPTIONS+=(--volume /mnt/data --tmpfs /mnt/log)
+    install_hosts
+    host_copy "$top/tests/hosts/packages/jobs/interrupting-ssh.sh" admin:/srv
+    log_disk_on_a_new_host
+    creation_jobs
+    application_jobs
+    start_writer
+    for group in pasted_settings restart_jobs user_jobs certificate_jobs member_jobs per_host_procedures replacement_jobs; do
+        "$group"
+        check_writer
+    done
+    secrets_stay_private
+    on admin 'systemctl stop writer'
+    steps 'Restore an ensemble' s/zk3/zk4/g
+    has_members 'zk1 zk2 zk4' '1 2 3'
+}
