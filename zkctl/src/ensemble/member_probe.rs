@@ -239,7 +239,7 @@ impl MemberProber {
     }
 
     fn resolver(&self) -> ClientAddressResolver {
-        ClientAddressResolver::new(&self.named, &self.target)
+        ClientAddressResolver::new(&self.named, self.target.tls().is_some())
     }
 
     /// Queries all members in parallel, and returns their states ordered by ID.
