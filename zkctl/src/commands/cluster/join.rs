@@ -21,9 +21,9 @@ use super::security_check::{check_client_security, check_quorum_settings};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::quoting::sh_quoted;
 use crate::base::{host, zoo_cfg};
-use crate::commands::tls::RemoteHost;
 use crate::ensemble::member_probe::{MemberProber, ObservedMember, serving};
 use crate::ensemble::member_states::standalone_failure;
+use crate::ensemble::remote::RemoteHost;
 use crate::ensemble::servers::{CONFIG_ZNODE, configuration};
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
@@ -57,6 +57,8 @@ impl JoiningMember {
 /// Joins the ensemble, replacing the member `dead` if one is given.
 pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) -> Result<()> {
     let local = LocalServerConfig::read(ctx, &args.local)?;
+    let set_aside = args.set_aside || local.is_unused_with_new_log_dir()?;
+    let args = &JoinArgs { set_aside, ..args.clone() };
     let membership = active_membership(ctx)?;
     let observed = MemberProber::new(ctx)?.members(&membership);
     let is_tls_only = ctx.target.tls().is_some() && !has_plain_port(&membership, &observed);

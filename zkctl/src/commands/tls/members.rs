@@ -8,11 +8,11 @@ use zk_wire::ensemble::Ensemble;
 
 use super::args::TlsEnableArgs;
 use super::authority::{self, now_s};
-use super::remote::RemoteHost;
-use super::remote_config::RemoteConfig;
 use super::steps::{DesiredTlsSettings, TlsConfigState};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::member_probe::{MemberProber, ObservedMember};
+use crate::ensemble::remote::RemoteHost;
+use crate::ensemble::remote_config::RemoteConfig;
 use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
@@ -104,7 +104,7 @@ impl RolloutMember {
         hosts: &[&str],
         all_hosts: &[String],
     ) -> Result<RolloutMember> {
-        let remote = RemoteHost::new(hosts[0], args.ssh.as_deref(), args.sudo)?;
+        let remote = args.remote.host(hosts[0])?;
         let conf = RemoteConfig::read(&remote, &args.conf)?;
         let state = TlsConfigState::from_config(&conf.document);
         let needs_quorum_certificate = state.quorum_key_store.is_none() && id != 0;
