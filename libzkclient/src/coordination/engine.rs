@@ -68,6 +68,8 @@ struct Recipe {
     backoff: Backoff,
     /// Whether the next request follows one that was lost or refused for a temporary reason.
     is_retry: bool,
+    /// Whether the server refused the latest request for lack of disk space or memory.
+    waits_for_space: bool,
     is_closed: bool,
     /// The result that a close reports.
     cleanup: Result<()>,
@@ -155,6 +157,7 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
             watches: Vec::new(),
             backoff: Backoff::default(),
             is_retry: false,
+            waits_for_space: false,
             is_closed: false,
             cleanup: Ok(()),
         };
@@ -193,6 +196,7 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
         let was_deleting = self.next_delete(id).is_some();
         self.update(id, |recipe| {
             recipe.is_closed = true;
+            recipe.waits_for_space = false;
             recipe.machine.on_command(RecipeCommand::Close);
         });
         if let Some(delete) = self.next_delete(id)
@@ -409,10 +413,12 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
 
         let status = if !recipe.is_closed {
             recipe.machine.status()
-        } else if recipe.awaited.is_some() || recipe.machine.next_request().is_some() {
-            RecipeStatus::Closing { is_connected: self.connection.is_some() }
-        } else {
+        } else if recipe.awaited.is_none() && recipe.machine.next_request().is_none() {
             RecipeStatus::Closed(recipe.cleanup.clone())
+        } else if recipe.waits_for_space {
+            RecipeStatus::ClosePostponed
+        } else {
+            RecipeStatus::Closing { is_connected: self.connection.is_some() }
         };
         let has_finished = matches!(status, RecipeStatus::Closed(_));
         if recipe.status.as_ref() != Some(&status) {
@@ -442,12 +448,14 @@ impl Recipe {
     ) {
         self.awaited = None;
         self.is_retry = true;
+        self.waits_for_space = false;
         match result {
             None => self.machine.on_request_lost(request),
             // zk-agent sends this code while its disk is full or its memory limit is reached.
             Some(Err(error @ Error::Server(Code::SYSTEM_ERROR)))
                 if self.machine.waits_for_space(request) =>
             {
+                self.waits_for_space = true;
                 session.log_problem(format!("recipes: a write failed, trying again: {error}"));
             }
             Some(result) => {

@@ -40,6 +40,8 @@ pub enum RecipeStatus {
         /// Whether the session is connected to a writable server.
         is_connected: bool,
     },
+    /// The recipe is closed, but its cleanup waits until the server has disk space or memory again.
+    ClosePostponed,
     /// The recipe is closed, with this result for the deletion of its znode. This state is final.
     Closed(Result<()>),
 }

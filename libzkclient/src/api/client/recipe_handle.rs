@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use zk_wire::Code;
+
 use super::Client;
 use super::coordinator::{ClientEngine, ClientSession, Coordinator, PublishedStatus};
 use super::delivery::{locked, wait};
@@ -109,6 +111,7 @@ impl RecipeHandle {
         self.wait_while(started, self.client.call_timeout(), is_closing);
         match self.wait_while(started, Some(CONFIRMATION_WAIT), is_deleting) {
             RecipeStatus::Closed(result) => result,
+            RecipeStatus::ClosePostponed => Err(Error::Server(Code::SYSTEM_ERROR)),
             _ => {
                 let waited_ms = started.elapsed().as_millis() as u64;
                 Err(Error::Timeout { waited_ms, maybe_executed: true })

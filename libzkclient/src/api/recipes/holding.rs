@@ -144,8 +144,8 @@ impl Held {
     /// # Errors
     ///
     /// Fails if the server refuses the delete, the session has ended, or the confirmation does not
-    /// arrive in time. After a timeout or [`Error::InCallback`], the delete continues in the
-    /// background.
+    /// arrive in time. After a timeout, [`Error::InCallback`] or the `SYSTEM_ERROR` of a full disk,
+    /// the delete continues in the background.
     pub fn release(self) -> Result<()> {
         self.recipe.close()
     }

@@ -282,6 +282,11 @@ impl Queue {
                 if let Some(item) = attempt(&format!("{}/{name}", self.dir), &claims)? {
                     return Ok(Some(item));
                 }
+                // Faster consumers could win every remaining item. Skipping a claimed one is free.
+                let was_contested = claims.binary_search(&name).is_err();
+                if was_contested && deadline.is_overdue() {
+                    return Ok(None);
+                }
             }
             if !waiter.wait() {
                 return Ok(None);

@@ -83,6 +83,11 @@ impl RetryDeadline {
         self.end().is_some_and(|end| Instant::now() >= end)
     }
 
+    /// Returns whether a limited wait has ended, and the time for one more reply has passed too.
+    pub(super) fn is_overdue(self) -> bool {
+        matches!(self, RetryDeadline::Overall { end } if end.elapsed() >= REPLY_WAIT_MIN)
+    }
+
     /// Retries `call` until the deadline whenever its request or reply is lost. The call must be
     /// idempotent.
     pub(super) fn retry<T>(self, mut call: impl FnMut() -> Result<T>) -> Result<T> {

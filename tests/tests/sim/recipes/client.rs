@@ -69,8 +69,12 @@ impl SimulatedClient {
     pub fn advance(&mut self, now_ms: u64) {
         for (id, status) in self.engine.advance(now_ms, &mut self.session) {
             let recipe = self.recipes.get_mut(&id).expect("a finished recipe reports nothing");
-            let is_cleanup =
-                matches!(status, RecipeStatus::Closing { .. } | RecipeStatus::Closed(_));
+            let is_cleanup = matches!(
+                status,
+                RecipeStatus::Closing { .. }
+                    | RecipeStatus::ClosePostponed
+                    | RecipeStatus::Closed(_)
+            );
             assert_eq!(recipe.is_closed, is_cleanup, "{recipe:?} reports {status:?}");
             recipe.status = status;
             if matches!(recipe.status, RecipeStatus::Closed(_)) {
