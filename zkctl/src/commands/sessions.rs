@@ -37,6 +37,8 @@ const FIELDS: [(&str, &str, &str); 6] = [
 /// The columns that only an administrator can see. They match the fields of [`DETAILS_PATH`].
 const DETAILS: [&str; 3] = ["bytes_in", "bytes_out", "login"];
 const DETAILS_PATH: &str = "/api/clients";
+/// How long to wait for logins and bytes if the sessions are already known.
+const DETAILS_TIMEOUT: Duration = Duration::from_secs(3);
 
 const NEEDS_ADMIN_PORT: &str = "run this as root on the server's host, or connect with TLS to a \
     current zk-agent that has an HTTPS admin port (see docs/guides/set-up-monitoring.md)";
@@ -161,19 +163,29 @@ fn query_with_details(client: &AdminClient, server: &str) -> Result<SessionList>
     Ok(SessionList::new(query_admin_port(client, server)?, query_details(client)))
 }
 
-fn query_server(ctx: &CommandContext<'_>, server: &str) -> Result<SessionList> {
+fn query_server(
+    ctx: &CommandContext<'_>,
+    server: &str,
+    shows_details: bool,
+) -> Result<SessionList> {
     if let Some(client) = AdminClient::local_at(ctx, server) {
         return query_with_details(&client, server);
     }
 
-    let listed = query_client_port(ctx, server)?;
-    let client = AdminClient::discover(&ctx.target, server)
-        .ok_or_else(|| CommandFailure::new(exit::FAILED, NEEDS_ADMIN_PORT));
-    if let Some(rows) = listed {
-        return Ok(SessionList::new(rows, client.and_then(|client| query_details(&client))));
+    let discover = || {
+        AdminClient::discover(&ctx.target, server)
+            .ok_or_else(|| CommandFailure::new(exit::FAILED, NEEDS_ADMIN_PORT))
+    };
+    if let Some(rows) = query_client_port(ctx, server)? {
+        let details = if shows_details {
+            discover().and_then(|client| query_details(&client.with_limit(DETAILS_TIMEOUT)))
+        } else {
+            Ok(Value::Null)
+        };
+        return Ok(SessionList::new(rows, details));
     }
     // The details are required here, because only an administrator sees all ephemeral znodes.
-    let through_admin_port = client.and_then(|client| {
+    let through_admin_port = discover().and_then(|client| {
         let details = query_details(&client)?;
         Ok(SessionList::new(query_admin_port(&client, server)?, Ok(details)))
     });
@@ -191,7 +203,9 @@ pub fn addresses_by_session(ctx: &mut CommandContext<'_>) -> BTreeMap<String, Va
         lists.push(query_admin_port(&client, ""));
     }
     let servers = servers(ctx, true).unwrap_or_default();
-    lists.extend(servers.iter().map(|server| query_server(ctx, server).map(|list| list.rows)));
+    lists.extend(
+        servers.iter().map(|server| query_server(ctx, server, false).map(|list| list.rows)),
+    );
     let rows = lists.into_iter().flatten().flatten();
     rows.map(|row| (cell(&row[0]), row[1].clone())).collect()
 }
@@ -227,9 +241,10 @@ pub fn sessions(ctx: &mut CommandContext<'_>, args: &SessionsArgs) -> Result<()>
 
     let servers = servers(ctx, args.all)?;
     let local = if servers.len() == 1 { AdminClient::local(ctx)? } else { None };
+    let shows_details = ctx.printer.output != OutputFormat::Plain;
     let answers = match local {
         Some(client) => vec![query_with_details(&client, &servers[0])],
-        None => servers.iter().map(|server| query_server(ctx, server)).collect(),
+        None => servers.iter().map(|server| query_server(ctx, server, shows_details)).collect(),
     };
     if ctx.printer.output == OutputFormat::Table {
         if servers.len() == 1 && !args.all {

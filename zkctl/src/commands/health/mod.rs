@@ -218,12 +218,15 @@ fn report_warnings(ctx: &CommandContext<'_>, finding: &mut HealthFinding) {
     finding.warnings = warnings::query(&ctx.target.endpoint(server), &finding.status);
     if finding.warnings.is_none() && ctx.printer.output == OutputFormat::Table {
         printer::print_notice(&format!(
-            "{server} cannot report warnings: {}",
+            "{server} cannot report warnings: {}, or it did not answer",
             diagnostics::UNSUPPORTED
         ));
     }
+    let names_certificate = certificate_remark(&finding.status).as_ref() == Some(&finding.remark);
     for warning in finding.warnings.iter().flatten() {
-        if !finding.remark.contains(warning) {
+        let is_repeated = finding.remark.contains(warning)
+            || (names_certificate && warning.starts_with("CERTIFICATE"));
+        if !is_repeated {
             warnings::print(server, warning);
         }
     }

@@ -1,15 +1,19 @@
 //! Parses admin port addresses, and chooses the default addresses for a command.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::parallel::in_parallel;
 use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::diagnostics;
-use crate::session::four_letter::{Endpoint, host};
+use crate::session::four_letter::{Endpoint, connect, host};
 
 /// The default value of `admin.serverPort`.
 const DEFAULT_PORT: &str = "8080";
+
+/// How long a discovered admin port may take to accept a connection.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// The default client port of `zk-agent.service`, as an address suffix.
 const SERVICE_CLIENT_PORT: &str = ":2181";
@@ -84,7 +88,7 @@ impl AdminAddress {
         Ok(AdminAddress::Port { server: format!("{name}:{port}"), tls, prefix })
     }
 
-    /// Asks the server at a TLS client port for its HTTPS admin port.
+    /// Asks the server at a TLS client port for its HTTPS admin port, and checks that it is open.
     ///
     /// The server chooses only the port number, so it cannot direct a password to another host.
     pub fn discover(client_port: &Endpoint) -> Option<AdminAddress> {
@@ -93,6 +97,8 @@ impl AdminAddress {
         }
         let port = diagnostics::query(client_port)?.admin_https_port?;
         let server = join_host_port(host(&client_port.address), &port.to_string());
+        // A container or proxy may publish the port under another number.
+        connect(&server, PROBE_TIMEOUT).ok()?;
         Some(AdminAddress::Port { server, tls: true, prefix: String::new() })
     }
 
