@@ -5,6 +5,7 @@
 //! they treat them inside quotes.
 
 use std::io::{Read, Write};
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, OnceLock};
@@ -44,18 +45,40 @@ pub struct SshArgs {
 }
 
 impl SshArgs {
-    /// Prepares to run scripts on a host.
+    /// Prepares to run a job's scripts on a host, with one shared login where that is possible.
     pub fn host(&self, name: &str) -> Result<RemoteHost> {
-        let mut host = RemoteHost::new(name, self.ssh.as_deref(), self.sudo)?;
+        let default_transport = if is_this_host(name) { None } else { Some("ssh") };
+        let mut host = RemoteHost::new(name, self.ssh.as_deref().or(default_transport), self.sudo)?;
         // Any other remote shell may not accept additional options.
         if let Some(transport) = &mut host.transport
             && matches!(Vec::from_iter(transport.split(' '))[..], ["ssh"] | ["ssh", "-l", _])
+            && !has_own_control_path(name)
             && let Some(dir) = self.socket_dir.get_or_init(create_socket_dir)
         {
             *transport += &format!(" {SSH_OPTIONS} -o ControlPath={}/%C", dir.path().display());
         }
         Ok(host)
     }
+}
+
+/// Returns whether a name refers to this host, and not to its namesake in another domain.
+pub fn is_this_host(name: &str) -> bool {
+    let is_own_address = |address: SocketAddr| {
+        address.ip().is_loopback() || host::is_local_host(&address.ip().to_string())
+    };
+    if !host::is_local_host(name) {
+        return name == "localhost";
+    }
+    !name.contains('.')
+        || name.eq_ignore_ascii_case(&host::name())
+        || (name, 0).to_socket_addrs().is_ok_and(|mut addresses| addresses.any(is_own_address))
+}
+
+/// Returns whether the user's ssh configuration already shares connections to a host.
+fn has_own_control_path(name: &str) -> bool {
+    Command::new("ssh").args(["-G", name]).output().is_ok_and(|output| {
+        String::from_utf8_lossy(&output.stdout).lines().any(|line| line.starts_with("controlpath "))
+    })
 }
 
 /// Creates the directory in `/tmp`, because `TMPDIR` may be too long for the path of a socket.

@@ -65,6 +65,9 @@ creation_jobs() {
     on zk3 'zkctl rm /precious'
     refused 'create zk1 zk2 zk3 --log-dir /mnt/missing' 'mount its disk'
     refused "create zk1 zk2 'zk3;id'" 'not a valid'
+    on zk3 'cp -p /etc/zk-agent/zoo.cfg unused.cfg && echo secret | zkctl user add former --super'
+    refused "$create" 'zk3 would keep giving access through the user .former'
+    on zk3 'mv unused.cfg /etc/zk-agent/zoo.cfg && rm /etc/zk-agent/users'
     dry_run 'Create an ensemble'
     interrupt KILL 'zk2*cluster*init' "$create"
     on admin "zkctl ensemble $create"
@@ -75,6 +78,13 @@ creation_jobs() {
     on admin 'rm -r zk-tls ~/.config/zkctl'
     time job 'Create an ensemble'
     has_members "$three" '1 2 3'
+    refused 'create zk4 zk5 --name staging' 'both ensembles would accept the same credentials'
+}
+
+remote_diagnosis() {
+    on admin 'zkctl health --all && zkctl top clients --all > /dev/null'
+    on admin 'zkctl sessions --all -o json | grep x509:CN=orders > /dev/null'
+    on admin 'zkctl --cert zk-tls/billing.pem sessions --all 2>&1 | grep "log in as an administrator"'
 }
 
 application_jobs() {
@@ -167,7 +177,9 @@ certificate_jobs() {
     job 'Revoke a certificate' "$CHECK_FAILED"
     # An outdated copy of the list must not give a revoked client its access back.
     on admin 'cp outdated/revoked.crl zk-tls'
+    on admin 'cp zk-tls/zk3.pem zk-tls/zk3-copy.pem'
     job "If a server's key has leaked"
+    on admin 'rm zk-tls/zk3-copy.pem'
     on admin '! zkctl tls check --cert zk-tls/billing.pem zk1:2281 && ! zkctl tls check --cert outdated/zk3.pem zk1:2281'
     on zk3 "ip address add $net.23/24 dev eth0"
     job 'Reissue a certificate for a new address'
@@ -227,7 +239,8 @@ recommended_procedures() {
     creation_jobs
     application_jobs
     start_writer
-    for group in pasted_settings restart_jobs user_jobs certificate_jobs member_jobs per_host_procedures replacement_jobs; do
+    for group in remote_diagnosis pasted_settings restart_jobs user_jobs certificate_jobs member_jobs \
+        per_host_procedures replacement_jobs; do
         "$group"
         check_writer
     done

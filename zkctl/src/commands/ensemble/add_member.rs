@@ -23,7 +23,7 @@ use crate::base::failure::Result;
 use crate::base::host;
 use crate::base::quoting::sh_quoted;
 use crate::commands::cluster::is_loopback;
-use crate::commands::tls::authority::CertificateAuthority;
+use crate::commands::tls::authority::{self, CertificateAuthority};
 use crate::ensemble::remote::RemoteHost;
 use crate::ensemble::remote_config::RemoteConfig;
 
@@ -41,6 +41,9 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     let own_entry = listed.iter().find(|member| member.host == *name).cloned();
     if let Some(id) = args.replace {
         check_replaceable(&listed, id, own_entry.as_ref())?;
+    }
+    if args.observer && own_entry.as_ref().is_some_and(|member| member.is_voter) {
+        job.confirm(&format!("{name} is a voter, and would become an observer"))?;
     }
     listed.retain(|member| member.host != *name && Some(member.id) != args.replace);
     let others = members::reach(job, listed)?;
@@ -62,10 +65,15 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
         members::wait_until_synced(job, &conf.remote)?;
         new_host::enable_units(&conf.remote)
     })?;
-    for remote in others.iter().map(ManagedMember::remote).chain([&conf.remote]) {
+    let (serving, stopped): (Vec<_>, Vec<_>) =
+        others.iter().partition(|member| member.listed.is_serving);
+    for remote in serving.into_iter().map(ManagedMember::remote).chain([&conf.remote]) {
         job.step(&remote.name, "save the membership", |job| {
             job.retry(&remote.name, |_| remote.execute(&zkctl(&["cluster", "save-list"])))
         })?;
+    }
+    for member in stopped {
+        job.report(member.name(), "not serving; once it is back, run this job again to update it")?;
     }
     job.finish(&format!(
         "{name} is serving. Update your context and the clients' connection strings."
@@ -110,12 +118,20 @@ fn set_up(
                 model.name()
             ));
         }
-        let subject = host_subject(dir, &args.host)?;
+        let mut subject = host_subject(dir, &args.host)?;
+        if let Ok(previous) = authority::read(&authority.file_of(&subject.name)) {
+            for alias in previous.dns_names {
+                if !subject.hosts.contains(&alias) {
+                    subject.hosts.push(alias);
+                }
+            }
+        }
         job.step(
             &dir.display().to_string(),
             &format!("issue a certificate for {}", args.host),
             |_| {
-                let file = authority.issue_unless_valid(&subject, args.issuer.days)?;
+                // A replacement must not get the key that is still on the failed host's disk.
+                let file = authority.issue(&subject, args.issuer.days, true)?;
                 files.insert(key_store, host::read(&file)?.into_bytes());
                 Ok(())
             },

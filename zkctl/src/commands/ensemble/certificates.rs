@@ -122,9 +122,11 @@ pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Res
     }
     if args.superseded {
         for (subject, _) in authority::issued(&args.dir)? {
-            serials.remove(&CertificateSerial::of(&authority::read(
-                &authority.file_of(&subject.name),
-            )?));
+            let current = authority::read(&authority.file_of(&subject.name))?;
+            // A copy under another file name is not a current certificate.
+            if current.subject == format!("CN={}", subject.name) {
+                serials.remove(&CertificateSerial::of(&current));
+            }
         }
     }
     if serials.is_empty() {

@@ -23,9 +23,11 @@ use crate::base::failure::{CommandFailure, Result};
 use crate::base::host;
 use crate::commands::context::{self, ContextOptions};
 use crate::commands::quota;
-use crate::commands::tls::authority::CertificateAuthority;
+use crate::commands::tls::authority::{self, CertificateAuthority};
 use crate::commands::tls::crl::CrlFile;
+use crate::commands::user::is_superuser_key;
 use crate::ensemble::client_addresses::join_host_port;
+use crate::ensemble::remote::is_this_host;
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::session::client_session::ClientSession;
 
@@ -47,14 +49,15 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
     let options = context_options(args)?;
     if context::conflicts(&args.name, &options)? {
         return refuse(format!(
-            "the context {} is already in use; choose another with --name",
+            "the context {} is already in use; give a new ensemble its own --name and --dir",
             args.name
         ));
     }
+    confirm_shared_ca(job, args)?;
     let mut hosts = Vec::new();
     for name in &args.hosts {
         let conf = members::read_host(job, name)?;
-        check_host(&conf, args)?;
+        check_host(job, &conf, args)?;
         hosts.push(conf);
     }
 
@@ -101,7 +104,7 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
 
 fn context_options(args: &CreateEnsembleArgs) -> Result<ContextOptions> {
     // On a member, commands use the admin socket only if the context names just the local server.
-    let local = args.hosts.iter().find(|name| host::is_local_host(name));
+    let local = args.hosts.iter().find(|name| is_this_host(name));
     let hosts = local.map_or(&args.hosts[..], std::slice::from_ref);
     let servers: Vec<_> = hosts.iter().map(|name| join_host_port(name, TLS_PORT)).collect();
     let dir = std::path::absolute(&args.issuer.dir)?;
@@ -113,7 +116,11 @@ fn context_options(args: &CreateEnsembleArgs) -> Result<ContextOptions> {
 }
 
 /// Checks that a host is unused, or that an earlier run of this job has made it a member.
-fn check_host(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> Result<()> {
+fn check_host(
+    job: &EnsembleJob<'_, '_>,
+    conf: &RemoteConfig,
+    args: &CreateEnsembleArgs,
+) -> Result<()> {
     let local_ca = args.issuer.dir.join("ca.pem");
     let ca = if local_ca.exists() { host::read(&local_ca)? } else { String::new() };
     let has_ca = conf.has_ca(&conf.sibling_path("ca.pem"), ca.as_bytes())?;
@@ -122,7 +129,52 @@ fn check_host(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> Result<()> {
     if has_ca && has_settings && configured_hosts(&conf.document)? == args.hosts {
         return Ok(());
     }
-    new_host::check(conf, &next)
+    new_host::check(conf, &next)?;
+    confirm_existing_access(job, conf)
+}
+
+/// Asks before reusing the CA and the administrator's password of another ensemble.
+fn confirm_shared_ca(job: &EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Result<()> {
+    let dir = &args.issuer.dir;
+    if !dir.join("ca.pem").exists() {
+        return Ok(());
+    }
+    for (subject, _) in authority::issued(dir)? {
+        if subject.is_server && !args.hosts.contains(&subject.name) {
+            return job.confirm(&format!(
+                "{} is also used by {}, so both ensembles would accept the same credentials \
+                 unless you choose another --dir",
+                dir.display(),
+                subject.name
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Asks before keeping the users and administrators from a host's earlier use.
+fn confirm_existing_access(job: &EnsembleJob<'_, '_>, conf: &RemoteConfig) -> Result<()> {
+    let mut grants = Vec::new();
+    for name in users::list(&conf.remote)?.keys().filter(|name| *name != ADMINISTRATOR) {
+        grants.push(format!("the user {name:?}"));
+    }
+    for (key, value) in conf.document.entries() {
+        let is_other_administrator = is_superuser_key(key) && value != ADMINISTRATOR;
+        let grants_access = ["superDigest", "superPassword", "skipACL", "auth.login.config"]
+            .iter()
+            .any(|ending| key.ends_with(ending));
+        if is_other_administrator || grants_access {
+            grants.push(format!("the setting {key}"));
+        }
+    }
+    if grants.is_empty() {
+        return Ok(());
+    }
+    job.confirm(&format!(
+        "{} would keep giving access through {}",
+        conf.remote.name,
+        grants.join(", ")
+    ))
 }
 
 fn secured_settings(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> PropertiesDocument {
@@ -146,6 +198,11 @@ fn secured_settings(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> Propertie
     settings.set("enforce.auth.schemes", "sasl,x509");
     settings.set(X509_SUPERUSER, &format!("CN={ADMINISTRATOR}"));
     settings.set("enforceQuota", "true");
+    // The administrator diagnoses all members through their admin ports.
+    settings.set("admin.enableServer", "true");
+    settings.set("admin.serverAddress", "0.0.0.0");
+    settings.set("admin.forceHttps", "true");
+    settings.set("admin.needClientAuth", "true");
     settings
 }
 

@@ -61,7 +61,7 @@ impl ListedMember {
 }
 
 impl ManagedMember {
-    fn read(job: &EnsembleJob<'_, '_>, listed: ListedMember) -> Result<ManagedMember> {
+    pub fn read(job: &EnsembleJob<'_, '_>, listed: ListedMember) -> Result<ManagedMember> {
         let conf = read_host(job, &listed.host)?;
         let mut settings = conf.document.clone();
         if let Some(path) = settings.path(DYNAMIC_CONFIG_FILE) {

@@ -4,6 +4,7 @@
 //! are set aside instead of being deleted.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use zk_config::keys::is_membership_key;
 use zk_config::names::{DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE};
@@ -16,6 +17,9 @@ use crate::base::quoting::sh_quoted;
 use crate::commands::cluster::DEFAULT_DATA_DIR;
 use crate::ensemble::remote::RemoteHost;
 use crate::ensemble::remote_config::RemoteConfig;
+
+/// The directories that `ProtectHome` and `PrivateTmp` hide from the packaged service.
+const HIDDEN_DIRECTORIES: [&str; 4] = ["/home", "/root", "/tmp", "/var/tmp"];
 
 /// Returns whether a configuration belongs to a member of some ensemble.
 pub fn has_membership(settings: &PropertiesDocument) -> bool {
@@ -40,7 +44,16 @@ pub fn check(conf: &RemoteConfig, next: &PropertiesDocument) -> Result<()> {
     if !current.is_empty() || conf.remote.has_file(DEFAULT_DATA_DIR)? {
         let script =
             command_line(&["zk-agent", "recover", "--dry-run", "--json", "--config", &conf.path]);
-        if query(&conf.remote, &script, |summary| summary["found_znodes"].as_i64())? > 0 {
+        let znodes = query(&conf.remote, &script, |summary| summary["found_znodes"].as_i64());
+        if let Err(failure) = &znodes
+            && conf.document.path(DATA_LOG_DIR).is_some()
+        {
+            return refuse(format!(
+                "{name}: its data cannot be read; if you added dataLogDir to an unused host, remove \
+                 that line, because this job sets it ({failure})"
+            ));
+        }
+        if znodes? > 0 {
             return refuse(format!(
                 "{name} has znodes, which you can save with zkctl export; {remedy}"
             ));
@@ -54,6 +67,9 @@ pub fn check(conf: &RemoteConfig, next: &PropertiesDocument) -> Result<()> {
             return refuse(format!(
                 "{directory:?} must be an absolute path of letters, digits and the characters ._-+@"
             ));
+        }
+        if HIDDEN_DIRECTORIES.iter().any(|hidden| Path::new(&directory).starts_with(hidden)) {
+            return refuse(format!("the service's sandbox hides {directory}; choose another path"));
         }
         if !conf.remote.has_file(&directory)? {
             return refuse(format!(

@@ -202,7 +202,9 @@ impl<'a> RollingRestart<'a> {
     fn restart_server(&self, job: &mut EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<()> {
         member.remote().execute("systemctl restart zk-agent")?;
         members::wait_until_synced(job, member.remote())?;
-        let is_administrator = job.retry(member.name(), |job| log_in(job, member))?;
+        // The restart may have changed the client port.
+        let restarted = ManagedMember::read(job, member.listed.clone())?;
+        let is_administrator = job.retry(member.name(), |job| log_in(job, &restarted))?;
         if self.is_administrator && !is_administrator {
             return refuse(format!("{} no longer accepts you as an administrator", member.name()));
         }

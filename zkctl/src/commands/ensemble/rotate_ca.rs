@@ -142,7 +142,8 @@ fn finish(
 
     for (member, installed) in installations {
         job.step(member.name(), "install the new certificate", |_| {
-            next.issue_unless_valid(&installed.subject()?, issuer.days)?;
+            // The member may have been given further names since the rotation started.
+            next.issue(&installed.subject()?, issuer.days, true)?;
             certificates::install(member, &installed, &next)
         })?;
     }

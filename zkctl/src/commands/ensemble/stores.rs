@@ -54,6 +54,12 @@ pub fn certificates(
 ) -> Result<Vec<InstalledCertificate>> {
     let mut installed = Vec::new();
     for path in paths(&member.conf, KEY_STORE) {
+        if paths(&member.conf, TRUST_STORE).contains(&path) {
+            return refuse(format!(
+                "{}: {path} is both a key store and a trust store; split it into two files",
+                member.name()
+            ));
+        }
         let script =
             command_line(&["sed", "-n", "--", "/BEGIN CERTIFICATE/,/END CERTIFICATE/p", &path]);
         if let Some(encoded) = decode_certificates(&member.remote().run(&script, b"")?).first()

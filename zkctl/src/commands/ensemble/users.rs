@@ -24,7 +24,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddEnsembleUserArgs) -> Result<
     let members = members::reach_all(job)?;
     let mut needs_restart = false;
     for member in &members {
-        let is_super = list(member)?.get(name) == Some(&true);
+        let is_super = list(member.remote())?.get(name) == Some(&true);
         needs_restart |= args.is_super && !is_super;
         needs_restart |= member.conf.document.value(SASL_USERS).is_none();
     }
@@ -52,7 +52,7 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &EnsembleUserArgs) -> Result<
     let mut needs_restart = false;
     let mut holders = Vec::new();
     for member in &members {
-        let mut users = list(member)?;
+        let mut users = list(member.remote())?;
         let Some(is_super) = users.remove(name) else { continue };
         if is_super && !users.values().any(|is_super| *is_super) {
             return refuse(format!(
@@ -79,9 +79,9 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &EnsembleUserArgs) -> Result<
     job.finish(&format!("{name} is not in any member's users file."))
 }
 
-/// Returns a member's users, and whether each is an administrator.
-fn list(member: &ManagedMember) -> Result<BTreeMap<String, bool>> {
-    query(member.remote(), &zkctl(&["user", "list"]), |rows| {
+/// Returns a host's users, and whether each is an administrator.
+pub fn list(remote: &RemoteHost) -> Result<BTreeMap<String, bool>> {
+    query(remote, &zkctl(&["user", "list"]), |rows| {
         let rows = rows.as_array()?.iter();
         rows.map(|row| Some((row["user"].as_str()?.to_owned(), row["super"].as_bool()?))).collect()
     })

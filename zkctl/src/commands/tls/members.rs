@@ -104,7 +104,7 @@ impl RolloutMember {
         hosts: &[&str],
         all_hosts: &[String],
     ) -> Result<RolloutMember> {
-        let remote = args.remote.host(hosts[0])?;
+        let remote = RemoteHost::new(hosts[0], args.remote.ssh.as_deref(), args.remote.sudo)?;
         let conf = RemoteConfig::read(&remote, &args.conf)?;
         let state = TlsConfigState::from_config(&conf.document);
         let needs_quorum_certificate = state.quorum_key_store.is_none() && id != 0;
