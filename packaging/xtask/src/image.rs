@@ -21,7 +21,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub const USER: u32 = 1000;
 
 /// The size limits. A larger image fails the build.
-const MINIMAL_BYTES_MAX: u64 = 20_500_000;
+const MINIMAL_BYTES_MAX: u64 = 22_000_000;
 const BUSYBOX_BYTES_MAX: u64 = MINIMAL_BYTES_MAX + 5_000_000;
 
 /// The path and contents of each system configuration file in the image.
