@@ -16,11 +16,12 @@ use zk_tests::rng::Rng;
 use zk_tests::scratch::ScratchDir;
 
 /// What the sanitizer cannot see of the standard library, which is not compiled with it: the last
-/// owner of an `Arc` frees after a fence, and a thread's own record goes the same way. So does a
+/// owner of an `Arc` or `Weak` frees after a fence, as does a thread's own record. So does a
 /// channel whose sender was in an `Arc`, if its last message was never received. The store that
 /// publishes the value of a `OnceLock` is invisible too, as is the reference count that libstdc++
 /// keeps for the exception in a future.
 const UNSEEN: &str = "race:alloc::sync::Arc<*>::drop_slow\nrace:<alloc::sync::Arc<std::thread::*\n\
+                      race:<alloc::sync::Weak<*> as core::ops::drop::Drop>::drop\n\
                       race:<std::sync::mpmc::counter::Receiver<*>>::release\n\
                       race:<std::sys::sync::once::futex::Once>::call\n\
                       race:std::__exception_ptr::exception_ptr::_M_release\n";
