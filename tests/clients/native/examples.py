@@ -191,7 +191,7 @@ def check_services(kind: str, cleanup: ExitStack, work: Path) -> None:
         "cpp": build_example(work, "cpp/service.cpp"),
         "libuv": build_example(work, "c/libuv_service.c", "-luv", "-Wno-unused-parameter"),
     }
-    home = work / kind
+    home = work / f"ensemble-{kind}"
     home.mkdir()
     ensemble = SecureEnsemble(cleanup, kind, home)
     services = ServicePair(cleanup, ensemble, programs)
