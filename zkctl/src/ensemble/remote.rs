@@ -25,9 +25,10 @@ const ERROR_BYTES_MAX: u64 = 4 << 10;
 const OUTPUT_MARKER: &str = "zkctl-script-begins";
 /// The exit code of ssh when it cannot connect or log in.
 const SSH_FAILED: i32 = 255;
-/// Limits the wait for a failed host, and lets consecutive scripts share one login.
-const SSH_OPTIONS: &str =
-    "-o ConnectTimeout=20 -o ServerAliveInterval=20 -o ControlMaster=auto -o ControlPersist=15";
+/// Limits the wait for a failed host.
+const TIMEOUT_OPTIONS: &str = "-o ConnectTimeout=20 -o ServerAliveInterval=20";
+/// Lets consecutive scripts share one login.
+const SHARING_OPTIONS: &str = "-o ControlMaster=auto -o ControlPersist=15";
 
 /// The options that determine how zkctl reaches the servers' hosts.
 #[derive(Clone, Debug, clap::Args)]
@@ -52,10 +53,14 @@ impl SshArgs {
         // Any other remote shell may not accept additional options.
         if let Some(transport) = &mut host.transport
             && matches!(Vec::from_iter(transport.split(' '))[..], ["ssh"] | ["ssh", "-l", _])
-            && !has_own_control_path(name)
-            && let Some(dir) = self.socket_dir.get_or_init(create_socket_dir)
         {
-            *transport += &format!(" {SSH_OPTIONS} -o ControlPath={}/%C", dir.path().display());
+            *transport += &format!(" {TIMEOUT_OPTIONS}");
+            if !has_own_control_path(name)
+                && let Some(dir) = self.socket_dir.get_or_init(create_socket_dir)
+            {
+                *transport +=
+                    &format!(" {SHARING_OPTIONS} -o ControlPath={}/%C", dir.path().display());
+            }
         }
         Ok(host)
     }

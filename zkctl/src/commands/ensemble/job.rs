@@ -8,6 +8,7 @@ use super::args::JobArgs;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::ask_confirmation;
 use crate::ensemble::rollout::RolloutWait;
+use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
 
 /// A running `zkctl ensemble` command.
@@ -97,10 +98,11 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
 
     /// Fails unless the operator accepts a consequence of the job.
     pub fn confirm(&self, consequence: &str) -> Result<()> {
-        if self.args.yes
-            || self.args.dry_run
-            || ask_confirmation(&format!("Warning: {consequence}. Continue?"))?
-        {
+        if self.args.yes || self.args.dry_run {
+            print_notice(&format!("warning: {consequence}"));
+            return Ok(());
+        }
+        if ask_confirmation(&format!("Warning: {consequence}. Continue?"))? {
             return Ok(());
         }
         Err(CommandFailure::new(exit::UNCONFIRMED, format!("{consequence}; add --yes to confirm")))

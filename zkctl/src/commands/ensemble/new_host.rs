@@ -50,7 +50,7 @@ pub fn check(conf: &RemoteConfig, next: &PropertiesDocument) -> Result<()> {
         {
             return refuse(format!(
                 "{name}: its data cannot be read; if you added dataLogDir to an unused host, remove \
-                 that line, because this job sets it ({failure})"
+                 that line, and use the --log-dir option of ensemble create instead ({failure})"
             ));
         }
         if znodes? > 0 {

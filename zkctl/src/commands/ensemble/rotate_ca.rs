@@ -142,8 +142,14 @@ fn finish(
 
     for (member, installed) in installations {
         job.step(member.name(), "install the new certificate", |_| {
+            let subject = installed.subject()?;
+            let prepared = authority::read(&next.issue_unless_valid(&subject, issuer.days)?)?;
             // The member may have been given further names since the rotation started.
-            next.issue(&installed.subject()?, issuer.days, true)?;
+            if prepared.dns_names != installed.info.dns_names
+                || prepared.addresses != installed.info.addresses
+            {
+                next.issue(&subject, issuer.days, true)?;
+            }
             certificates::install(member, &installed, &next)
         })?;
     }
