@@ -32,6 +32,8 @@ pub struct UnappliedWrite {
     pub op: Op,
     /// The monotonic time at which the request arrived.
     pub arrived_ms: i64,
+    /// The space that the request takes in this server's write window.
+    pub bulk_cost: u32,
     /// The request's details for the audit log.
     pub audited: Option<Box<AuditedRequest>>,
     /// The error code to return instead of the logged code if the transaction is an error.
@@ -41,7 +43,15 @@ pub struct UnappliedWrite {
 impl UnappliedWrite {
     pub fn new(client: Option<ClientHandle>, header: RequestHeader, now: Now) -> UnappliedWrite {
         let RequestHeader { xid, op } = header;
-        UnappliedWrite { client, xid, op, arrived_ms: now.mono_ms, audited: None, refused: None }
+        UnappliedWrite {
+            client,
+            xid,
+            op,
+            arrived_ms: now.mono_ms,
+            bulk_cost: 0,
+            audited: None,
+            refused: None,
+        }
     }
 }
 

@@ -15,7 +15,6 @@
 //! - [`clients::INPUT_TOTAL_BYTES`] (256 MiB): a client is disconnected if its incomplete frame
 //!   takes the total input above this size.
 //! - [`clients::framing::OVERSIZED_BYTES_MAX`] (64 MiB): a larger frame closes the connection.
-//! - [`clients::REQUESTS_PER_TURN_MAX`] (1024): further requests wait for the next turn.
 //! - [`clients::io_thread::WINDOW_BYTES`] (64 KiB): a network thread reads no further ahead for one
 //!   client.
 //! - [`clients::io_thread::REPORTS_BYTES_MAX`] (1 MiB): a network thread stops reading until the

@@ -17,14 +17,12 @@ use crate::settings::ServerSettings;
 use crate::sys::clock;
 use crate::worker::WakeFn;
 
-/// The maximum number of clients served in one turn, so that peers and the disk are not starved.
-pub const CLIENTS_PER_TURN_MAX: usize = 128;
-/// The number of clients on network threads that count as one client toward the per-turn limit.
-pub const HANDED_OFF_PER_CLIENT: usize = 8;
+/// The server is busy while more than this many clients are ready.
+const BUSY_CLIENTS_MIN: usize = 128;
 /// The maximum number of connections accepted in one turn. Each new connection sends several
 /// requests, so a burst should wait in the kernel's backlog rather than delay existing clients.
 const ACCEPTS_PER_TURN_MAX: usize = 16;
-/// The lower accept limit that applies while more clients are ready than one turn can serve.
+/// The lower accept limit that applies while the server is busy.
 const ACCEPTS_WHEN_BUSY_MAX: usize = 8;
 
 /// The components that sit between the clients and the core.
@@ -106,7 +104,7 @@ impl ClientFrontend {
 
     /// Returns the maximum number of connections to accept in this turn.
     pub(super) fn accepts_max(&self) -> usize {
-        if self.table.ready_count() > CLIENTS_PER_TURN_MAX {
+        if self.table.ready_count() > BUSY_CLIENTS_MIN {
             ACCEPTS_WHEN_BUSY_MAX
         } else {
             ACCEPTS_PER_TURN_MAX

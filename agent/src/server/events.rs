@@ -2,21 +2,24 @@
 
 use zk_core::event::SaslStep;
 use zk_core::refusal::RefusalCause;
-use zk_core::replica::ConnStatus;
+use zk_core::replica::{ConnStatus, is_write};
+use zk_core::request::cost::{read_cost, write_cost};
 use zk_core::{ConnId, Event};
 use zk_secure::sasl::SaslServerStep;
 
-use super::clients::{CLIENTS_PER_TURN_MAX, HANDED_OFF_PER_CLIENT};
 use super::core::TimerWork;
 use super::effects::release_replaced_tree;
 use super::{LoopExit, RunningServer};
 use crate::disk::log::reader::LogReadResult;
 use crate::disk::{DiskServiceEvent, LogWriterEvent};
 use crate::log_events::SNAPSHOT_FAILED;
+use crate::net::clients::BATCHES_MAX;
 use crate::net::clients::batch::ReadBatch;
-use crate::net::clients::{BATCHES_MAX, REQUESTS_PER_TURN_MAX};
 use crate::net::{ClientInput, PeerEvent};
 
+/// The work after which a turn serves no further client, and a visit handles no further request. It
+/// corresponds to about 900 small reads, 200 small writes or 1 MiB of replies.
+const TURN_COST_MAX: usize = 1 << 20;
 /// When the effect buffer exceeds this size, it is drained in the middle of a client's batch.
 const EFFECT_BYTES_MAX: usize = 256 << 10;
 /// The total size of the requests whose znodes are prefetched together. With a much larger size,
@@ -167,42 +170,91 @@ impl RunningServer {
     }
 
     pub(super) fn serve_clients(&mut self) {
+        self.serve_ready_clients();
+        self.serve_waiting_writers();
+    }
+
+    fn serve_ready_clients(&mut self) {
         let mut ready = self.clients.table.ready_count();
         let mut batches = std::mem::take(&mut self.clients.batches);
         // After a stall, all clients must be read within a limited number of turns.
-        let mut budget = if self.core.is_after_stall() {
-            usize::MAX
-        } else {
-            CLIENTS_PER_TURN_MAX * HANDED_OFF_PER_CLIENT
-        };
+        let mut budget = if self.core.is_after_stall() { usize::MAX } else { TURN_COST_MAX };
 
         while ready > 0 && budget > 0 && self.may_serve() {
             // Read several clients first, so that the core can prefetch their znodes together.
             let mut bytes = 0;
-            while ready > 0 && batches.len() < BATCHES_MAX && bytes < PREFETCH_BYTES {
+            let mut expected_cost = 0;
+            while ready > 0
+                && batches.len() < BATCHES_MAX
+                && bytes < PREFETCH_BYTES
+                && expected_cost < budget
+            {
                 ready -= 1;
                 let Some(slot) = self.clients.table.pop_ready() else { break };
                 let Some(batch) = self.clients.table.receive(slot) else { continue };
                 bytes += batch.requests().map_or(0, <[u8]>::len);
+                expected_cost += batch.expected_cost;
                 batches.push((slot, batch));
             }
 
             self.core.replica.warm(batches.iter().filter_map(|(_, batch)| batch.requests()));
             for (slot, batch) in batches.drain(..) {
-                let cost = if batch.is_handed_off { 1 } else { HANDED_OFF_PER_CLIENT };
-                budget = budget.saturating_sub(cost);
-                self.serve_client(slot, batch);
+                budget = budget.saturating_sub(self.serve_client(slot, batch, false));
             }
         }
         self.clients.batches = batches;
     }
 
-    /// Handles a client's requests, up to its per-turn limit.
-    fn serve_client(&mut self, slot: u32, mut batch: ReadBatch) {
+    fn serve_waiting_writers(&mut self) {
+        let mut cost = 0;
+        while cost < TURN_COST_MAX && self.has_due_writer() {
+            if let Some(slot) = self.clients.table.pop_writer()
+                && let Some(batch) = self.clients.table.receive(slot)
+            {
+                self.core.replica.warm(batch.requests().into_iter());
+                cost += self.serve_client(slot, batch, true);
+            }
+        }
+    }
+
+    /// Returns whether a bulk write has to wait for the write window. `has_waited` is whether the
+    /// client has just come from the front of that queue.
+    #[inline]
+    fn must_wait_for_window(&self, batch: &ReadBatch, has_waited: bool) -> bool {
+        let is_full = self.core.replica.is_write_window_full();
+        if has_waited {
+            is_full && batch.frames() > 0
+        } else {
+            is_full || self.clients.table.has_waiting_writers()
+        }
+    }
+
+    /// Handles a client's requests, up to the limit for one visit, and returns their cost.
+    fn serve_client(&mut self, slot: u32, mut batch: ReadBatch, has_waited: bool) -> usize {
         let conn = ConnId(slot);
         let length_max = self.clients.table.limits().request_bytes_max;
         let mut effects_seen = 0;
-        while self.clients.table.is_served(slot) && batch.frames() < REQUESTS_PER_TURN_MAX {
+        while self.clients.table.is_served(slot) {
+            if let Some((op, bytes)) = batch.peek_request(length_max) {
+                if batch.cost >= TURN_COST_MAX && batch.frames() > 0 {
+                    break;
+                }
+                let cost = if is_write(op) { write_cost(op, bytes) } else { read_cost(op, bytes) };
+                if self.must_wait_for_window(&batch, has_waited)
+                    && self.core.replica.is_bulk_write(conn, op, bytes)
+                {
+                    // Assume that the client's other requests are similar.
+                    let visit_cost = (cost * (batch.unparsed_bytes() / bytes)).min(TURN_COST_MAX);
+                    self.clients.table.wait_for_window(
+                        slot,
+                        visit_cost.max(cost),
+                        self.now.mono_ms,
+                    );
+                    break;
+                }
+                batch.cost += cost;
+            }
+
             let is_first = batch.is_first();
             let mut request = None;
             let event = match batch.next(length_max) {
@@ -240,14 +292,17 @@ impl RunningServer {
                     break;
                 }
             };
+            let output_start = self.core.effects.bytes.len();
             self.core.step(self.now, event);
+            let output_end = self.core.effects.bytes.len();
 
-            let is_large = self.core.effects.bytes.len() > EFFECT_BYTES_MAX;
+            let is_large = output_end > EFFECT_BYTES_MAX;
             if let Some(frame) = request
                 && self.admin.meters.traffic.count(frame) | is_large
             {
                 self.admin.observe(conn, frame, &self.core.replica, &self.clients.table, self.now);
             }
+            batch.cost += output_end - output_start;
             if is_large {
                 self.carry_out();
                 effects_seen = 0;
@@ -259,7 +314,9 @@ impl RunningServer {
 
         self.carry_out();
         self.admin.meters.frames += batch.frames() as u64;
+        let cost = batch.cost;
         self.clients.table.finish(slot, batch);
+        cost
     }
 
     /// Reports closed connections to the core, and then frees their slots.

@@ -241,7 +241,7 @@ impl RunningServer {
     fn wait_ms(&self) -> i64 {
         let now_ms = self.now.mono_ms;
         let clients_ms = self.clients.deadline_ms(now_ms, self.may_serve());
-        if clients_ms <= now_ms || self.disk.snapshots.wanted_bytes() > 0 {
+        if clients_ms <= now_ms || self.has_due_writer() || self.disk.snapshots.wanted_bytes() > 0 {
             return 0;
         }
 
@@ -284,6 +284,11 @@ impl RunningServer {
             && self.peers.as_ref().is_none_or(|peers| peers.links.bytes_for_leader() < bytes_max)
             && !self.clients.table.is_budget_exhausted()
             && !self.lifecycle.is_stopping()
+    }
+
+    fn has_due_writer(&self) -> bool {
+        self.clients.table.has_due_writer(self.core.replica.is_write_window_full())
+            && self.may_serve()
     }
 
     fn peers_are_paused(&self) -> bool {

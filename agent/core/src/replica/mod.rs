@@ -19,11 +19,12 @@ mod prefetch;
 #[cfg(test)]
 mod tests;
 
-use zk_wire::Zxid;
+use zk_wire::{Op, Zxid};
 
 use crate::config::Config;
 use crate::effect::Effects;
 use crate::event::Event;
+use crate::ids::ConnId;
 use crate::load::LoadedState;
 use crate::metrics::CoreMetrics;
 use crate::time::Now;
@@ -234,6 +235,22 @@ impl Replica {
 
     fn has_requests_in_progress(&self) -> bool {
         self.clients.are_served() && !(self.pipeline.pending().is_empty() && self.is_idle())
+    }
+
+    /// Returns whether the shell should leave bulk writes unread until earlier writes are answered.
+    ///
+    /// This is never the case without a leader or disk space, when requests are held or refused.
+    #[inline]
+    pub fn is_write_window_full(&self) -> bool {
+        self.clients.is_write_window_full()
+            && self.has_requests_in_progress()
+            && self.pipeline.has_disk_space()
+    }
+
+    /// Returns whether the connection's next request is a large or pipelined write.
+    #[inline]
+    pub fn is_bulk_write(&self, conn: ConnId, op: Op, bytes: usize) -> bool {
+        is_write(op) && self.clients.is_bulk_write(conn, op, bytes)
     }
 
     /// Releases unused memory after a peak in connections or writes. Clients notice no difference.

@@ -1,5 +1,6 @@
 //! Validates writes, turns them into transactions, and answers reads.
 
+pub mod cost;
 pub mod outstanding;
 pub mod prepare;
 pub mod generated_multi;

@@ -1,6 +1,16 @@
 //! Iterates over the frames that one read from a client has returned.
 
+use zk_wire::Op;
+use zk_wire::frame::{FrameStatus, peek};
+use zk_wire::header::RequestHeader;
+use zk_wire::jute::Reader;
+
 use crate::net::clients::framing::{ClientInput, FrameDecoder};
+
+/// The cost of a batch's system calls, in the units of [`zk_core::request::cost`].
+pub const VISIT_COST: usize = 8 << 10;
+/// The cost of a batch whose system calls a network thread makes.
+pub const HANDED_OFF_VISIT_COST: usize = 1 << 10;
 
 /// The bytes from one read of a connection, and the current parsing position.
 #[derive(Debug)]
@@ -17,8 +27,10 @@ pub struct ReadBatch {
     pub(super) missing: usize,
     /// Whether the stream ends after these bytes.
     pub ended: bool,
-    /// Whether a network thread read these bytes and will send the replies.
-    pub is_handed_off: bool,
+    /// The cost of reading the bytes and handling the requests so far.
+    pub cost: usize,
+    /// The cost of the connection's recent batches.
+    pub expected_cost: usize,
 }
 
 impl ReadBatch {
@@ -26,6 +38,20 @@ impl ReadBatch {
     #[inline]
     pub fn requests(&self) -> Option<&[u8]> {
         self.framing.is_at_frame().then(|| &self.bytes[self.position..self.end])
+    }
+
+    /// Returns the operation and size of the next request if it is complete, without consuming it.
+    #[inline]
+    pub fn peek_request(&self, length_max: usize) -> Option<(Op, usize)> {
+        let bytes = self.requests()?;
+        let FrameStatus::Frame { length } = peek(bytes, length_max) else { return None };
+        let header = RequestHeader::decode(&mut Reader::new(&bytes[4..4 + length])).ok()?;
+        Some((header.op, length))
+    }
+
+    /// Returns the number of bytes that have not been parsed yet.
+    pub fn unparsed_bytes(&self) -> usize {
+        self.end - self.position
     }
 
     /// Parses the next item. A frame longer than `length_max` is treated as oversized.

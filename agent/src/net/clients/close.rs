@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use zk_core::refusal::RefusalCause;
 
 use super::ClientTable;
+use crate::net::clients::batch::VISIT_COST;
 use crate::net::clients::conn::{ClientConnection, SocketOwner};
 use crate::net::clients::io_thread::IoThreadCommand;
 use crate::net::clients::pause::ReadPauseReason;
@@ -18,7 +19,9 @@ impl ClientTable {
     /// the number `accepted` in this turn, so that connections are closed as fast as they arrive.
     pub fn schedule_hangups(&mut self, accepted: usize) {
         let count = self.hung_up.len().min(HANGUPS_PER_TURN + accepted);
-        self.ready.extend(self.hung_up.drain(..count));
+        for client in self.hung_up.drain(..count) {
+            self.ready.push(client, VISIT_COST);
+        }
     }
 
     /// Closes a connection after its output has been sent, or after a timeout if the client does

@@ -9,6 +9,7 @@ use std::os::fd::{AsRawFd, RawFd};
 
 use mio::net::TcpStream;
 
+use crate::net::clients::batch::VISIT_COST;
 use crate::net::clients::counters::ByteCounts;
 use crate::net::clients::framing::FrameDecoder;
 use crate::net::clients::io_thread::SENT_BYTES_MIN;
@@ -163,6 +164,8 @@ pub struct ClientConnection {
     /// The socket's readiness. A handed-off socket is marked readable only after end of stream.
     pub io: SocketReadiness,
     pub pause: ReadPauseReasons,
+    /// The cost of the client's recent batches, which determines its place in the ready queue.
+    pub expected_cost: u32,
     pub flush: FlushState,
     pub liveness: LivenessState,
     /// The monotonic time by which a closing connection must have sent its remaining output.
@@ -205,6 +208,7 @@ impl ClientConnection {
             large_bytes: 0,
             io: SocketReadiness::default(),
             pause: ReadPauseReasons::default(),
+            expected_cost: VISIT_COST as u32,
             flush: FlushState::default(),
             liveness: LivenessState::default(),
             flush_until_ms: i64::MIN,

@@ -1,8 +1,8 @@
 //! Keeps sessions alive while the server is not reading their pings.
 //!
 //! The server stops reading from a client if the core pauses it, if it has too much queued output,
-//! or if it repeats an oversized request. The core then sees none of its pings, so the event loop
-//! reports on the client's behalf that it is alive.
+//! if it waits for the write window, or if it repeats an oversized request. The core then sees none
+//! of its pings, so the event loop reports on the client's behalf that it is alive.
 //!
 //! A client with too much output counts as alive only if it reads some output or sends more data.
 //! It is disconnected if its output exceeds the hard limit and it has stopped reading.
@@ -74,6 +74,7 @@ impl ClientTable {
         }
 
         monitor.next_check_ms = now_ms + CHECK_INTERVAL_MS;
+        self.writers.find_overdue(now_ms);
         let mut alive = self.check_monitored();
         if let Some(since_ms) = self.liveness.reading_stopped_ms {
             let is_unknown = now_ms - since_ms >= UNKNOWN_AFTER_MS;

@@ -16,6 +16,8 @@ pub mod counters;
 pub mod conn;
 mod hostname_verification;
 mod threads;
+mod fair_queue;
+mod schedule;
 mod handshake_queue;
 mod handshake;
 mod liveness;
@@ -31,7 +33,7 @@ use zk_core::refusal::RefusalCause;
 use mio::event::Event;
 use mio::{Interest, Registry, Token};
 
-use crate::net::clients::batch::ReadBatch;
+use crate::net::clients::batch::{HANDED_OFF_VISIT_COST, ReadBatch, VISIT_COST};
 use crate::net::clients::conn::{ClientConnection, HandshakeStage, READ_DIRECT_BYTES, SocketOwner};
 use crate::net::clients::io_thread::ClientSlotId;
 use crate::net::clients::pause::ReadPauseReason;
@@ -51,8 +53,6 @@ pub use threads::NetworkThreads;
 pub const OUTPUT_TOTAL_BYTES: usize = 1 << 30;
 /// The limit on the total size of incomplete frames. A client that exceeds it is disconnected.
 pub const INPUT_TOTAL_BYTES: usize = 256 << 20;
-/// The maximum number of requests from one client that are handled in one turn.
-pub const REQUESTS_PER_TURN_MAX: usize = 1024;
 /// The maximum number of clients that are read before their requests are handled.
 pub const BATCHES_MAX: usize = 16;
 /// The size of each shared read buffer.
@@ -72,7 +72,8 @@ pub struct ClientTable {
     open_count: usize,
     generation: u32,
     per_ip: HashMap<IpAddr, u32>,
-    ready: VecDeque<ClientSlotId>,
+    ready: fair_queue::FairQueue<ClientSlotId>,
+    writers: schedule::WaitingWriters,
     /// Clients that have hung up and are waiting to be moved to `ready`.
     hung_up: VecDeque<ClientSlotId>,
     /// Clients that are waiting for a queued reply. They are flushed first.
@@ -118,7 +119,8 @@ impl ClientTable {
             open_count: 0,
             generation: 0,
             per_ip: HashMap::new(),
-            ready: VecDeque::new(),
+            ready: fair_queue::FairQueue::default(),
+            writers: schedule::WaitingWriters::default(),
             hung_up: VecDeque::new(),
             dirty: Vec::new(),
             deferred: VecDeque::new(),
@@ -279,34 +281,6 @@ impl ClientTable {
         }
     }
 
-    fn schedule_read(&mut self, slot: u32) {
-        let Some(conn) = self.get_mut(slot) else { return };
-        if conn.has_work() && conn.io.enter_ready() {
-            let generation = conn.generation;
-            self.ready.push_back((slot, generation));
-        }
-    }
-
-    /// Returns the number of clients waiting to be served. All clients that have hung up count as
-    /// one.
-    pub fn ready_count(&self) -> usize {
-        self.ready.len() + usize::from(!self.hung_up.is_empty())
-    }
-
-    /// Takes the next client to serve from the ready queue.
-    pub fn pop_ready(&mut self) -> Option<u32> {
-        loop {
-            let client = self.ready.pop_front()?;
-            if let Some(threads) = &mut self.threads {
-                threads.unserved = threads.unserved.saturating_sub(1);
-            }
-            if let Some(conn) = threads::find_connection(&mut self.slots, client) {
-                conn.io.in_ready = false;
-                return Some(client.0);
-            }
-        }
-    }
-
     /// Performs one read from a client. Returns `None` if it is disconnected, paused or has no
     /// input.
     pub fn receive(&mut self, slot: u32) -> Option<ReadBatch> {
@@ -354,7 +328,8 @@ impl ClientTable {
         }
 
         let framing = conn.framing;
-        let is_handed_off = conn.owner.is_handed_off();
+        let visit_cost =
+            if conn.owner.is_handed_off() { HANDED_OFF_VISIT_COST } else { VISIT_COST };
         conn.bytes.received += (end - start) as u64;
         self.counters.bytes_received += (end - start) as u64;
         Some(ReadBatch {
@@ -366,18 +341,22 @@ impl ClientTable {
             frames: 0,
             missing: 0,
             ended,
-            is_handed_off,
+            cost: visit_cost + (end - start),
+            expected_cost: conn.expected_cost as usize,
         })
     }
 
     /// Finishes a batch, and stores its unprocessed bytes in the connection for the next turn.
     pub fn finish(&mut self, slot: u32, mut batch: ReadBatch) {
-        let unprocessed = batch.end - batch.position;
+        let unprocessed = batch.unparsed_bytes();
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else {
             self.recycle_batch(batch);
             return;
         };
         conn.framing = batch.framing;
+        // The average recognizes a client that alternates between cheap and expensive requests.
+        let average_cost = (batch.expected_cost + 3 * batch.cost) / 4;
+        conn.expected_cost = u32::try_from(average_cost).unwrap_or(u32::MAX);
         conn.frames_received += batch.frames as u64;
         self.counters.packets_received += batch.frames as u64;
         if batch.frames > 0 {

@@ -15,6 +15,8 @@ pub enum ReadPauseReason {
     Oversized = 4,
     /// The connection will be closed as soon as its output has been sent.
     Closing = 8,
+    /// The client's next request is waiting for space in the write window.
+    WriteWindow = 16,
 }
 
 /// The set of reasons that apply to one client. Its requests are read only if the set is empty.

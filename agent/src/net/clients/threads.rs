@@ -275,12 +275,15 @@ impl ClientTable {
         }
     }
 
-    /// Processes the threads' reports, but only after the clients from the previous reports have
-    /// been served. This leaves input in the kernel until the event loop can handle it.
+    /// Processes the threads' reports.
+    ///
+    /// If a lot of input is buffered already, the clients from the previous reports are served
+    /// first. This leaves input in the kernel until the event loop can handle it.
     pub fn take_reports(&mut self) {
-        let Some(threads) = self.threads.as_mut().filter(|threads| threads.unserved == 0) else {
+        let Some(threads) = &mut self.threads else { return };
+        if threads.unserved > 0 && self.input_bytes > self.input_total_max / 8 {
             return;
-        };
+        }
 
         let mut reports = std::mem::take(&mut threads.reports);
         let count = threads.threads.len();

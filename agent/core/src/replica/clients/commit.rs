@@ -45,6 +45,7 @@ impl ClientManager {
             body.clear();
             let code = server.pipeline.apply(server.cx, role, &txn, &request, self, &mut body);
             record_metrics(server.cx, role, &txn, &request);
+            self.write_window.on_applied(txn.header.op, bytes.len());
 
             match txn.body {
                 TxnBody::CreateSession(_)
@@ -82,6 +83,7 @@ impl ClientManager {
         }
 
         server.pipeline.end_batch(batch);
+        self.write_window.adjust();
         self.scratch = body;
         for (client, slot) in created {
             self.on_session_created(server, client, slot);
@@ -180,6 +182,7 @@ impl ClientManager {
         code: Code,
         body: &[u8],
     ) {
+        self.write_window.on_answered(request, cx.now.mono_ms);
         let conn = request.client.and_then(|client| self.conns.find_client(client));
         let Some(conn) = conn.filter(|conn| conn.phase == ConnPhase::Open) else { return };
         let id = conn.client.conn;

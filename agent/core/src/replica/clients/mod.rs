@@ -9,6 +9,7 @@
 mod table;
 mod upstream;
 mod pause;
+mod write_window;
 pub mod forwarded;
 mod connect;
 mod auth;
@@ -29,7 +30,7 @@ mod handover;
 use std::collections::VecDeque;
 use std::net::IpAddr;
 
-use zk_wire::Zxid;
+use zk_wire::{Op, Zxid};
 
 use super::context::StepContext;
 use super::pipeline::CommitPipeline;
@@ -85,6 +86,7 @@ pub struct ClientManager {
     /// The requests that are waiting in the throttle. The queue is empty whenever no transaction is
     /// pending.
     throttled: throttle::ThrottleQueue,
+    write_window: write_window::WriteWindow,
     /// Confirmed syncs and handshakes of reconnecting clients. Each is answered once its zxid has
     /// been applied.
     confirmed_syncs: VecDeque<(Zxid, ClientHandle)>,
@@ -110,6 +112,7 @@ impl ClientManager {
             watches: WatchTable::new(config.seed.rotate_left(32)),
             locals: LocalSessionTable::new(config.tick_ms, now),
             throttled: throttle::ThrottleQueue::default(),
+            write_window: write_window::WriteWindow::new(),
             confirmed_syncs: VecDeque::new(),
             cache: ChildrenCache::default(),
             listings: VecDeque::new(),
@@ -147,6 +150,7 @@ impl ClientManager {
     fn begin_serving(&mut self, cx: &mut StepContext) {
         assert!(self.is_off(), "the server is already serving clients");
         self.service = ServiceMode::Full;
+        self.write_window = write_window::WriteWindow::new();
         cx.push(Effect::SetServing { on: true });
     }
 
@@ -289,6 +293,15 @@ impl ClientManager {
         if std::mem::take(&mut conn.throttled) > 0 {
             self.throttled.drop_conn(id);
         }
+    }
+
+    #[inline]
+    pub fn is_write_window_full(&self) -> bool {
+        self.write_window.is_full()
+    }
+
+    pub fn is_bulk_write(&self, id: ConnId, op: Op, bytes: usize) -> bool {
+        self.conns.get(id).is_some_and(|conn| write_window::bulk_cost(conn, op, bytes) > 0)
     }
 
     pub fn count(&self) -> usize {

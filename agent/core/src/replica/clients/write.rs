@@ -6,9 +6,9 @@ use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::request::{CreateRequest, PathVersionRequest, SetAclRequest, SetDataRequest};
 use zk_wire::{Code, Op, Writer};
 
-use super::ClientManager;
 use super::request::RequestFrame;
 use super::upstream::{ClientEventContext, UpstreamRole};
+use super::{ClientManager, write_window};
 use crate::audit::AuditedRequest;
 use crate::conn::{ClientConn, QueuedRequest};
 use crate::ids::ConnId;
@@ -46,6 +46,8 @@ impl ClientManager {
         let conn = &self.conns[id];
         let ClientConn { session, ref ids, .. } = *conn;
         let mut request = unapplied_write(server.cx, conn, &frame);
+        let bulk_cost = write_window::bulk_cost(conn, op, frame.bytes.len());
+        request.bulk_cost = bulk_cost;
 
         let rejected = if !server.upstream.txn_role().forwards() {
             let write = WriteRequest { request, session, ids, ephemeral_error };
@@ -63,6 +65,7 @@ impl ClientManager {
         };
 
         let Some((request, code)) = rejected else {
+            self.write_window.on_submitted(bulk_cost, server.cx.now.mono_ms);
             self.conns[id].waiting.push_back(QueuedRequest::Write);
             return;
         };

@@ -1,0 +1,93 @@
+//! A queue in which cheap work overtakes expensive work, but only for a limited time.
+//!
+//! The queue's clock advances by the cost of each item that is taken. A new item is due when every
+//! waiting item could have received twice its cost. Items with the same cost are thus served in
+//! turn, and an item that costs less than half as much as the others goes to the front.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+/// The maximum total cost of the later items that overtake an item.
+const OVERTAKING_COST_MAX: u64 = 128 << 20;
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct QueuedItem<T> {
+    due: u64,
+    cost: usize,
+    item: T,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct FairQueue<T: Ord> {
+    items: BinaryHeap<Reverse<QueuedItem<T>>>,
+    clock: u64,
+}
+
+impl<T: Ord> FairQueue<T> {
+    pub fn len(&self) -> usize {
+        self.items.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.items.is_empty()
+    }
+
+    /// Adds an item with its expected cost, which must not be 0.
+    #[inline]
+    pub fn push(&mut self, item: T, cost: usize) {
+        let delay = 2 * (self.items.len() as u64 + 1) * cost as u64;
+        let due = self.clock + delay.min(OVERTAKING_COST_MAX);
+        self.items.push(Reverse(QueuedItem { due, cost, item }));
+    }
+
+    #[inline]
+    pub fn pop(&mut self) -> Option<T> {
+        let Reverse(QueuedItem { cost, item, .. }) = self.items.pop()?;
+        self.clock += (cost as u64).min(OVERTAKING_COST_MAX);
+        if self.items.is_empty() {
+            self.clock = 0;
+        }
+        Some(item)
+    }
+
+    pub fn retain(&mut self, mut keep: impl FnMut(&T) -> bool) {
+        self.items.retain(|Reverse(queued)| keep(&queued.item));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cheap_item_overtakes_a_standing_queue() {
+        let mut queue = FairQueue::default();
+        for flooder in 1..=50 {
+            queue.push(flooder, 100_000);
+        }
+        for step in 0..1000 {
+            let flooder = queue.pop().unwrap();
+            queue.push(flooder, 100_000);
+            if step > 50 {
+                queue.push(0, 10_000);
+                assert_eq!(queue.pop(), Some(0), "step {step}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_expensive_item_is_overtaken_only_up_to_the_limit() {
+        let cheap = 10_000;
+        let mut queue = FairQueue::default();
+        for _ in 0..1000 {
+            queue.push("cheap", cheap);
+        }
+        queue.push("expensive", u32::MAX as usize);
+        let mut served = 0;
+        while queue.pop() == Some("cheap") {
+            served += 1;
+            assert!(served <= 1000 + OVERTAKING_COST_MAX as usize / cheap);
+            queue.push("cheap", cheap);
+        }
+    }
+}

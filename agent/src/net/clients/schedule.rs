@@ -1,0 +1,106 @@
+//! Decides which client the event loop serves next.
+//!
+//! A *visit* handles the requests from one read of a connection. Clients whose recent visits were
+//! cheap go first. A client whose next request has to wait for the core's write window is paused
+//! and joins a second queue, so the rest of its backlog stays in its socket.
+
+use std::collections::VecDeque;
+
+use super::ClientTable;
+use super::fair_queue::FairQueue;
+use super::io_thread::ClientSlotId;
+use super::pause::ReadPauseReason;
+use super::threads::find_connection;
+
+/// A client that has waited this long may write even though the window is full. It must get a reply
+/// before its library abandons the connection.
+const WINDOW_WAIT_MS_MAX: i64 = 1000;
+
+/// The clients that are waiting for space in the write window.
+#[derive(Debug, Default)]
+pub(super) struct WaitingWriters {
+    /// The clients, each with the time at which it began to wait.
+    queue: FairQueue<(i64, ClientSlotId)>,
+    overdue: VecDeque<ClientSlotId>,
+}
+
+impl WaitingWriters {
+    pub fn find_overdue(&mut self, now_ms: i64) {
+        self.queue.retain(|&(since_ms, client)| {
+            let is_overdue = now_ms - since_ms >= WINDOW_WAIT_MS_MAX;
+            if is_overdue {
+                self.overdue.push_back(client);
+            }
+            !is_overdue
+        });
+    }
+}
+
+impl ClientTable {
+    pub(super) fn schedule_read(&mut self, slot: u32) {
+        let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
+        if conn.has_work() && conn.io.enter_ready() {
+            self.ready.push((slot, conn.generation), conn.expected_cost as usize);
+        }
+    }
+
+    /// Returns the number of clients waiting to be served. All clients that have hung up count as
+    /// one.
+    pub fn ready_count(&self) -> usize {
+        self.ready.len() + usize::from(!self.hung_up.is_empty())
+    }
+
+    /// Takes the next client to serve from the ready queue.
+    pub fn pop_ready(&mut self) -> Option<u32> {
+        loop {
+            let client = self.ready.pop()?;
+            if let Some(threads) = &mut self.threads {
+                threads.unserved = threads.unserved.saturating_sub(1);
+            }
+            if let Some(conn) = find_connection(&mut self.slots, client) {
+                conn.io.in_ready = false;
+                return Some(client.0);
+            }
+        }
+    }
+
+    /// Pauses a client until [`ClientTable::pop_writer`] returns it. `cost` is the expected cost of
+    /// the writes that it has sent.
+    pub fn wait_for_window(&mut self, slot: u32, cost: usize, now_ms: i64) {
+        let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
+        conn.pause.insert(ReadPauseReason::WriteWindow);
+        // The request has been received, so it must not keep other large requests out.
+        self.large_bytes -= std::mem::take(&mut conn.large_bytes);
+        self.writers.queue.push((now_ms, (slot, conn.generation)), cost);
+        self.monitor_liveness(slot);
+    }
+
+    #[inline]
+    pub fn has_waiting_writers(&self) -> bool {
+        !self.writers.queue.is_empty()
+    }
+
+    /// Returns whether a client that is waiting for the write window may continue.
+    ///
+    /// The window is ignored when memory for input runs low, because clients would otherwise be
+    /// disconnected for requests that the server has chosen not to handle.
+    pub fn has_due_writer(&self, is_window_full: bool) -> bool {
+        !self.writers.overdue.is_empty()
+            || self.has_waiting_writers() && (!is_window_full || self.is_input_memory_low())
+    }
+
+    /// Resumes the next client that is waiting for the write window, unless it has disconnected.
+    /// The caller must serve it immediately.
+    pub fn pop_writer(&mut self) -> Option<u32> {
+        let client = match self.writers.overdue.pop_front() {
+            Some(client) => client,
+            None => self.writers.queue.pop()?.1,
+        };
+        find_connection(&mut self.slots, client)?.pause.remove(ReadPauseReason::WriteWindow);
+        Some(client.0)
+    }
+
+    fn is_input_memory_low(&self) -> bool {
+        self.input_bytes > self.input_total_max / 2
+    }
+}
