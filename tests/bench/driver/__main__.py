@@ -15,6 +15,7 @@ from .burst import burst
 from .cloud import cloud
 from .disk import disk
 from .history import history
+from .neighbors import neighbors
 from .samples import Sample, read_samples
 from .servers import Servers
 from .settings import Config, Settings, parse
@@ -28,7 +29,7 @@ ENDINGS = signal.SIGINT, signal.SIGTERM, signal.SIGHUP
 SUITE_BY_NAME = {
     suite.__name__: suite for suite in (matrix, disk, memory, burst, slowdisk, snapshots, sessions, library, history)
 }
-JOBS_BY_NAME = {suite.__name__: suite for suite in (cloud, jobs.jobs, jobs.tls, jobs.kafka)}
+JOBS_BY_NAME = {suite.__name__: suite for suite in (cloud, jobs.jobs, jobs.tls, jobs.kafka, neighbors)}
 Plan = list[tuple[str, Config]]
 
 
@@ -61,7 +62,10 @@ def install(settings: Settings, plan: Plan) -> None:
         require(host.AGENT, "run cargo xtask release, or set ZK_AGENT_BIN")
     if settings.previous:
         require(settings.previous, "give --previous the path of a zk-agent binary")
-    if "cloud" in settings.suites:
+    if "neighbors" in settings.suites and "tls" in settings.setups:
+        require(Path("/usr/include/openssl/ssl.h"), "install Debian's libssl-dev")
+        programs.append("tls")
+    if {"cloud", "neighbors"} & set(settings.suites):
         delays.check_requirements()
         programs.append("delays")
     if "zk38" in servers:
@@ -71,7 +75,7 @@ def install(settings: Settings, plan: Plan) -> None:
         require(host.DROPIN / "libzookeeper_mt.so.2", "run cargo xtask dropin, or set DROPIN")
         require(Path("/usr/include/zookeeper/zookeeper.h"), "install Debian's libzookeeper-mt-dev")
         programs.append("zkload")
-    if JOBS_BY_NAME.keys() & settings.suites:
+    if (JOBS_BY_NAME.keys() & settings.suites) - {"neighbors"}:
         jobs.build()
     if "zk39" in servers or "kafka" in settings.suites:
         environment, part = (

@@ -33,7 +33,8 @@ NAMESPACE_FLAGS = {"mnt": 0x20000, "net": 0x40000000}
 class DelayedDevices:
     """Keeps the driver in new network and mount namespaces until the stack is closed."""
 
-    def __init__(self, stack: contextlib.ExitStack) -> None:
+    def __init__(self, stack: contextlib.ExitStack, round_trip_us: int = ROUND_TRIP_US, write_us: int = WRITE_US) -> None:
+        self._write_us = write_us
         self.processes: list[subprocess.Popen[bytes]] = []
         self._stack = stack
         self._ports = iter(DELAYED_PORTS)
@@ -42,7 +43,7 @@ class DelayedDevices:
         self._outer_mounts = self._enter_namespace("mnt")
         run("mount", "--make-rslave", "/")
         self._enter_namespace("net")
-        self._create_network()
+        self._create_network(round_trip_us)
 
     def take_ports(self, count: int) -> list[int]:
         """Returns unused ports whose traffic is delayed in both directions."""
@@ -60,7 +61,7 @@ class DelayedDevices:
                 image_mount.callback(run, "umount", "--lazy", "--no-canonicalize", image)
                 # The process must outlive the driver to serve the unmount, and must not keep the namespace alive.
                 outside = ["nsenter", f"--mount={self._outer_mounts}", "taskset", "-c", host.GENERATOR_CORE[0]]
-                command = [*outside, host.BIN / "delaydisk", WRITE_US, IOPS, MEGABYTES_PER_S]
+                command = [*outside, host.BIN / "delaydisk", self._write_us, IOPS, MEGABYTES_PER_S]
                 process = self._start(list(map(str, command)), fuse.fileno())
                 self._stack.callback(process.wait, zk.DEADLINE_S)
             run("mkfs.ext4", "-q", "-E", "nodiscard,lazy_itable_init=1,lazy_journal_init=1", image)
@@ -99,8 +100,8 @@ class DelayedDevices:
         self._stack.callback(call_libc, "setns", outer, NAMESPACE_FLAGS[kind])
         return f"/proc/{os.getpid()}/fd/{outer}"
 
-    def _create_network(self) -> None:
-        process = self._start(host.on_cores(host.GENERATOR_CORE, host.BIN / "delaynet", INTERFACE, ROUND_TRIP_US // 2))
+    def _create_network(self, round_trip_us: int) -> None:
+        process = self._start(host.on_cores(host.GENERATOR_CORE, host.BIN / "delaynet", INTERFACE, round_trip_us // 2))
         self._stack.callback(process.wait)
         self._stack.callback(process.kill)
         for interface in "all", INTERFACE:
@@ -135,7 +136,7 @@ class DelayedDevices:
 def check_requirements() -> None:
     for device in "/dev/net/tun", "/dev/fuse", "/dev/loop-control":
         if os.geteuid() != 0 or not os.path.exists(device):
-            raise host.BenchError(f"--suites cloud needs root and {device}; --suites jobs runs without delays")
+            raise host.BenchError(f"the delayed devices need root and {device}; --suites jobs runs without delays")
 
 
 def unmount(directory: Path) -> None:

@@ -27,6 +27,7 @@ SYSTEMS_BY_SUITE = {
     "jobs": SYSTEMS,
     "tls": "ours zk39 etcd",
     "kafka": "ours zk39",
+    "neighbors": "ours zk39",
     "burst": "ours zk39",
     "slowdisk": "ours zk39",
 }
@@ -130,7 +131,7 @@ def new_home(stack: contextlib.ExitStack) -> Path:
 
 
 def start(
-    stack: contextlib.ExitStack, config: Config, certificates: Path | None = None, devices: DelayedDevices | None = None
+    stack: contextlib.ExitStack, config: Config, certificates: Path | None = None, devices: DelayedDevices | None = None, setting: str = ""
 ) -> Servers:
     kind = Etcd if config.server == "etcd" else Servers
     servers = kind(config, new_home(stack), certificates, devices.take_ports if devices else zk.free_ports)
@@ -138,7 +139,7 @@ def start(
         for number in range(1, config.size + 1):
             devices.mount_disk(servers.data_directory(number))
     stack.callback(servers.close)
-    servers.start()
+    servers.start(setting)
     return servers
 
 

@@ -4,13 +4,16 @@ import argparse
 import contextlib
 import re
 import sys
+from collections.abc import Collection
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from . import host
+from .floods import FLOODS, SETUPS
 from .workloads import ALL_WORKLOADS
 
-SUITES = "cloud jobs tls kafka matrix disk memory burst slowdisk snapshots sessions library history"
+SUITES = "cloud jobs tls kafka neighbors matrix disk memory burst slowdisk snapshots sessions library history"
 SYSTEMS = "ours zk39 etcd nullsync"
 MODES = "get exists children wide set mixed multi create createseq eph churn fanout watchmany sessions"
 CONFIGS = "ours-1-pin zk39-1-pin null-1-pin"
@@ -62,6 +65,8 @@ class Settings:
     cloud_seconds: float
     systems: list[str]
     workloads: list[str]
+    floods: list[str]
+    setups: list[str]
     previous: Path | None
     configs: list[Config]
     rows: list[Row]
@@ -144,14 +149,14 @@ def parse_systems(text: str) -> list[str]:
     return text.split() or SYSTEMS.split()
 
 
-def parse_workloads(text: str) -> list[str]:
-    workloads = []
+def parse_names(names: Collection[str], text: str) -> list[str]:
+    selected = []
     for part in text.split("|"):
-        matching = [name for name in ALL_WORKLOADS if part.strip() in name]
+        matching = [name for name in names if part.strip() in name]
         if not matching:
-            raise argparse.ArgumentTypeError(f"{part!r}: give a part of a name in '{'|'.join(ALL_WORKLOADS)}'")
-        workloads += matching
-    return workloads
+            raise argparse.ArgumentTypeError(f"{part!r}: give a part of a name in '{'|'.join(names)}'")
+        selected += matching
+    return selected
 
 
 def parse() -> Settings:
@@ -162,11 +167,13 @@ def parse() -> Settings:
     )
     add = parser.add_argument
     add("--rounds", type=parse_rounds, default=1, help="rounds of all configurations, interleaved")
-    add("--job-rounds", type=parse_rounds, default=5, help="the same for cloud, jobs, tls and kafka")
-    add("--seconds", type=parse_seconds, default=2, help="seconds of each row of jobs, tls, matrix and library")
+    add("--job-rounds", type=parse_rounds, default=5, help="the same for cloud, jobs, tls, kafka and neighbors")
+    add("--seconds", type=parse_seconds, default=2, help="seconds of each row, except in cloud")
     add("--cloud-seconds", type=parse_seconds, default=1, help="the same for cloud")
-    add("--systems", type=parse_systems, default=SYSTEMS, help="servers of cloud, jobs, tls, kafka, burst, slowdisk")
-    add("--workloads", type=parse_workloads, default="", help="workloads of cloud, jobs and tls, as in 'single|500 KB'")
+    add("--systems", type=parse_systems, default=SYSTEMS, help="servers of the suites with ensembles")
+    add("--workloads", type=partial(parse_names, ALL_WORKLOADS), default="", help="workloads of cloud, jobs and tls, as in 'single|500 KB'")
+    add("--floods", type=partial(parse_names, FLOODS), default="", help="floods of neighbors, as in 'small|multis'")
+    add("--setups", type=partial(parse_names, SETUPS), default="cloud", help=f"some of '{'|'.join(SETUPS)}'")
     add("--previous", type=Path, metavar="BINARY", help="a second zk-agent to measure in the same run")
     add("--configs", type=parse_configs, default=CONFIGS, help="servers of the other suites; '' means all")
     add("--rows", type=parse_rows, default=ROWS, help="workloads of the matrix; '' means all")
@@ -178,11 +185,11 @@ def parse() -> Settings:
     add("--check", action="store_true", help="only check the options")
     settings = Settings(**vars(parser.parse_args()))
     given = {word.partition("=")[0] for word in sys.argv}
-    for option, suites in ("--systems", "cloud jobs tls kafka burst slowdisk"), ("--workloads", "cloud jobs tls"):
+    for option, suites in (("--systems", "cloud jobs tls kafka neighbors burst slowdisk"), ("--workloads", "cloud jobs tls"), ("--floods", "neighbors"), ("--setups", "neighbors")):
         if option in given and set(settings.suites).isdisjoint(suites.split()):
             parser.error(f"{option} has no effect; add some of '{suites}' to --suites")
     unused = {"--rounds", "--configs", "--rows"} & given
-    if unused and set(settings.suites) <= {"cloud", "jobs", "tls", "kafka"}:
+    if unused and set(settings.suites) <= {"cloud", "jobs", "tls", "kafka", "neighbors"}:
         reason = "these suites use --systems, --workloads and --job-rounds"
         print(f"bench: ignoring {', '.join(sorted(unused))}: {reason}", file=sys.stderr)
     return settings

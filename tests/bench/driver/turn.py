@@ -15,6 +15,10 @@ PAUSE_S_MAX = 5
 Figures = dict[str, float]
 
 
+def parse_figures(output: str) -> Figures:
+    return {name: float(value) for name, value in (pair.split("=") for pair in output.split())}
+
+
 @dataclass
 class Results:
     raw: TextIO
@@ -49,7 +53,7 @@ class Turn:
         if done.returncode:
             raise host.BenchError(f"{row}: {done.stderr.strip()} (status {done.returncode})")
         print("#", self.servers.config, program, *load.split(), *done.stdout.split(), file=self.results.raw)
-        return {name: float(value) for name, value in (pair.split("=") for pair in done.stdout.split())}
+        return parse_figures(done.stdout)
 
     def record(self, table: str, row: object, value: float, other_cores: float = 0, column: str = "") -> None:
         self.results.add(self.round, Sample(table, str(row), column or str(self.servers.config), value, other_cores))

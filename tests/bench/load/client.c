@@ -10,7 +10,7 @@
 #include "options.h"
 
 enum { EVENTS_MAX = 1024, CONNECTING_MAX = 200, IN_FLIGHT_MAX = 2000000, STALL_S_MAX = 120 };
-enum { XID_EVENT = -1, XID_PING = -2, SOURCE_ADDRESSES = 200 };
+enum { XID_EVENT = -1, XID_PING = -2, SOURCE_ADDRESSES = 200, ONE_HOST_MAX = 1000 };
 
 client_t client;
 static int epoll, connecting, opened;
@@ -20,7 +20,7 @@ static bool may_reconnect;
 /* Several source addresses keep a run with many connections from using up the ports. */
 static void bind_source(int socket) {
   struct sockaddr_in source = {.sin_family = AF_INET};
-  source.sin_addr.s_addr = htonl(INADDR_LOOPBACK + opened++ % SOURCE_ADDRESSES);
+  source.sin_addr.s_addr = htonl(INADDR_LOOPBACK + opened % SOURCE_ADDRESSES);
   if (setsockopt(socket, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &(int){1}, sizeof(int)) ||
       bind(socket, &source, sizeof source))
     err(1, "bind");
@@ -32,7 +32,8 @@ void session_open(session_t *session) {
   connecting++;
   int descriptor = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
   if (descriptor < 0) err(1, "socket %d (see ulimit -n)", session->index);
-  bind_source(descriptor);
+  if (opened > options.connections || options.connections > ONE_HOST_MAX) bind_source(descriptor);
+  opened++;
   struct sockaddr_in *server = &options.servers[session->index % options.server_count];
   if (connect(descriptor, server, sizeof *server) && errno != EINPROGRESS) err(1, "connect");
   stream_open(&session->stream, descriptor, epoll);

@@ -211,6 +211,7 @@ static void run_fanout(void) {
   create_parents(scratch, 0);
   client_connect_all();
   measure_begin();
+  double end_s = now_s() + options.duration_s;
   for (int left = options.count ? options.count : FANOUTS; left > 0; left--) {
     for (int i = 0; i < options.connections; i++)
       request_read(&client.sessions[i], OP_EXISTS, scratch, true, 0);
@@ -221,6 +222,7 @@ static void run_fanout(void) {
     await_events(options.connections);
     measure_operations(options.connections);
     measure_latency(client.last_event_s - began_s);
+    if (client.time_s >= end_s) break;
   }
   measure_print();
 }

@@ -7,7 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
-#include <unistd.h>
+
+#include "transport.h"
 
 enum { FRAME_BYTES_MAX = 64 << 20, RECEIVE_BYTES_MAX = 256 << 10, LENGTH_BYTES = 4 };
 
@@ -87,7 +88,7 @@ void stream_open(stream_t *stream, int socket, int epoll) {
 }
 
 void stream_close(stream_t *stream) {
-  close(stream->socket);
+  transport_close(stream);
   free(stream->in.data);
   free(stream->out.data);
   *stream = (stream_t){.socket = -1};
@@ -95,7 +96,7 @@ void stream_close(stream_t *stream) {
 
 bool stream_receive(stream_t *stream) {
   static char received[RECEIVE_BYTES_MAX];
-  ssize_t bytes = recv(stream->socket, received, sizeof received, 0);
+  ssize_t bytes = transport_receive(stream, received, sizeof received);
   if (bytes <= 0) return bytes < 0 && errno == EAGAIN;
   compact(&stream->in);
   memcpy(put(&stream->in, bytes), received, bytes);
@@ -105,7 +106,7 @@ bool stream_receive(stream_t *stream) {
 bool stream_send(stream_t *stream) {
   buffer_t *out = &stream->out;
   if (out->start == out->end) return true;
-  ssize_t bytes = send(stream->socket, out->data + out->start, out->end - out->start, MSG_NOSIGNAL);
+  ssize_t bytes = transport_send(stream, out->data + out->start, out->end - out->start);
   if (bytes < 0 && errno != EAGAIN) return false;
   if (bytes > 0) out->start += bytes;
   compact(out);

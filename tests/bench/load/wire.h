@@ -43,6 +43,7 @@ int take_multi_header(slice_t *in);
 typedef struct {
   int socket, epoll;
   bool blocked;
+  void *tls;
   buffer_t in, out;
   size_t frame_start;
 } stream_t;
