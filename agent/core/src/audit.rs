@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use zk_wire::keeper::KeeperWrite;
 use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::request::{CreateRequest, PathVersionRequest, SetAclRequest, SetDataRequest, flags};
 use zk_wire::{Acl, Id, Op, Reader, perms};
@@ -117,12 +118,14 @@ impl AuditedRequest {
     }
 
     fn read_multi(&mut self, record: Reader<'_>) {
-        let mut requests = SubRequests::new(record);
+        let mut requests = SubRequests::new(record).with_keeper(true);
         while let Ok(Some(request)) = requests.read_next() {
-            if let SubRequest::Create(op, request) = request
-                && op != Op::CREATE_TTL
-                && let (Some(path), Some(kind)) = (request.path.as_deref(), kind(request.flags))
-            {
+            let create = match request {
+                SubRequest::Create(op, create) if op != Op::CREATE_TTL => create,
+                SubRequest::KeeperWrite(KeeperWrite::CreateIfNotExists(create)) => create,
+                _ => continue,
+            };
+            if let (Some(path), Some(kind)) = (create.path.as_deref(), kind(create.flags)) {
                 self.kinds.insert(truncate_path(path), kind);
             }
         }

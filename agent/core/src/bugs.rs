@@ -95,6 +95,9 @@ pub enum PlantedBug {
     MinorityReplacesVoters,
     ForeignListServes,
     LateReportCounts,
+    KeeperUnderOldLeader,
+    KeeperNotHandedOver,
+    KeeperPositionsLost,
     /// A request can expand into a transaction of any size. This bug is not in [`ALL`], because the
     /// simulator only sends small requests.
     TxnUnbounded,
@@ -370,6 +373,21 @@ pub const ALL: &[(PlantedBug, &str, &str)] = &[
         PlantedBug::LateReportCounts,
         "late-report-counts",
         "an edit that reaches the leader after a reconfig undoes it",
+    ),
+    (
+        PlantedBug::KeeperUnderOldLeader,
+        "keeper-under-old-leader",
+        "a Keeper connection is released under a leader without the extension",
+    ),
+    (
+        PlantedBug::KeeperNotHandedOver,
+        "keeper-not-handed-over",
+        "a restart turns a Keeper connection into an ordinary one",
+    ),
+    (
+        PlantedBug::KeeperPositionsLost,
+        "keeper-positions-lost",
+        "a resent multi forgets its create-if-not-exists operations",
     ),
 ];
 

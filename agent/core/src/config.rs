@@ -117,6 +117,8 @@ pub struct Config {
     pub hold_ms: i64,
     /// Whether every ZooKeeper member supports create2 inside a multi (`agent.create2InMulti`).
     pub create2_in_multi: bool,
+    /// Whether clients are offered ClickHouse Keeper's operations (`agent.keeperFeatures`).
+    pub keeper_features: bool,
     /// Whether every create of an existing znode becomes an error transaction, as in ZooKeeper.
     /// Only tests that compare zxids with ZooKeeper's set this (`ZK_TEST_LOG_FAILED_CREATES`).
     pub logs_failed_creates: bool,
@@ -192,6 +194,7 @@ impl Default for Config {
             repair: true,
             hold_ms: 3000,
             create2_in_multi: false,
+            keeper_features: false,
             logs_failed_creates: false,
             ensemble: None,
             peer_names: PeerNamePolicy::Required,

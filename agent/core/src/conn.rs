@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::net::IpAddr;
 
 use zk_wire::header::RequestHeader;
-use zk_wire::{Code, Id, Op, Zxid};
+use zk_wire::{Code, Id, Op, Zxid, keeper};
 
 use crate::ids::ClientHandle;
 use crate::pending::UnappliedWrite;
@@ -204,6 +204,8 @@ pub struct ClientConn {
     pub timeout_ms: i32,
     /// Whether the client's handshake had the readOnly byte.
     pub has_read_only_flag: bool,
+    /// Whether the client has received ClickHouse Keeper's feature flags on this connection.
+    pub is_keeper: bool,
     /// The unanswered requests, in reply order. If it is empty, reads are answered immediately.
     pub waiting: VecDeque<QueuedRequest>,
     /// The create that is waiting for a sync. It is the first entry and the only write in
@@ -252,6 +254,7 @@ impl ClientConn {
             slot: 0,
             timeout_ms: 0,
             has_read_only_flag: false,
+            is_keeper: false,
             waiting: VecDeque::new(),
             deferred_create: None,
             is_pipelining: false,
@@ -329,6 +332,7 @@ pub fn op_abbreviation(op: Op) -> &'static str {
         Op::WHO_AM_I => "HOMI",
         Op::CLOSE_SESSION => "CLOS",
         Op::CREATE_SESSION => "SESS",
+        _ if keeper::is_list(op) => "GETC",
         _ => "NA",
     }
 }

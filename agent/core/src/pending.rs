@@ -36,13 +36,31 @@ pub struct UnappliedWrite {
     pub audited: Option<Box<AuditedRequest>>,
     /// The error code to return instead of the logged code if the transaction is an error.
     pub refused: Option<Code>,
+    /// Set if the request is a multi that contains ClickHouse Keeper's operations.
+    pub keeper: Option<Box<KeeperMulti>>,
 }
 
 impl UnappliedWrite {
     pub fn new(client: Option<ClientHandle>, header: RequestHeader, now: Now) -> UnappliedWrite {
         let RequestHeader { xid, op } = header;
-        UnappliedWrite { client, xid, op, arrived_ms: now.mono_ms, audited: None, refused: None }
+        UnappliedWrite {
+            client,
+            xid,
+            op,
+            arrived_ms: now.mono_ms,
+            audited: None,
+            refused: None,
+            keeper: None,
+        }
     }
+}
+
+/// The details of a Keeper multi that its reply needs and its transaction does not record.
+#[derive(Clone, Debug, Default)]
+pub struct KeeperMulti {
+    /// The positions of the create-if-not-exists operations, in ascending order. Only the client's
+    /// server fills them in.
+    pub conditional_creates: Vec<usize>,
 }
 
 /// A transaction that has not been applied yet.

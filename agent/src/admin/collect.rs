@@ -12,6 +12,7 @@ use zk_core::metrics::{SendQueueMetrics, SizeStats, by_namespace};
 use zk_core::replica::ServerRole;
 use zk_core::tree::quota::QuotaValues;
 use zk_wire::Op;
+use zk_wire::keeper::{FILTERED_LIST, LIST_WITH_STAT_AND_DATA};
 
 use crate::admin::info::ServerInfo;
 use crate::admin::queries::{QueryError, QueryHandle, take_batch};
@@ -38,7 +39,10 @@ const OPS: [(&str, &[Op]); 22] = [
     ("exists", &[Op::EXISTS]),
     ("get_acl", &[Op::GET_ACL]),
     ("get_all_children_number", &[Op::GET_ALL_CHILDREN_NUMBER]),
-    ("get_children", &[Op::GET_CHILDREN, Op::GET_CHILDREN2]),
+    (
+        "get_children",
+        &[Op::GET_CHILDREN, Op::GET_CHILDREN2, FILTERED_LIST, LIST_WITH_STAT_AND_DATA],
+    ),
     ("get_data", &[Op::GET_DATA]),
     ("get_ephemerals", &[Op::GET_EPHEMERALS]),
     ("multi", &[Op::MULTI]),

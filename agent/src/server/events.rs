@@ -16,6 +16,7 @@ use crate::log_events::SNAPSHOT_FAILED;
 use crate::net::clients::batch::ReadBatch;
 use crate::net::clients::{BATCHES_MAX, REQUESTS_PER_TURN_MAX};
 use crate::net::{ClientInput, PeerEvent};
+use crate::sys::clock;
 
 /// When the effect buffer exceeds this size, it is drained in the middle of a client's batch.
 const EFFECT_BYTES_MAX: usize = 256 << 10;
@@ -24,6 +25,9 @@ const EFFECT_BYTES_MAX: usize = 256 << 10;
 const PREFETCH_BYTES: usize = 2 << 10;
 /// The maximum number of times per turn that the core may refill a drained peer connection.
 const REFILLS_PER_TURN: usize = 8;
+/// Once Keeper connections have taken this much of a turn, all remaining client requests wait for
+/// the next turn. Their reads can be slow without producing the output that would pause them.
+const KEEPER_US_PER_TURN_MAX: i64 = 20_000;
 
 impl RunningServer {
     /// Handles all pending disk reports, stopping early if the disk has failed.
@@ -176,7 +180,8 @@ impl RunningServer {
             CLIENTS_PER_TURN_MAX * HANDED_OFF_PER_CLIENT
         };
 
-        while ready > 0 && budget > 0 && self.may_serve() {
+        let mut keeper_us_left = KEEPER_US_PER_TURN_MAX;
+        while ready > 0 && budget > 0 && keeper_us_left > 0 && self.may_serve() {
             // Read several clients first, so that the core can prefetch their znodes together.
             let mut bytes = 0;
             while ready > 0 && batches.len() < BATCHES_MAX && bytes < PREFETCH_BYTES {
@@ -185,22 +190,28 @@ impl RunningServer {
                 let Some(batch) = self.clients.table.receive(slot) else { continue };
                 bytes += batch.requests().map_or(0, <[u8]>::len);
                 batches.push((slot, batch));
+                if self.core.replica.keeper_request_bytes_max(ConnId(slot)).is_some() {
+                    // This client may use up the turn.
+                    break;
+                }
             }
 
             self.core.replica.warm(batches.iter().filter_map(|(_, batch)| batch.requests()));
             for (slot, batch) in batches.drain(..) {
                 let cost = if batch.is_handed_off { 1 } else { HANDED_OFF_PER_CLIENT };
                 budget = budget.saturating_sub(cost);
-                self.serve_client(slot, batch);
+                self.serve_client(slot, batch, &mut keeper_us_left);
             }
         }
         self.clients.batches = batches;
     }
 
     /// Handles a client's requests, up to its per-turn limit.
-    fn serve_client(&mut self, slot: u32, mut batch: ReadBatch) {
+    fn serve_client(&mut self, slot: u32, mut batch: ReadBatch, keeper_us_left: &mut i64) {
         let conn = ConnId(slot);
-        let length_max = self.clients.table.limits().request_bytes_max;
+        let keeper_length_max = self.core.replica.keeper_request_bytes_max(conn);
+        let length_max = keeper_length_max.unwrap_or(self.clients.table.limits().request_bytes_max);
+        let keeper_deadline_us = keeper_length_max.map(|_| clock::mono_us() + *keeper_us_left);
         let mut effects_seen = 0;
         while self.clients.table.is_served(slot) && batch.frames() < REQUESTS_PER_TURN_MAX {
             let is_first = batch.is_first();
@@ -252,12 +263,17 @@ impl RunningServer {
                 self.carry_out();
                 effects_seen = 0;
             }
-            if self.core.must_stop_reading(conn, &mut effects_seen) {
+            if self.core.must_stop_reading(conn, &mut effects_seen)
+                || keeper_deadline_us.is_some_and(|deadline_us| clock::mono_us() >= deadline_us)
+            {
                 break;
             }
         }
 
         self.carry_out();
+        if let Some(deadline_us) = keeper_deadline_us {
+            *keeper_us_left = deadline_us - clock::mono_us();
+        }
         self.admin.meters.frames += batch.frames() as u64;
         self.clients.table.finish(slot, batch);
     }

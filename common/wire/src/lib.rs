@@ -18,6 +18,7 @@ pub mod path;
 pub mod connect;
 pub mod header;
 pub mod request;
+pub mod keeper;
 pub mod multi;
 pub mod watch;
 pub mod properties;

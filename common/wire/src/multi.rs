@@ -6,6 +6,7 @@
 
 use crate::code::Code;
 use crate::jute::{DecodeError, Reader, Result, Writer};
+use crate::keeper::{KeeperRead, KeeperWrite};
 use crate::op::Op;
 use crate::request::{CreateRequest, PathVersionRequest, PathWatchRequest, SetDataRequest, flags};
 
@@ -43,6 +44,10 @@ pub enum SubRequest<'a> {
     GetData(PathWatchRequest<'a>),
     /// A `getChildren` operation, which is valid only in `multiRead`.
     GetChildren(PathWatchRequest<'a>),
+    /// A write that ClickHouse Keeper adds. See [`SubRequests::with_keeper`].
+    KeeperWrite(KeeperWrite<'a>),
+    /// Any read, if Keeper's operations are enabled.
+    KeeperRead(KeeperRead<'a>),
 }
 
 impl SubRequest<'_> {
@@ -55,12 +60,17 @@ impl SubRequest<'_> {
             SubRequest::GetData(request) | SubRequest::GetChildren(request) => {
                 request.path.as_deref()
             }
+            SubRequest::KeeperWrite(write) => write.path(),
+            SubRequest::KeeperRead(read) => read.target.path.as_deref(),
         }
     }
 
     /// Returns whether the operation is a read, and therefore belongs in a `multiRead`.
     pub fn is_read(&self) -> bool {
-        matches!(self, SubRequest::GetData(_) | SubRequest::GetChildren(_))
+        matches!(
+            self,
+            SubRequest::GetData(_) | SubRequest::GetChildren(_) | SubRequest::KeeperRead(_)
+        )
     }
 }
 
@@ -71,6 +81,7 @@ pub struct SubRequests<'a> {
     /// Whether the operations are reads, or `None` until the first one has been decoded.
     reads: Option<bool>,
     done: bool,
+    is_keeper: bool,
 }
 
 impl<'a> SubRequests<'a> {
@@ -79,7 +90,17 @@ impl<'a> SubRequests<'a> {
     /// Decoding fails if reads and writes are mixed. The caller must still check that the
     /// operations are of the kind that it expects.
     pub fn new(reader: Reader<'a>) -> SubRequests<'a> {
-        SubRequests { reader, reads: None, done: false }
+        SubRequests { reader, reads: None, done: false, is_keeper: false }
+    }
+
+    /// Sets whether ClickHouse Keeper's operations are accepted. By default, they are malformed.
+    pub fn with_keeper(self, is_keeper: bool) -> SubRequests<'a> {
+        SubRequests { is_keeper, ..self }
+    }
+
+    /// Returns the number of bytes that have not been decoded yet.
+    pub fn unread_bytes(&self) -> usize {
+        self.reader.rest().len()
     }
 
     /// Decodes the next operation, or returns `None` at the end of the multi.
@@ -111,18 +132,28 @@ impl<'a> SubRequests<'a> {
             Op::DELETE => SubRequest::Delete(PathVersionRequest::decode(reader)?),
             Op::SET_DATA => SubRequest::SetData(SetDataRequest::decode(reader)?),
             Op::CHECK => SubRequest::Check(PathVersionRequest::decode(reader)?),
+            _ if self.is_keeper => decode_keeper_operation(op, reader)?,
             Op::GET_DATA => SubRequest::GetData(PathWatchRequest::decode(reader)?),
             Op::GET_CHILDREN => SubRequest::GetChildren(PathWatchRequest::decode(reader)?),
-            other => {
-                let value = i64::from(other.0);
-                return Err(DecodeError::Value { field: "MultiHeader.type", value });
-            }
+            _ => return Err(unexpected_operation(op)),
         };
         if *self.reads.get_or_insert(sub.is_read()) != sub.is_read() {
-            return Err(DecodeError::Value { field: "MultiHeader.type", value: i64::from(op.0) });
+            return Err(unexpected_operation(op));
         }
         Ok(Some(sub))
     }
+}
+
+#[inline(never)]
+fn decode_keeper_operation<'a>(op: Op, reader: &mut Reader<'a>) -> Result<SubRequest<'a>> {
+    if KeeperRead::supports(op) {
+        return KeeperRead::decode(op, reader).map(SubRequest::KeeperRead);
+    }
+    KeeperWrite::decode(op, reader)?.map(SubRequest::KeeperWrite).ok_or(unexpected_operation(op))
+}
+
+fn unexpected_operation(op: Op) -> DecodeError {
+    DecodeError::Value { field: "MultiHeader.type", value: op.0.into() }
 }
 
 /// Returns the opcode implied by the flags of a create inside a multi. Fails on invalid flags.

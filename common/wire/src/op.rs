@@ -1,5 +1,5 @@
 //! Defines the opcodes, which match ZooKeeper's `ZooDefs.OpCode`. Opcodes of 600 and above are
-//! zk-agent extensions.
+//! zk-agent extensions, of which 601 is used only between servers.
 
 /// The opcode in a request header or transaction header.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

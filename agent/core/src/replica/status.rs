@@ -149,6 +149,12 @@ impl Replica {
         self.clients.status_of(conn)
     }
 
+    /// Returns the request size limit of a Keeper connection, or `None` for any other connection.
+    #[inline]
+    pub fn keeper_request_bytes_max(&self, conn: ConnId) -> Option<usize> {
+        self.clients.keeper_request_bytes_max(&self.config, conn)
+    }
+
     /// Resets the server's statistics for the `srst` command.
     pub fn reset_stats(&mut self) {
         self.clients.reset_stats();

@@ -2,17 +2,18 @@
 
 use zk_wire::Op;
 use zk_wire::jute::Reader;
+use zk_wire::keeper::KeeperWrite;
 use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::request::{CreateRequest, flags};
 
 /// Returns whether a create, create2 or multi creates an ephemeral znode. Returns false if the
 /// request is malformed.
-pub fn creates_ephemeral(op: Op, mut reader: Reader<'_>) -> bool {
+pub fn creates_ephemeral(op: Op, mut reader: Reader<'_>, is_keeper: bool) -> bool {
     match op {
         Op::CREATE | Op::CREATE2 => {
             CreateRequest::decode(&mut reader).is_ok_and(|create| is_ephemeral(create.flags))
         }
-        Op::MULTI => multi_creates_ephemeral(SubRequests::new(reader)),
+        Op::MULTI => multi_creates_ephemeral(SubRequests::new(reader).with_keeper(is_keeper)),
         _ => false,
     }
 }
@@ -27,7 +28,10 @@ fn multi_creates_ephemeral(mut requests: SubRequests<'_>) -> bool {
         match requests.read_next() {
             Ok(None) => return has_ephemeral,
             Err(_) => return false,
-            Ok(Some(SubRequest::Create(Op::CREATE | Op::CREATE2, create))) => {
+            Ok(Some(
+                SubRequest::Create(Op::CREATE | Op::CREATE2, create)
+                | SubRequest::KeeperWrite(KeeperWrite::CreateIfNotExists(create)),
+            )) => {
                 has_ephemeral |= is_ephemeral(create.flags);
             }
             Ok(Some(_)) => {}
@@ -62,10 +66,10 @@ mod tests {
             for (op, counts) in
                 [(Op::CREATE, true), (Op::CREATE2, true), (Op::CREATE_CONTAINER, false)]
             {
-                let has_ephemeral = creates_ephemeral(op, Reader::new(&body));
+                let has_ephemeral = creates_ephemeral(op, Reader::new(&body), false);
                 assert_eq!(has_ephemeral, expected && counts, "{op:?} {flags}");
             }
-            assert!(!creates_ephemeral(Op::CREATE, Reader::new(&body[..body.len() - 1])));
+            assert!(!creates_ephemeral(Op::CREATE, Reader::new(&body[..body.len() - 1]), false));
         }
     }
 
@@ -80,9 +84,13 @@ mod tests {
             (&[1, 7], false),
         ] {
             let body = multi(creates);
-            assert_eq!(creates_ephemeral(Op::MULTI, Reader::new(&body)), expected, "{creates:?}");
+            assert_eq!(
+                creates_ephemeral(Op::MULTI, Reader::new(&body), false),
+                expected,
+                "{creates:?}"
+            );
             let cut = &body[..body.len() - 10];
-            assert!(!creates_ephemeral(Op::MULTI, Reader::new(cut)), "{creates:?}");
+            assert!(!creates_ephemeral(Op::MULTI, Reader::new(cut), false), "{creates:?}");
         }
     }
 }

@@ -3,8 +3,11 @@
 pub mod outstanding;
 pub mod prepare;
 pub mod generated_multi;
+mod keeper_write;
+mod multi;
 pub mod listing;
 pub mod read;
+pub mod keeper_read;
 pub mod estimate;
 pub mod reconfig;
 pub mod ephemeral;

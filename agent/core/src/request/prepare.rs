@@ -7,9 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::ensemble::Ensemble;
-use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::request::{CreateRequest, PathVersionRequest, SetAclRequest, SetDataRequest, flags};
-use zk_wire::{Acl, Code, DecodeError, Id, Op, StatPersisted, Writer, Zxid, path, perms};
+use zk_wire::{Acl, Code, Id, Op, StatPersisted, Writer, Zxid, path, perms};
 
 use super::outstanding::{OutstandingChanges, PendingZnodeState};
 use crate::bugs::{self, PlantedBug};
@@ -73,7 +72,7 @@ pub struct TxnPreparer<'a> {
     pub permissions: PermissionCache,
 }
 
-type PrepareResult = Result<(), Code>;
+pub(super) type PrepareResult = Result<(), Code>;
 
 /// Returns the next version, wrapping on overflow and skipping the wildcard value -1.
 fn next_version(version: i32) -> i32 {
@@ -83,7 +82,7 @@ fn next_version(version: i32) -> i32 {
     }
 }
 
-fn check_version(current: i32, expected: i32) -> PrepareResult {
+pub(super) fn check_version(current: i32, expected: i32) -> PrepareResult {
     if expected != -1 && expected != current { Err(Code::BAD_VERSION) } else { Ok(()) }
 }
 
@@ -107,7 +106,11 @@ impl TxnPreparer<'_> {
     }
 
     #[inline(always)]
-    fn check_permission(&mut self, view: &PendingZnodeState, required: i32) -> PrepareResult {
+    pub(super) fn check_permission(
+        &mut self,
+        view: &PendingZnodeState,
+        required: i32,
+    ) -> PrepareResult {
         if self.permissions.check(self.config, &self.tree.acls, view.acl, required, self.ids) {
             Ok(())
         } else {
@@ -252,7 +255,7 @@ impl TxnPreparer<'_> {
 
     /// Returns the kind of a znode. Some session IDs look like an encoded TTL, so the owner field
     /// alone is not always enough to decide.
-    fn kind(&self, path: &str, view: &PendingZnodeState) -> ZnodeKind {
+    pub(super) fn kind(&self, path: &str, view: &PendingZnodeState) -> ZnodeKind {
         let owner = view.stat.ephemeral_owner;
         let kind = ZnodeKind::from_owner(owner, self.config.emulate_353_ttl);
         let ZnodeKind::Ttl(_) = kind else { return kind };
@@ -433,7 +436,11 @@ impl TxnPreparer<'_> {
     }
 
     /// Prepares a version check inside a multi.
-    fn check(&mut self, request: &PathVersionRequest<'_>, out: &mut Vec<u8>) -> PrepareResult {
+    pub(super) fn check(
+        &mut self,
+        request: &PathVersionRequest<'_>,
+        out: &mut Vec<u8>,
+    ) -> PrepareResult {
         let path = request.path.as_deref().unwrap_or("");
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
@@ -442,87 +449,6 @@ impl TxnPreparer<'_> {
         out.put_string(path);
         out.put_int(next_version(view.stat.version));
         Ok(())
-    }
-
-    /// Prepares a multi atomically. If an operation fails, its error is encoded in the body.
-    ///
-    /// The inner result is an error only if the request fails as a whole, without an operation to
-    /// blame. No changes are recorded in that case.
-    pub fn multi(
-        &mut self,
-        mut subs: SubRequests<'_>,
-        out: &mut Vec<u8>,
-    ) -> Result<PrepareResult, DecodeError> {
-        let mut requests = Vec::new();
-        while let Some(sub) = subs.read_next()? {
-            requests.push(sub);
-        }
-        if requests.iter().any(|sub| sub.is_read() || sub.path().is_none()) {
-            return Ok(Err(Code::MARSHALLING_ERROR));
-        }
-        Ok(self.all_or_nothing(&requests, out))
-    }
-
-    fn all_or_nothing(&mut self, requests: &[SubRequest<'_>], out: &mut Vec<u8>) -> PrepareResult {
-        let digest = self.digest;
-        let start = out.len();
-        out.put_int(requests.len() as i32);
-        self.outstanding.set_savepoint();
-
-        let mut has_failed = false;
-        for sub in requests {
-            if has_failed {
-                encode_sub_error(Code::RUNTIME_INCONSISTENCY, out);
-                continue;
-            }
-            let part_start = out.len();
-            // The type and length are filled in once the body has been encoded.
-            out.extend_from_slice(&[0; 8]);
-            match self.prepare_operation(sub, out) {
-                Ok(op) => {
-                    let length = (out.len() - part_start - 8) as i32;
-                    out[part_start..part_start + 4].copy_from_slice(&op.0.to_be_bytes());
-                    out[part_start + 4..part_start + 8].copy_from_slice(&length.to_be_bytes());
-                }
-                Err(Code::MARSHALLING_ERROR) => {
-                    self.outstanding.rollback();
-                    self.digest = digest;
-                    return Err(Code::MARSHALLING_ERROR);
-                }
-                Err(code) => {
-                    out.truncate(part_start);
-                    encode_sub_error(code, out);
-                    has_failed = true;
-                }
-            }
-        }
-
-        assert!(out.len() > start, "a multi must contain at least its operation count");
-        let size_check = self.check_size(out, 0);
-        if has_failed || size_check.is_err() {
-            self.outstanding.rollback();
-            self.digest = digest;
-        } else {
-            self.outstanding.commit();
-        }
-        size_check
-    }
-
-    fn prepare_operation(&mut self, sub: &SubRequest<'_>, out: &mut Vec<u8>) -> Result<Op, Code> {
-        match sub {
-            SubRequest::Create(Op::CREATE2, request) if self.hides_create2 => {
-                self.create(Op::CREATE, request, out)?;
-                out.extend_from_slice(&txn::WAS_CREATE2);
-                Ok(Op::CREATE)
-            }
-            SubRequest::Create(op, request) => self.create(*op, request, out).map(|()| *op),
-            SubRequest::Delete(request) => self.delete(request, out).map(|()| Op::DELETE),
-            SubRequest::SetData(request) => self.set_data(request, out).map(|()| Op::SET_DATA),
-            SubRequest::Check(request) => self.check(request, out).map(|()| Op::CHECK),
-            SubRequest::GetData(_) | SubRequest::GetChildren(_) => {
-                unreachable!("reads were refused when the multi was decoded")
-            }
-        }
     }
 
     /// Prepares a closeSession, which deletes all of the session's ephemerals under one zxid.
@@ -571,12 +497,6 @@ fn has_expired(age_ms: i64, ttl_ms: i64) -> bool {
 
 fn is_owned(view: &PendingZnodeState, session: i64) -> bool {
     view.stat.ephemeral_owner == session || bugs::on(PlantedBug::EphemeralsOfOthers)
-}
-
-fn encode_sub_error(code: Code, out: &mut Vec<u8>) {
-    out.put_int(Op::ERROR.0);
-    out.put_int(4);
-    out.put_int(code.0);
 }
 
 /// Validates the flags and TTL of a create. This must be the first check.

@@ -50,7 +50,7 @@ impl From<Code> for ReadRefusal {
     }
 }
 
-type ReadResult = Result<(), ReadRefusal>;
+pub(super) type ReadResult = Result<(), ReadRefusal>;
 
 /// The state needed to answer one read.
 #[derive(Debug)]
@@ -63,7 +63,8 @@ pub struct ReadHandler<'a> {
     pub ids: &'a [Id],
     pub conn: ConnId,
     pub session: i64,
-    /// The cached results of permission checks. It is set only inside a multi.
+    /// The cached results of permission checks. It is set only for a read of several znodes, which
+    /// is never deferred.
     pub permissions: Option<&'a mut PermissionCache>,
 }
 
@@ -137,7 +138,7 @@ impl ReadHandler<'_> {
     }
 
     #[inline]
-    fn check_permission(&mut self, number: u32, required: i32) -> ReadResult {
+    pub(super) fn check_permission(&mut self, number: u32, required: i32) -> ReadResult {
         let acls = &self.tree.acls;
         let acl = self.tree.node(number).acl;
         let is_permitted = match &mut self.permissions {
@@ -149,13 +150,17 @@ impl ReadHandler<'_> {
 
     /// Looks up a znode and checks that the client may read it.
     #[inline]
-    fn find_readable(&mut self, path: &str) -> Result<u32, ReadRefusal> {
+    pub(super) fn find_readable(&mut self, path: &str) -> Result<u32, ReadRefusal> {
         let number = self.tree.find(path).ok_or(ReadRefusal::new(Code::NO_NODE))?;
         self.check_permission(number, perms::READ)?;
         Ok(number)
     }
 
-    fn exists(&mut self, request: &PathWatchRequest<'_>, out: &mut Vec<u8>) -> ReadResult {
+    pub(super) fn exists(
+        &mut self,
+        request: &PathWatchRequest<'_>,
+        out: &mut Vec<u8>,
+    ) -> ReadResult {
         let path = require_path(request.path.clone())?;
         if path.contains('\0') {
             return Err(ReadRefusal::new(Code::BAD_ARGUMENTS));
@@ -172,7 +177,11 @@ impl ReadHandler<'_> {
     }
 
     #[inline]
-    fn get_data(&mut self, request: &PathWatchRequest<'_>, out: &mut Vec<u8>) -> ReadResult {
+    pub(super) fn get_data(
+        &mut self,
+        request: &PathWatchRequest<'_>,
+        out: &mut Vec<u8>,
+    ) -> ReadResult {
         let path = request.path.as_deref().ok_or(ReadRefusal::new(Code::MARSHALLING_ERROR))?;
         let number = self.find_readable(path)?;
         if request.watch {
@@ -183,7 +192,7 @@ impl ReadHandler<'_> {
         Ok(())
     }
 
-    fn get_children(
+    pub(super) fn get_children(
         &mut self,
         request: &PathWatchRequest<'_>,
         with_stat: bool,

@@ -10,6 +10,8 @@
 //! u8       1 if the ensemble ID is agreed (only with CLUSTER)
 //! ```
 
+use zk_wire::Op;
+
 use crate::ids::EnsembleId;
 
 /// The leader pings every [`PING_MS`], regardless of `tickTime`.
@@ -35,6 +37,11 @@ pub const HOLDS: u32 = 256;
 pub const RESUMES: u32 = 512;
 /// The leader sends confirmations to learners with [`HOLDS`] even if it does not log resumes.
 pub const CONFIRMS: u32 = 1024;
+/// The leader accepts [`KEEPER_MULTI`], regardless of its own `agent.keeperFeatures`.
+pub const KEEPER: u32 = 2048;
+/// The opcode under which a learner forwards a multi that has ClickHouse Keeper's operations. In an
+/// ordinary multi, they remain malformed. Clients cannot use this opcode, and it is never logged.
+pub const KEEPER_MULTI: Op = Op(601);
 /// The interval at which a leader pings its zk-agent learners.
 pub const PING_MS: i64 = 200;
 /// How long a zk-agent leader can be silent before it is considered hung.
@@ -45,8 +52,16 @@ pub const LATE_MS: i64 = 300;
 
 const MAGIC: &[u8; 4] = b"zkag";
 /// The extensions that this release supports.
-const SUPPORTED: u32 =
-    PINGS | EPOCHS | CLUSTER | DUPLICATES | PROVENANCE | MOVES | OPERATIONS | HOLDS | CONFIRMS;
+const SUPPORTED: u32 = PINGS
+    | EPOCHS
+    | CLUSTER
+    | DUPLICATES
+    | PROVENANCE
+    | MOVES
+    | OPERATIONS
+    | HOLDS
+    | CONFIRMS
+    | KEEPER;
 /// The size of a marker that includes an ensemble ID.
 const MARKER_BYTES: usize = 25;
 

@@ -138,7 +138,7 @@ pub fn slow(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
         let stages_ms = request.stages_us.iter().map(|(stage, us)| (stage, *us as f64 / 1000.0));
         object! {
             "at_ms": request.at_ms,
-            "op": request.op.name().unwrap_or("unknown"),
+            "op": zk_wire::keeper::request_name(request.op),
             "path": path,
             "session": Json::hex(request.client.0),
             "address": request.client.1.map(|address| address.to_string()),

@@ -8,6 +8,7 @@ use zk_core::config::ZOOKEEPER_REQUEST_BYTES_MAX;
 use zk_core::metrics::{MULTI_PATHS_MAX, truncate_path};
 use zk_core::tree::DataTree;
 use zk_wire::header::RequestHeader;
+use zk_wire::keeper::{self, KeeperWrite};
 use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::{Op, Reader, path};
 
@@ -46,12 +47,19 @@ impl LongChildListMonitor {
                 read_request_path(op, &mut body).and_then(path::parent)
             }
             Op::MULTI => {
-                let mut requests = SubRequests::new(body);
+                let mut requests = SubRequests::new(body).with_keeper(true);
                 let mut parts =
                     std::iter::from_fn(|| requests.read_next().ok()?).take(MULTI_PATHS_MAX);
-                create = parts.find(|part| matches!(part, SubRequest::Create(..)));
+                create = parts.find(|part| {
+                    matches!(
+                        part,
+                        SubRequest::Create(..)
+                            | SubRequest::KeeperWrite(KeeperWrite::CreateIfNotExists(_))
+                    )
+                });
                 create.as_ref().and_then(|create| path::parent(create.path()?))
             }
+            _ if keeper::is_list(op) => read_request_path(op, &mut body),
             _ => None,
         };
         let Some(path) = parent.map(|path| if path.is_empty() { "/" } else { path }) else {

@@ -92,7 +92,7 @@ impl SlowLog {
             for (stage, us) in &request.stages_us {
                 let _ = write!(stages, " {stage}_ms={}", us / 1000);
             }
-            let op = request.op.name().unwrap_or("unknown");
+            let op = zk_wire::keeper::request_name(request.op);
             let took_ms = request.total_us() / 1000;
             let session = request.client.0;
             log::info!(

@@ -13,6 +13,7 @@ use zk_core::metrics::{MULTI_PATHS_MAX, WriteSampler, by_namespace, truncate_pat
 use zk_core::replica::is_write;
 use zk_core::tree::DataTree;
 use zk_wire::header::RequestHeader;
+use zk_wire::keeper::{self, KeeperWrite};
 use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::{Op, Reader, path};
 
@@ -160,10 +161,16 @@ impl TrafficMeter {
             return 1;
         }
 
-        let mut requests = SubRequests::new(body);
+        let mut requests = SubRequests::new(body).with_keeper(true);
         let mut count = 0;
         for request in std::iter::from_fn(|| requests.read_next().ok()?).take(MULTI_PATHS_MAX) {
-            if !matches!(request, SubRequest::Check(_)) {
+            let is_check = match &request {
+                SubRequest::KeeperWrite(write) => {
+                    !matches!(write, KeeperWrite::CreateIfNotExists(_))
+                }
+                other => matches!(other, SubRequest::Check(_)),
+            };
+            if !is_check {
                 add(request.path());
                 count += 1;
             }
@@ -249,7 +256,8 @@ pub fn read_request_path<'a>(op: Op, body: &mut Reader<'a>) -> Option<&'a str> {
     // These opcodes are `create` to `sync`, `getChildren2`, `create2`, and `checkWatches` to
     // `createTTL`.
     let has_path = matches!(op.0, 1..=9 | 12 | 15 | 17..=21)
-        || matches!(op, Op::GET_ALL_CHILDREN_NUMBER | Op::ADD_WATCH | Op::RESTORE_ZNODE);
+        || matches!(op, Op::GET_ALL_CHILDREN_NUMBER | Op::ADD_WATCH | Op::RESTORE_ZNODE)
+        || keeper::is_list(op);
     let bytes = body.buffer("path").ok()??;
     if has_path { std::str::from_utf8(bytes).ok() } else { None }
 }

@@ -141,6 +141,11 @@ pub const CLIENTS: &[SettingKey] = &[
         .binds_connections(true).option_only().help(
         "The maximum request size, in bytes. ZooKeeper accepts this setting only as the Java \
          option `-Djute.maxbuffer`"),
+    flag("agent.keeperFeatures").binds_connections(true).extension().help(
+        "Offers the ClickHouse Keeper operations that ClickHouse needs for transactions, and for \
+         refreshable views in replicated databases. Upgrade all members first, then enable the \
+         setting on all of them, and only then use those features. They stop working if you \
+         return to ZooKeeper. The restart that changes this setting closes all client connections"),
     int("nio.sessionlessCnxnTimeout", 1..=INT_MAX).default("10000").always_printed().help(
         "How long a new connection may take to send its session request (ConnectRequest), in \
          milliseconds"),

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 
 use zk_wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_BYTES, session_password};
 use zk_wire::jute::Reader;
-use zk_wire::{Zxid, frame};
+use zk_wire::{Zxid, frame, keeper};
 
 use super::ClientManager;
 use super::upstream::ClientEventContext;
@@ -42,6 +42,15 @@ impl ClientManager {
             return;
         }
 
+        if server.cx.config.keeper_features
+            && let Some(option) = keeper::handshake_option(bytes)
+        {
+            let reason = format!(
+                "ClickHouse's {option} is not supported; remove it from the <zookeeper> section"
+            );
+            self.reject(server.cx, id, RefusalCause::Malformed, reason);
+            return;
+        }
         let Ok(request) = ConnectRequest::decode(&mut Reader::new(bytes)) else {
             self.reject(server.cx, id, RefusalCause::Malformed, "the connect request is malformed");
             return;

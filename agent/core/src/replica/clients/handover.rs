@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! connection = session, timeout, address, the readOnly byte, established, received, sent,
-//!              identities, watches (path, marks), kept output, parked frames          all as jute
+//!              identities, watches (path, marks), kept output, parked frames,
+//!              true (only for a Keeper connection)                                    all as jute
 //! ```
 
 use std::collections::BTreeMap;
@@ -93,6 +94,9 @@ impl ClientManager {
             };
             out.put_buffer(Some(frame));
         }
+        if conn.is_keeper && !bugs::on(PlantedBug::KeeperNotHandedOver) {
+            out.put_boolean(true);
+        }
         Ok(due_ms)
     }
 
@@ -150,6 +154,7 @@ impl ClientManager {
         let output = reader.buffer("Conn.output")?.unwrap_or_default().to_vec();
         let frame = |reader: &mut Reader<'a>| Ok(reader.buffer("Conn.frame")?.unwrap_or_default());
         let frames = decode_list(reader, "Conn.parked", frame)?;
+        let is_keeper = !reader.is_empty() && reader.boolean("Conn.keeper")?;
 
         let sessions = pipeline.sessions_mut();
         let is_free =
@@ -167,6 +172,7 @@ impl ClientManager {
         conn.ids = ids;
         conn.handshake = HandshakeState::Answered;
         conn.has_read_only_flag = says_read_only;
+        conn.is_keeper = is_keeper;
         conn.stats.received = received.max(0) as u64;
         conn.stats.sent = sent.max(0) as u64;
         for (path, marks) in &watches {

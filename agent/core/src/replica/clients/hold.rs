@@ -267,7 +267,7 @@ impl ClientManager {
         }
     }
 
-    fn held_ids(&self) -> Vec<ConnId> {
+    pub(super) fn held_ids(&self) -> Vec<ConnId> {
         self.hold.iter().flat_map(|hold| hold.conns.keys().copied()).collect()
     }
 
@@ -496,6 +496,9 @@ impl ClientManager {
             return;
         };
 
+        if bugs::on(PlantedBug::KeeperPositionsLost) {
+            request.keeper = request.keeper.map(|_| Box::default());
+        }
         server.cx.metrics.counts.writes_resent += 1;
         let op = request.op;
         let ids = &self.conns[id].ids[..identity_count];

@@ -122,7 +122,7 @@ impl ClientManager {
         if conn.scope != SessionScope::Local {
             return None;
         }
-        if !creates_ephemeral(frame.header.op, frame.body) {
+        if !creates_ephemeral(frame.header.op, frame.body, conn.is_keeper) {
             // Other create operations with an ephemeral flag are refused by the server that
             // prepares the write.
             return (!server.upstream.txn_role().forwards()).then_some(Code::SESSION_EXPIRED);

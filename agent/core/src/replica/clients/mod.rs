@@ -13,6 +13,7 @@ pub mod forwarded;
 mod connect;
 mod auth;
 mod request;
+mod keeper;
 mod listings;
 mod watches;
 mod write;
@@ -78,6 +79,7 @@ pub struct ClientManager {
     lease: lease::QuorumLease,
     delayed: delayed_output::DelayedConnections,
     stall: server_stall::ServerStallDetector,
+    keeper: keeper::KeeperAvailability,
     conns: ConnTable,
     watches: WatchTable,
     /// The local sessions. There are none while the service is off.
@@ -106,6 +108,7 @@ impl ClientManager {
             lease: lease::QuorumLease::new(false, now.mono_ms),
             delayed: delayed_output::DelayedConnections::default(),
             stall: server_stall::ServerStallDetector::default(),
+            keeper: keeper::KeeperAvailability::default(),
             conns: ConnTable::default(),
             watches: WatchTable::new(config.seed.rotate_left(32)),
             locals: LocalSessionTable::new(config.tick_ms, now),

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::jute::Reader;
 use zk_wire::request::SetWatchesRequest;
-use zk_wire::{Code, Op, Zxid, frame};
+use zk_wire::{Code, Op, Zxid, frame, keeper};
 
 use super::ClientManager;
 use super::upstream::{ClientEventContext, UpstreamRole};
@@ -19,6 +19,7 @@ use crate::refusal::RefusalCause;
 use crate::replica::context::StepContext;
 use crate::replica::pipeline::{CommitPipeline, TxnRole};
 use crate::request::estimate::ReplySizeEstimator;
+use crate::request::keeper_read::is_keeper_read;
 use crate::request::read::{ReadHandler, ReadRefusal};
 
 /// Once a step has produced this much output, an unexpectedly large reply closes its connection.
@@ -77,6 +78,19 @@ fn may_read_now(conn: &ClientConn) -> bool {
     conn.waiting.is_empty() || bugs::on(PlantedBug::ReadOvertakes)
 }
 
+/// Returns a message for the operator if a read's error means that it has exceeded a limit.
+fn exceeded_read_limit(op: Op, code: Code, is_keeper: bool) -> Option<&'static str> {
+    if code != Code::BAD_ARGUMENTS || op != Op::MULTI_READ && !keeper::is_list(op) {
+        return None;
+    }
+    Some(if is_keeper {
+        "a Keeper read has too large a reply, too many children or an unknown filter; lower \
+         ClickHouse's max_block_size, or raise jute.maxbuffer"
+    } else {
+        "the reply to a read-only multi is too large; split the multi, or raise jute.maxbuffer"
+    })
+}
+
 /// Estimates the size of the reply to a request that has to wait. If the request is a write,
 /// records its size for later estimates.
 #[inline]
@@ -92,7 +106,12 @@ pub(super) fn estimate_reply_bytes(
         return 0;
     }
     let write_bytes = conn.write_bytes.max(pipeline.pending().largest_bytes());
-    let estimate = ReplySizeEstimator { tree: pipeline.tree(), session: conn.session, write_bytes };
+    let estimate = ReplySizeEstimator {
+        tree: pipeline.tree(),
+        session: conn.session,
+        write_bytes,
+        is_keeper: conn.is_keeper,
+    };
     estimate.reply_bytes(frame.header.op, frame.body.clone())
 }
 
@@ -247,7 +266,7 @@ impl ClientManager {
         if needs_quorum(op, server.upstream) {
             conn.outstanding += u32::from(xid > 0);
             self.sync(server, id, &frame);
-        } else if is_read(op) {
+        } else if is_read(op) || conn.is_keeper && keeper::is_list(op) {
             if may_read_now(conn) {
                 self.read(server.cx, server.pipeline, id, frame);
                 return;
@@ -280,6 +299,9 @@ impl ClientManager {
         frame: RequestFrame<'_>,
     ) {
         let RequestFrame { header: RequestHeader { xid, op }, mut body, bytes } = frame;
+        if keeper::reads_feature_flags(op, body.rest()) {
+            self.on_feature_flags_read(cx, id);
+        }
         let conn = &mut self.conns[id];
         let zxid = pipeline.applied();
         let mut read = ReadHandler {
@@ -308,16 +330,20 @@ impl ClientManager {
         let body_start = out.len() + ReplyHeader::BYTES;
         let reply_xid = if op == Op::PING { xid::PING } else { xid };
         ReplyHeader { xid: reply_xid, zxid, code: Code::OK }.encode(out);
-        let result = set_watches_result.unwrap_or_else(|| read.answer(op, &mut body, out));
+        let result = set_watches_result.unwrap_or_else(|| {
+            if conn.is_keeper && is_keeper_read(op, body.rest()) {
+                read.answer_keeper(op, &mut body, out)
+            } else {
+                read.answer(op, &mut body, out)
+            }
+        });
         if let Err(refused @ ReadRefusal { code, keep_body }) = result {
             if refused == ReadRefusal::DEFERRED {
                 out.truncate(start);
                 self.defer_listing(cx, pipeline, id, bytes);
                 return;
             }
-            if (op, code) == (Op::MULTI_READ, Code::BAD_ARGUMENTS) {
-                let reason = "the reply to a read-only multi is too large; split the multi, or \
-                    raise jute.maxbuffer";
+            if let Some(reason) = exceeded_read_limit(op, code, conn.is_keeper) {
                 cx.effects.list.push(Effect::ClientRefused {
                     conn: id,
                     cause: RefusalCause::TooLarge,

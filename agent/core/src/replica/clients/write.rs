@@ -7,6 +7,7 @@ use zk_wire::request::{CreateRequest, PathVersionRequest, SetAclRequest, SetData
 use zk_wire::{Code, Op, Writer};
 
 use super::ClientManager;
+use super::keeper::inspect_write;
 use super::request::RequestFrame;
 use super::upstream::{ClientEventContext, UpstreamRole};
 use crate::audit::AuditedRequest;
@@ -38,6 +39,16 @@ impl ClientManager {
             return;
         }
 
+        let mut keeper = None;
+        if self.conns[id].is_keeper {
+            match inspect_write(server.cx, id, &frame) {
+                Ok(multi) => keeper = multi,
+                Err(code) => {
+                    self.refuse(server.cx, server.pipeline, id, header, code);
+                    return;
+                }
+            }
+        }
         if self.try_defer_create(server, id, &frame) {
             return;
         }
@@ -46,6 +57,7 @@ impl ClientManager {
         let conn = &self.conns[id];
         let ClientConn { session, ref ids, .. } = *conn;
         let mut request = unapplied_write(server.cx, conn, &frame);
+        request.keeper = keeper;
 
         let rejected = if !server.upstream.txn_role().forwards() {
             let write = WriteRequest { request, session, ids, ephemeral_error };

@@ -102,8 +102,8 @@ impl CommitPipeline {
     ) -> Code {
         let header = &txn.header;
         let zxid = txn.header.zxid;
-        let code =
-            TxnApplier { pipeline: self, cx, role, header, watchers, reply }.apply_body(&txn.body);
+        let code = TxnApplier { pipeline: self, cx, role, header, request, watchers, reply }
+            .apply_body(&txn.body);
         if cx.config.audit {
             self.audit(cx, role, txn, request);
         }
@@ -180,6 +180,7 @@ struct TxnApplier<'a, 'cx, W> {
     cx: &'a mut StepContext<'cx>,
     role: TxnRole,
     header: &'a TxnHeader,
+    request: &'a UnappliedWrite,
     watchers: &'a mut W,
     reply: &'a mut Vec<u8>,
 }
@@ -235,10 +236,16 @@ impl<W: TreeListener> TxnApplier<'_, '_, W> {
 
     fn apply_multi(&mut self, list: &[(Op, TxnBody<'_>)]) -> Code {
         let failed = has_failed(list);
-        for (op, body) in list {
+        let conditional_creates =
+            self.request.keeper.as_ref().map_or(&[][..], |multi| &multi.conditional_creates);
+        for (position, (op, body)) in list.iter().enumerate() {
             match body {
                 TxnBody::Error(code) => encode_error(self.reply, *code),
                 _ if failed => encode_error(self.reply, Code::OK),
+                TxnBody::Check(path) if conditional_creates.binary_search(&position).is_ok() => {
+                    encode_header(self.reply, Op::CREATE.0, false, 0);
+                    self.reply.put_string(path);
+                }
                 TxnBody::Check(_) => encode_header(self.reply, Op::CHECK.0, false, 0),
                 _ => {
                     // Every create whose result has a stat is reported as create2.

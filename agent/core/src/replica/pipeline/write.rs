@@ -73,6 +73,7 @@ pub(super) enum PrepareOutcome {
 fn prepare(
     preparer: &mut TxnPreparer<'_>,
     op: Op,
+    is_keeper: bool,
     mut body: Reader<'_>,
     out: &mut Vec<u8>,
 ) -> PrepareOutcome {
@@ -95,11 +96,13 @@ fn prepare(
             TxnHeader::set_op(out, Op::MULTI);
             RestoreRequest::decode(body).map(|request| preparer.restore(&request, out))
         }
-        Op::MULTI => match preparer.multi(SubRequests::new(body.clone()), out) {
-            // In ZooKeeper, a malformed multi consumes a zxid unless the problem is a null list.
-            Err(DecodeError::Null { .. }) => return PrepareOutcome::Nothing,
-            decoded => Ok(decoded.unwrap_or(Err(Code::MARSHALLING_ERROR))),
-        },
+        Op::MULTI => {
+            match preparer.multi(SubRequests::new(body.clone()).with_keeper(is_keeper), out) {
+                // In ZooKeeper, a malformed multi consumes a zxid unless the problem is a null list.
+                Err(DecodeError::Null { .. }) => return PrepareOutcome::Nothing,
+                decoded => Ok(decoded.unwrap_or(Err(Code::MARSHALLING_ERROR))),
+            }
+        }
         other => unreachable!("{other:?} is not a client write"),
     };
     match result {
@@ -125,6 +128,7 @@ impl CommitPipeline {
         refused: Option<Code>,
     ) -> Result<(), UnappliedWrite> {
         let op = write.request.op;
+        let is_keeper = write.request.keeper.is_some();
         let forwarded = write.request.client.is_none();
         let refused = refused.or_else(|| sequencer.check_size(cx, body.rest().len()));
         if op == Op::RECONFIG {
@@ -138,7 +142,7 @@ impl CommitPipeline {
         self.make_txn(cx, sequencer, write, |preparer, out| {
             let prepared = match refused {
                 Some(code) => PrepareOutcome::Error(code),
-                None => prepare(preparer, op, body, out),
+                None => prepare(preparer, op, is_keeper, body, out),
             };
             match prepared {
                 PrepareOutcome::Nothing if forwarded => {

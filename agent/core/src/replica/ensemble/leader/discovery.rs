@@ -282,6 +282,7 @@ impl Leader {
                 let lineage = self.offered_lineage(replica);
                 self.empty_disks.on_quorum_promised(replica, &self.quorums.promised, &lineage);
                 let previous_epoch = lineage.epoch_before(epoch);
+                replica.clients.on_leader_keeper_support(&mut replica.cx, true);
                 replica.clients.on_epoch(
                     &mut replica.cx,
                     epoch,

@@ -75,6 +75,8 @@ impl Leader {
         let session = body.long("REQUEST.session")?;
         let xid = body.int("REQUEST.cxid")?;
         let op = Op(body.int("REQUEST.type")?);
+        let is_keeper = op == extension::KEEPER_MULTI;
+        let op = if is_keeper { Op::MULTI } else { op };
         // A sync without a session comes from the learner itself, so it is not a client request.
         if session != 0 {
             self.learner_mut(peer).traffic.count_request();
@@ -85,7 +87,8 @@ impl Leader {
         }
 
         let RoleContext { cx, peers, pipeline, clients } = replica;
-        let request = UnappliedWrite::new(None, RequestHeader { xid, op }, cx.now);
+        let mut request = UnappliedWrite::new(None, RequestHeader { xid, op }, cx.now);
+        request.keeper = is_keeper.then(Box::default);
         // An unknown session is local to the learner and cannot own ephemeral znodes.
         let may_create = matches!(
             op,

@@ -223,6 +223,8 @@ impl Learner {
             self.terms.as_ref().and_then(|terms| terms.lineage.epoch_before(epoch));
         let logs_resumes = self.extensions & extension::RESUMES != 0;
         replica.clients.on_epoch(&mut replica.cx, epoch, previous_epoch, logs_resumes);
+        let supports_keeper = self.extensions & extension::KEEPER != 0;
+        replica.clients.on_leader_keeper_support(&mut replica.cx, supports_keeper);
 
         if epoch > saved.accepted {
             self.phase = LearnerPhase::Promising;

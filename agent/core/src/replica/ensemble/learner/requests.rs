@@ -81,11 +81,15 @@ impl UpstreamRole for LearnerHandle<'_> {
         body: &[u8],
     ) {
         let Learner { peer, requests, .. } = self.learner;
-        let mut sync = Vec::new();
+        let mut payload = Vec::new();
         let data = if request.op == Op::SYNC {
             requests.syncs.push_back(request.client);
-            put_request(session, request.xid, request.op, body, &mut sync);
-            &sync
+            put_request(session, request.xid, request.op, body, &mut payload);
+            &payload
+        } else if request.keeper.is_some() {
+            put_request(session, request.xid, extension::KEEPER_MULTI, body, &mut payload);
+            requests.writes.push(session, request, ids.len(), body);
+            &payload
         } else {
             requests.writes.push(session, request, ids.len(), body)
         };
