@@ -26,6 +26,7 @@ pub mod credentials;
 pub mod realm;
 pub mod fake_server;
 pub mod fixture;
+pub mod keeper;
 pub mod crowd;
 pub mod lossy;
 pub mod diff;

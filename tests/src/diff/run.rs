@@ -40,6 +40,8 @@ pub struct DiffSetup {
     pub episode: u64,
     /// Whether zxids must be equal. This needs a test switch that makes zk-agent log failed creates.
     pub compares_zxids: bool,
+    /// Additional configuration lines for both servers.
+    pub lines: &'static [&'static str],
 }
 
 impl DiffSetup {
@@ -56,6 +58,7 @@ impl DiffSetup {
             mode: None,
             episode: 25_000,
             compares_zxids: true,
+            lines: &[],
         }
     }
 }
@@ -123,7 +126,7 @@ impl ServerPair {
     fn start(setup: &DiffSetup, seed: u64, mode: EpisodeMode) -> ServerPair {
         let compares_zxids = setup.compares_zxids;
         let start = |kind| {
-            let options = options(kind, mode);
+            let options = options(kind, mode).lines(setup.lines);
             let options = if compares_zxids { options.log_failed_creates() } else { options };
             ComparedServer::new(
                 TestServer::start(options),

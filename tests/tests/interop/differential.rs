@@ -49,6 +49,14 @@ fn our_server_answers_alike_apart_from_zxids_without_the_test_switch() {
 }
 
 #[test]
+fn keeper_features_change_nothing_for_other_clients() {
+    let defaults = DiffSetup::new(number("ZK_DIFF_SEED", 13), number("ZK_DIFF_REQUESTS", 3_000));
+    let outcome = run(&DiffSetup { lines: &[zk_tests::keeper::ENABLED], ..defaults });
+    assert!(outcome.differences.is_empty(), "{}", transcripts(&outcome));
+    assert!(outcome.coverage.contains_key("multiRead OK(0)"), "{:?}", outcome.coverage);
+}
+
+#[test]
 fn an_apache_server_answers_as_itself() {
     let setup = DiffSetup { subject: APACHE, ..DiffSetup::new(number("ZK_DIFF_SEED", 7), 2_000) };
     let outcome = run(&setup);

@@ -10,16 +10,17 @@ use std::time::Duration;
 
 use zk_tests::ensemble::committed_log::MemberLog;
 use zk_tests::ensemble::load::{RecordedWorkload, ServerAccess, WorkloadPlan};
-use zk_tests::ensemble::{TestEnsemble, compare};
+use zk_tests::ensemble::{TestEnsemble, TestMember, compare};
 use zk_tests::fixture::RawSession;
 use zk_tests::history::CheckedGuarantees;
 use zk_tests::ports::free_address;
 use zk_tests::raw::new_session;
 use zk_tests::rng::Rng;
 use zk_tests::rolling::CONFIG_LINES;
-use zk_tests::server::ServerKind;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::tools::ZooKeeperRelease;
-use zk_wire::Op;
+use zk_tests::{keeper, wait};
+use zk_wire::{Code, Op};
 
 const OURS: ServerKind = ServerKind::Ours;
 const DEBIAN: ServerKind = ServerKind::Apache(ZooKeeperRelease::Debian38);
@@ -298,4 +299,114 @@ mod our_releases {
             );
         }
     }
+}
+
+/// The commit of 0.1.1, which is the last release without `agent.keeperFeatures`.
+const WITHOUT_KEEPER: ServerKind = ServerKind::Earlier("ea414aaa");
+
+/// Starts members with `agent.keeperFeatures`, and repeats the election until one of ours leads.
+fn keeper_ensemble(kinds: [ServerKind; 3]) -> TestEnsemble {
+    let members = TestMember::all(&kinds.map(|kind| (kind, "participant")));
+    let mut ensemble = TestEnsemble::start_with(&members, |index, options| {
+        let options = options.lines(&CONFIG_LINES).lines(&[keeper::ENABLED, "agent.holdMs=60000"]);
+        if kinds[index].is_apache() { options } else { options.managed() }
+    });
+    while let leader = ensemble.wait_serving(3)
+        && kinds[leader] != OURS
+    {
+        ensemble.servers[leader].kill();
+        ensemble.wait_serving(2);
+        ensemble.respawn(leader);
+    }
+    ensemble
+}
+
+/// Goal: a follower that does not know Keeper's operations applies all of their transactions.
+/// Method: they reach it as proposals, from its own log after a restart, and in a DIFF.
+fn follows_keeper_writes(kind: ServerKind) {
+    let mut ensemble = keeper_ensemble([kind, OURS, OURS]);
+    let addresses = [0, 1, 2].map(|index| ensemble.address(index));
+    let mut sessions = [1, 2].map(|index| keeper::open(addresses[index]));
+    for (index, session) in sessions.iter_mut().enumerate() {
+        keeper::write_all(session, &format!("/proposed-{index}"));
+        let large = ["a", "b", "c"].map(|name| {
+            keeper::create_if_not_exists(&format!("/{name}{index}"), &vec![7; 900_000], 0)
+        });
+        let expected = if kind.is_apache() { Code::CONNECTION_LOSS } else { Code::OK };
+        assert_eq!(keeper::multi_code(session, &large), expected);
+    }
+    compare::assert_equal_trees(&addresses);
+
+    ensemble.servers[0].kill();
+    for (index, session) in sessions.iter_mut().enumerate() {
+        keeper::write_all(session, &format!("/missed-{index}"));
+        session.ok(Op::CLOSE_SESSION, &[]);
+    }
+    ensemble.respawn(0);
+    ensemble.wait_serving(3);
+    compare::assert_equal_trees(&addresses);
+    assert_eq!(RawSession::open(addresses[0]).data("/missed-1").0.unwrap(), b"first");
+    ensemble.assert_no_mismatch();
+}
+
+#[test]
+fn zookeeper_3_8_applies_keeper_writes() {
+    follows_keeper_writes(A38);
+}
+
+#[test]
+fn zookeeper_3_9_applies_keeper_writes() {
+    follows_keeper_writes(A39);
+}
+
+#[test]
+fn an_earlier_release_applies_keeper_writes() {
+    follows_keeper_writes(WITHOUT_KEEPER);
+}
+
+#[test]
+fn an_earlier_leader_ends_keeper_connections_and_keeps_the_others() {
+    let mut ensemble = keeper_ensemble([OURS, OURS, WITHOUT_KEEPER]);
+    // With equal logs, the highest ID wins. On a busy machine, its vote may be late.
+    let (follower, mut clickhouse, mut ordinary) = wait::value("an earlier leader", || {
+        let leader = ensemble.wait_serving(3);
+        let follower = 1 - leader;
+        let clickhouse = keeper::open(ensemble.address(follower));
+        let ordinary = RawSession::open(ensemble.address(follower));
+        compare::assert_equal_trees(&[0, 1, 2].map(|index| ensemble.address(index)));
+        ensemble.servers[leader].kill();
+        let next_leader = ensemble.wait_serving(2);
+        ensemble.respawn(leader);
+        (next_leader == 2).then_some((follower, clickhouse, ordinary))
+    });
+    assert_eq!(ordinary.code(Op::GET_DATA, &keeper::flags_record()), Code::NO_NODE);
+    clickhouse.send(Op::PING, &[]);
+    assert!(clickhouse.receive_or_end().is_none());
+    ensemble.servers[follower].wait_line("keeper_features_withheld");
+
+    ensemble.wait_serving(3);
+    ensemble.servers[2].kill();
+    ensemble.wait_serving(2);
+    keeper::write_all(&mut keeper::open(ensemble.address(follower)), "/a");
+}
+
+#[test]
+fn a_downgrade_closes_keeper_connections_and_opens_their_data() {
+    let options = TestServerOptions::new(OURS).managed();
+    let mut server = TestServer::start(options.lines(&[keeper::ENABLED, "agent.holdMs=60000"]));
+    let mut session = keeper::open(server.address());
+    keeper::write_all(&mut session, "/a");
+    let large =
+        ["/b", "/c", "/d"].map(|path| keeper::create_if_not_exists(path, &vec![7; 500_000], 0));
+    assert_eq!(keeper::multi_code(&mut session, &large), Code::OK);
+    let paths = ["/", "/a", "/a/owned", "/d"];
+    let before = paths.map(|path| session.data(path));
+
+    server.terminate();
+    server.install(WITHOUT_KEEPER);
+    server.restart();
+    server.wait_line("agent.keeperFeatures has changed");
+    session.raw.assert_closed();
+    let mut resumed = RawSession::reattach(server.address(), &session.session, 30_000).unwrap();
+    assert!(paths.map(|path| resumed.data(path)) == before);
 }

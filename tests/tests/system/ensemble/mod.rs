@@ -10,6 +10,7 @@ mod failover;
 mod history;
 mod holds;
 mod identity;
+mod keeper;
 mod large;
 mod liveness;
 mod local_sessions;

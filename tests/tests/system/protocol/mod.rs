@@ -12,6 +12,7 @@ mod writes;
 mod stat;
 mod reads;
 mod multi;
+mod keeper;
 mod watches;
 mod set_watches;
 mod audit_log;
