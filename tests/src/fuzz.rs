@@ -10,6 +10,7 @@
 pub mod seeds;
 pub mod wire;
 pub mod core;
+pub mod keeper;
 pub mod peer;
 pub mod disk;
 pub mod shell;
@@ -34,6 +35,8 @@ pub const TARGETS: &[FuzzTarget] = &[
     ("status_text", wire::status_text),
     ("txn", core::txn),
     ("session_stream", core::session_stream),
+    ("keeper_multi", keeper::keeper_multi),
+    ("keeper_request", keeper::keeper_request),
     ("peer_stream", peer::peer_stream),
     ("client_stream", shell::client_stream),
     ("peer_sasl", shell::peer_sasl),
@@ -101,6 +104,7 @@ pub fn corpus(target: &str) -> Vec<Vec<u8>> {
     match target {
         "peer_stream" => peer::corpus(),
         "handover_state" => handover::corpus(),
+        "keeper_multi" | "keeper_request" => keeper::corpus(target),
         "txn" => self::core::txns(),
         "key_store" | "certificate" | "tls_stream" | "sasl_digest" | "jaas" | "kerberos_names" => {
             secure::corpus(target)
