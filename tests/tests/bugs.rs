@@ -80,6 +80,9 @@ const FOUND: &[(&str, &str)] = &[
     ("late-report-counts", "i47_files_undo_no_request"),
     ("minority-replaces-voters", "i46_a_minority_replaces_no_voter"),
     ("foreign-list-serves", "i48_foreign_lists_refuse_clients"),
+    ("keeper-under-old-leader", "i52_old_leaders_get_no_keeper_write"),
+    ("keeper-not-handed-over", "i26_client_promises"),
+    ("keeper-positions-lost", "i26_client_promises"),
 ];
 
 /// The bugs that [`SimWorld::client_moves_unseen`] finds, with its argument and the invariant.
@@ -134,6 +137,7 @@ fn plan_for(bug: &str, seed: u64) -> SimPlan {
         "released-unsynced" | "released-unapplied" | "resume-unlogged" | "adopted-above" => {
             SimPlan::held_clients(seed)
         }
+        _ if bug.starts_with("keeper-") => SimPlan::keeper_clients(seed),
         _ => SimPlan::from_seed(seed),
     }
 }

@@ -6,7 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zk_core::tree::digest::{crc_of, is_digested, node_digest};
-use zk_wire::{Code, Op, Stat, StatPersisted};
+use zk_wire::request::encode_create;
+use zk_wire::{Acl, Code, Op, Stat, StatPersisted};
+
+use crate::keeper::{self, EncodedOperation};
+use crate::record;
 
 const CONTAINER: i64 = i64::MIN;
 const TTL_MARK: i64 = 0xff << 56;
@@ -29,9 +33,37 @@ pub enum TreeChange {
     SetData(String, Option<Vec<u8>>, i32),
     /// A version check within a multi.
     Check(String, i32),
+    /// Keeper's check that a znode does not exist with this version.
+    CheckNotExists(String, i32),
+    /// Keeper's conditional create with its path, data and flags.
+    CreateIfNotExists(String, Vec<u8>, i32),
+    /// Keeper's check of a version and a stat.
+    CheckStat(String, i32, Stat),
 }
 
 impl TreeChange {
+    /// Returns the opcode and record that request the change.
+    pub fn encode(&self) -> EncodedOperation {
+        match self {
+            TreeChange::Create(op, path, data, flags, ttl_ms) => {
+                let mut out = Vec::new();
+                let ttl_ms = (*op == Op::CREATE_TTL).then_some(*ttl_ms);
+                encode_create(&mut out, path, data.as_deref(), &Acl::open(), *flags, ttl_ms);
+                (*op, out)
+            }
+            TreeChange::Delete(path, version) => (Op::DELETE, record::path_int(path, *version)),
+            TreeChange::SetData(path, data, version) => {
+                (Op::SET_DATA, record::set_data(path, data.as_deref(), *version))
+            }
+            TreeChange::Check(path, version) => (Op::CHECK, record::path_int(path, *version)),
+            TreeChange::CheckNotExists(path, version) => keeper::check_not_exists(path, *version),
+            TreeChange::CreateIfNotExists(path, data, flags) => {
+                keeper::create_if_not_exists(path, data, *flags)
+            }
+            TreeChange::CheckStat(path, version, stat) => keeper::check_stat(path, *version, stat),
+        }
+    }
+
     /// Returns whether the change creates an ephemeral znode.
     pub fn is_ephemeral(&self) -> bool {
         matches!(self, TreeChange::Create(_, _, _, 1 | 3, _))
@@ -60,8 +92,22 @@ fn parent_of(path: &str) -> &str {
     &path[..path.rfind('/').expect("every path except the root contains a slash")]
 }
 
-fn check_version(actual: i32, expected: i32) -> Result<(), Code> {
-    if expected == -1 || expected == actual { Ok(()) } else { Err(Code::BAD_VERSION) }
+fn check_version<T: PartialEq + From<i8>>(actual: T, expected: T) -> Result<(), Code> {
+    if expected == T::from(-1) || expected == actual { Ok(()) } else { Err(Code::BAD_VERSION) }
+}
+
+fn check_stat(actual: &Stat, expected: &Stat) -> Result<(), Code> {
+    check_version(actual.czxid, expected.czxid)?;
+    check_version(actual.mzxid, expected.mzxid)?;
+    check_version(actual.ctime_ms, expected.ctime_ms)?;
+    check_version(actual.mtime_ms, expected.mtime_ms)?;
+    check_version(actual.version, expected.version)?;
+    check_version(actual.cversion, expected.cversion)?;
+    check_version(actual.aversion, expected.aversion)?;
+    check_version(actual.ephemeral_owner, expected.ephemeral_owner)?;
+    check_version(actual.data_length, expected.data_length)?;
+    check_version(actual.num_children, expected.num_children)?;
+    check_version(actual.pzxid, expected.pzxid)
 }
 
 impl TreeModel {
@@ -145,6 +191,23 @@ impl TreeModel {
                 node.stat.mzxid = zxid;
                 node.stat.mtime_ms = time_ms;
                 Ok(ChangeResult::Changed(self.stat(path).expect("the znode should exist")))
+            }
+            TreeChange::CheckNotExists(path, version) => match self.stat(path) {
+                Some(stat) if [-1, stat.version].contains(version) => Err(Code::NODE_EXISTS),
+                _ => Ok(ChangeResult::Done),
+            },
+            TreeChange::CreateIfNotExists(path, data, flags) => {
+                if !self.nodes.contains_key(path) {
+                    let owner = if *flags == 1 { session } else { 0 };
+                    self.create(path, Some(data.clone()), owner, false, zxid, time_ms)?;
+                }
+                Ok(ChangeResult::Created(path.clone(), None))
+            }
+            TreeChange::CheckStat(path, version, expected) => {
+                let actual = self.stat(path).ok_or(Code::NO_NODE)?;
+                check_version(actual.version, *version)?;
+                check_stat(&actual, expected)?;
+                Ok(ChangeResult::Done)
             }
             TreeChange::Check(path, version) => {
                 let node = self.nodes.get(path).ok_or(Code::NO_NODE)?;

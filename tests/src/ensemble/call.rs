@@ -10,6 +10,7 @@ use crate::{raw, record};
 
 /// The codes of operations that were rolled back or skipped because another part of a multi failed.
 const NOT_TRIED: [Code; 2] = [Code::OK, Code::RUNTIME_INCONSISTENCY];
+const SIMULATOR_ONLY: &str = "only simulated clients record Keeper's operations";
 
 /// Returns the opcode and encoded record of a request.
 pub fn encode(request: &RecordedRequest) -> (Op, Vec<u8>) {
@@ -27,6 +28,10 @@ pub fn encode(request: &RecordedRequest) -> (Op, Vec<u8>) {
         RecordedRequest::Reconfig(joining, leaving) => {
             (Op::RECONFIG, record::reconfigure(Some(joining), Some(leaving), None, -1))
         }
+        RecordedRequest::KeeperList(list) => list.encode(),
+        RecordedRequest::MultiRead(reads) => {
+            (Op::MULTI_READ, record::multi(&Vec::from_iter(reads.iter().map(encode))))
+        }
         RecordedRequest::Sync => (Op::SYNC, record::path("/")),
         RecordedRequest::Close => (Op::CLOSE_SESSION, Vec::new()),
     }
@@ -37,11 +42,7 @@ fn encode_change(change: &TreeChange) -> (Op, Vec<u8>) {
         TreeChange::Create(op, path, data, flags, _) => {
             (*op, record::create(path, data.as_deref().unwrap_or_default(), *flags))
         }
-        TreeChange::Delete(path, version) => (Op::DELETE, record::path_int(path, *version)),
-        TreeChange::SetData(path, data, version) => {
-            (Op::SET_DATA, record::set_data(path, data.as_deref(), *version))
-        }
-        TreeChange::Check(path, version) => (Op::CHECK, record::path_int(path, *version)),
+        _ => change.encode(),
     }
 }
 
@@ -59,6 +60,9 @@ pub fn decode(request: &RecordedRequest, reply: &raw::RawReply) -> RecordedReply
             RecordedReply::Data(data, stat(reader))
         }
         RecordedRequest::Exists(..) => RecordedReply::Stat(stat(reader)),
+        RecordedRequest::KeeperList(_) | RecordedRequest::MultiRead(_) => {
+            unreachable!("{SIMULATOR_ONLY}")
+        }
         RecordedRequest::Children(..) => {
             let names = reader
                 .strings("children")
@@ -82,7 +86,11 @@ fn decode_answer(change: &TreeChange, reader: &mut Reader<'_>) -> ChangeResult {
             ChangeResult::Created(path, (*op != Op::CREATE).then(|| stat(reader)))
         }
         TreeChange::SetData(..) => ChangeResult::Changed(stat(reader)),
-        TreeChange::Delete(..) | TreeChange::Check(..) => ChangeResult::Done,
+        TreeChange::CreateIfNotExists(..) => unreachable!("{SIMULATOR_ONLY}"),
+        TreeChange::Delete(..)
+        | TreeChange::Check(..)
+        | TreeChange::CheckNotExists(..)
+        | TreeChange::CheckStat(..) => ChangeResult::Done,
     }
 }
 

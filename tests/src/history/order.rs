@@ -29,6 +29,13 @@ pub(super) enum ZnodeAction {
         data: usize,
         owner: ZnodeOwner,
     },
+    CreateIfNotExists {
+        data: usize,
+        owner: ZnodeOwner,
+    },
+    CheckNotExists {
+        version: i32,
+    },
     Delete {
         version: i32,
     },
@@ -86,6 +93,14 @@ fn apply_success(
             Some(RegisterValue { data, version: node.version.wrapping_add(1), ..node })
         }
         (ZnodeAction::Check { version }, Some(node)) if version_matches(version, &node) => state,
+        (ZnodeAction::CreateIfNotExists { data, owner }, _) => {
+            state.or(Some(RegisterValue { data, version: 0, owner }))
+        }
+        (ZnodeAction::CheckNotExists { version }, _)
+            if state.is_none_or(|node| !version_matches(version, &node)) =>
+        {
+            state
+        }
         (ZnodeAction::Ends(owner), _) => state.filter(|node| node.owner != owner),
         (ZnodeAction::Read(seen), _) => {
             let same = match (seen, state) {

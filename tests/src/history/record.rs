@@ -6,6 +6,7 @@ use zk_wire::request::flags;
 use zk_wire::{Code, Stat};
 
 use crate::drive::model::{ChangeResult, TreeChange};
+use crate::keeper::{self, EncodedOperation};
 
 /// The maximum number of anomalies that are reported per rule. The earliest are the most useful.
 pub const ANOMALIES_MAX: usize = 8;
@@ -23,6 +24,9 @@ pub enum RecordedRequest {
     Exists(String, bool),
     /// A getChildren2 request with its path and watch flag.
     Children(String, bool),
+    KeeperList(KeeperList),
+    /// Keeper's multiRead, with at least one part.
+    MultiRead(Vec<RecordedRequest>),
     /// A reconfig request with the server lines to add and the IDs to remove, both comma-separated.
     Reconfig(String, String),
     Sync,
@@ -36,13 +40,35 @@ impl RecordedRequest {
         !matches!(self, RecordedRequest::Sync) && self.read_path().is_none()
     }
 
-    /// Returns the path and the watch flag if the request is a read.
+    /// Returns the path and the watch flag if the request is a read. For a multiRead, this is the
+    /// first path.
     pub fn read_path(&self) -> Option<(&str, bool)> {
         match self {
             RecordedRequest::GetData(path, watch)
             | RecordedRequest::Exists(path, watch)
             | RecordedRequest::Children(path, watch) => Some((path, *watch)),
+            RecordedRequest::KeeperList(list) => Some((&list.path, list.watch)),
+            RecordedRequest::MultiRead(reads) => Some((reads.first()?.read_path()?.0, false)),
             _ => None,
+        }
+    }
+}
+
+/// One of ClickHouse Keeper's two list requests.
+#[derive(Clone, Debug)]
+pub struct KeeperList {
+    pub path: String,
+    pub watch: bool,
+    pub filter: u8,
+    /// Whether to include stats and data, or `None` for the operation that has neither option.
+    pub details: Option<[bool; 2]>,
+}
+
+impl KeeperList {
+    pub fn encode(&self) -> EncodedOperation {
+        match self.details {
+            Some(details) => keeper::detailed_list(&self.path, self.watch, self.filter, details),
+            None => keeper::filtered_list(&self.path, self.watch, self.filter),
         }
     }
 }
@@ -62,6 +88,9 @@ pub enum RecordedReply {
     Stat(Stat),
     /// The reply to getChildren2.
     Children(BTreeSet<String>, Stat),
+    /// The results of a multiRead. For a Keeper list, the parts are `Children`, any `Stat`s and any
+    /// `Data` with a default stat, each in the order of the sorted names.
+    Parts(Vec<RecordedReply>),
     /// The reply to sync or closeSession.
     Done,
     /// The error code in the reply header.

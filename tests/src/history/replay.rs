@@ -6,7 +6,7 @@ use zk_wire::{Code, Stat};
 
 use super::record::{
     AnomalyList, CallIndex, ClientHistory, CommittedKind, CommittedTxn, ConsistencyRule,
-    RecordedCall, RecordedReply, RecordedRequest, ZnodeChange,
+    KeeperList, RecordedCall, RecordedReply, RecordedRequest, ZnodeChange,
 };
 use crate::drive::model::{ChangeResult, TreeChange, TreeModel};
 
@@ -81,6 +81,9 @@ impl ZxidTimestamps {
                 }
                 is_consistent
             }
+            RecordedReply::Parts(parts) => parts
+                .iter_mut()
+                .fold(true, |is_consistent, part| is_consistent & self.strip_reply(part)),
             RecordedReply::MultiFailed(..) | RecordedReply::Done | RecordedReply::Failed(_) => true,
         }
     }
@@ -307,6 +310,15 @@ impl HistoryReplayer<'_, '_> {
         changes: &[TreeChange],
         request: &RecordedRequest,
     ) -> RecordedReply {
+        // The result of a conditional create does not show whether it has created its znode.
+        let mut existing = BTreeSet::new();
+        for change in changes {
+            if let TreeChange::CreateIfNotExists(path, ..) = change
+                && self.model.nodes.contains_key(path)
+            {
+                existing.insert(path);
+            }
+        }
         let outcome = match changes {
             [change] if matches!(request, RecordedRequest::Change(_)) => {
                 let result = self.model.change(change, txn.session, txn.zxid, 0);
@@ -317,10 +329,11 @@ impl HistoryReplayer<'_, '_> {
         if let Ok(answers) = &outcome {
             for (change, answer) in changes.iter().zip(answers) {
                 match (change, answer) {
-                    (TreeChange::Create(..), ChangeResult::Created(path, _)) => {
+                    (_, ChangeResult::Created(path, _)) if existing.insert(path) => {
                         self.touch(path, txn.zxid, ZnodeChange::Created)
                     }
                     (TreeChange::Delete(path, _), _) => {
+                        existing.remove(path);
                         self.touch(path, txn.zxid, ZnodeChange::Deleted)
                     }
                     (TreeChange::SetData(path, ..), _) => {
@@ -361,14 +374,26 @@ impl HistoryReplayer<'_, '_> {
             let text = format!("a create found {path}, which does not exist at {zxid:#x}");
             self.anomalies.add(ConsistencyRule::Result, text);
         }
-        let Some((path, _)) = call.request.read_path() else { return };
-        if matches!(reply, RecordedReply::Failed(code) if *code != Code::NO_NODE) {
+        if call.request.read_path().is_none()
+            || matches!(reply, RecordedReply::Failed(code) if *code != Code::NO_NODE)
+        {
             return;
         }
 
         self.replayed.reads += 1;
+        let expected = self.expected_read(call.request);
+        // All timestamps in the model are 0, so `compare` checks the reply's separately.
+        let name = format!("{:?} at {zxid:#x}", call.request);
+        self.compare(ConsistencyRule::Read, &name, reply, &expected);
+    }
+
+    fn expected_read(&self, request: &RecordedRequest) -> RecordedReply {
+        let (path, _) = request.read_path().expect("the request is a read");
         let key = if path == "/" { "" } else { path };
-        let expected = match (self.model.stat(key), call.request) {
+        match (self.model.stat(key), request) {
+            (_, RecordedRequest::MultiRead(reads)) => {
+                RecordedReply::Parts(reads.iter().map(|read| self.expected_read(read)).collect())
+            }
             (None, _) => RecordedReply::Failed(Code::NO_NODE),
             (Some(stat), RecordedRequest::GetData(..)) => {
                 RecordedReply::Data(self.model.nodes[key].data.clone(), stat)
@@ -376,11 +401,28 @@ impl HistoryReplayer<'_, '_> {
             (Some(stat), RecordedRequest::Children(..)) => {
                 RecordedReply::Children(self.model.children(key), stat)
             }
+            (Some(stat), RecordedRequest::KeeperList(list)) => self.expected_list(list, key, stat),
             (Some(stat), _) => RecordedReply::Stat(stat),
-        };
-        // All timestamps in the model are 0, so `compare` checks the reply's separately.
-        let name = format!("{:?} at {zxid:#x}", call.request);
-        self.compare(ConsistencyRule::Read, &name, reply, &expected);
+        }
+    }
+
+    fn expected_list(&self, list: &KeeperList, parent: &str, stat: Stat) -> RecordedReply {
+        let [with_stat, with_data] = list.details.unwrap_or_default();
+        let mut names = BTreeSet::new();
+        let mut stats = Vec::new();
+        let mut values = Vec::new();
+        for name in self.model.children(parent) {
+            let path = format!("{parent}/{name}");
+            let child = self.model.stat(&path).expect("a child exists");
+            let matching_filter = if child.ephemeral_owner == 0 { 1 } else { 2 };
+            if [0, matching_filter].contains(&list.filter) {
+                let data = self.model.nodes[&path].data.clone();
+                names.insert(name);
+                stats.extend(with_stat.then_some(RecordedReply::Stat(child)));
+                values.extend(with_data.then_some(RecordedReply::Data(data, Stat::default())));
+            }
+        }
+        RecordedReply::Parts([vec![RecordedReply::Children(names, stat)], stats, values].concat())
     }
 
     /// Checks that every acknowledged write is in the log.

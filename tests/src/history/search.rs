@@ -95,7 +95,20 @@ impl<'e> OperationCollector<'e> {
             TreeChange::SetData(path, data, version) => {
                 (path, ZnodeAction::Set { data: self.data_id(data.as_deref()), version: *version })
             }
-            TreeChange::Check(path, version) => (path, ZnodeAction::Check { version: *version }),
+            TreeChange::CreateIfNotExists(path, data, flags) => {
+                let owner = if EPHEMERAL.contains(flags) {
+                    ZnodeOwner::Session(session)
+                } else {
+                    ZnodeOwner::Nobody
+                };
+                (path, ZnodeAction::CreateIfNotExists { data: self.data_id(Some(data)), owner })
+            }
+            TreeChange::CheckNotExists(path, version) => {
+                (path, ZnodeAction::CheckNotExists { version: *version })
+            }
+            TreeChange::Check(path, version) | TreeChange::CheckStat(path, version, _) => {
+                (path, ZnodeAction::Check { version: *version })
+            }
         }
     }
 
@@ -118,7 +131,8 @@ impl<'e> OperationCollector<'e> {
             acts.entry(path).or_default().push((act, outcome));
             let may_have_succeeded =
                 !matches!(outcome, ActionOutcome::Failed(_) | ActionOutcome::Nothing);
-            if let ZnodeAction::Create { owner, .. } = act
+            if let ZnodeAction::Create { owner, .. } | ZnodeAction::CreateIfNotExists { owner, .. } =
+                act
                 && may_have_succeeded
                 && to > from
                 && owner != ZnodeOwner::Nobody

@@ -285,7 +285,7 @@ impl SessionChecker<'_, '_> {
         }
 
         let class = match call.request {
-            RecordedRequest::Children(..) => WatchClass::Children,
+            RecordedRequest::Children(..) | RecordedRequest::KeeperList(_) => WatchClass::Children,
             _ => WatchClass::Data,
         };
         let armed =

@@ -10,9 +10,11 @@ use zk_wire::request::SetWatchesRequest;
 use zk_wire::watch::{WatcherEvent, event};
 use zk_wire::{Code, Op, frame};
 
+use super::keeper_client::{FLAGS_XID, KeeperClient};
 use super::mirror::WatchMirror;
 use super::recorder::HistoryRecorder;
 use super::requests;
+pub use super::workload::{ClientWorkload, ReconnectStyle};
 use crate::drive::model::{ChangeResult, TreeChange};
 use crate::history::record::ZnodeChange;
 use crate::history::{RecordedEvent, RecordedReply, RecordedRequest};
@@ -27,32 +29,6 @@ pub enum ClientPhase {
     Connecting,
     /// The session is established.
     Open,
-}
-
-/// The workload of a client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClientWorkload {
-    /// Sends all kinds of requests.
-    All,
-    /// Sends only reads and syncs. With no write to time out, the client can stay connected to a
-    /// leader that has lost its quorum.
-    Reads,
-    /// Mirrors the tree using a persistent watch.
-    Mirrors,
-    /// Only creates znodes named after call numbers, and accepts a server whose state was rolled
-    /// back.
-    Appends,
-}
-
-/// The reconnection behavior of a client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReconnectStyle {
-    /// Reconnects rarely and keeps incrementing its xids.
-    Rare,
-    /// Reconnects often and restarts its xids on each connection.
-    ResetsXids,
-    /// Reconnects often and sends requests without waiting for the handshake response.
-    Eager,
 }
 
 /// The kind of a one-shot watch, by the request that set it.
@@ -98,6 +74,7 @@ pub struct SimClient {
     /// The state of the persistent watch, if the client mirrors the tree.
     pub mirror: Option<WatchMirror>,
     workload: ClientWorkload,
+    pub(super) keeper: KeeperClient,
     /// Whether the client accepts a read-only server.
     pub accepts_read_only: bool,
     /// Whether new sessions start as local sessions.
@@ -149,6 +126,7 @@ impl SimClient {
             known_versions: BTreeMap::new(),
             mirror: (workload == ClientWorkload::Mirrors).then(WatchMirror::default),
             workload,
+            keeper: KeeperClient::default(),
             accepts_read_only: false,
             uses_local_sessions: false,
             has_global_session: false,
@@ -233,6 +211,7 @@ impl SimClient {
             _ if self.workload == ClientWorkload::Reads => requests::random_read(rng, &known),
             _ => requests::random_request(rng, record.calls + 1, &known),
         };
+        let request = self.keeper.vary(request, rng, record.calls + 1, &known);
         self.start_request(request, record)
     }
 
@@ -292,7 +271,8 @@ impl SimClient {
         out
     }
 
-    /// Returns the requests that restore the client's watches on a new connection.
+    /// Returns the requests that restore the client's watches on a new connection, and read
+    /// Keeper's feature flags.
     pub fn restore_watches(&mut self) -> Vec<Vec<u8>> {
         let mut frames = Vec::new();
         let mut lists: [Vec<_>; 5] = Default::default();
@@ -324,12 +304,14 @@ impl SimClient {
             SetWatchesRequest { relative_zxid: self.last_zxid, lists }.encode(&mut out, true);
             frames.push(out);
         }
+        frames.extend(self.keeper.flags_request());
         frames
     }
 
     /// Handles the loss of the connection and discards the pending requests.
     pub fn disconnected(&mut self, record: &mut HistoryRecorder) {
         self.connection = None;
+        self.keeper.has_flags = false;
         self.pending.clear();
         let was_open =
             std::mem::replace(&mut self.phase, ClientPhase::Disconnected) == ClientPhase::Open;
@@ -388,6 +370,7 @@ impl SimClient {
         }
         let header = ReplyHeader::decode(&mut reader).map_err(|error| error.to_string())?;
         match header.xid {
+            FLAGS_XID => self.keeper.on_flags(header.code)?,
             xid::NOTIFICATION => self.on_watch_event(&header, &mut reader, record)?,
             number
                 if self
@@ -528,6 +511,7 @@ impl SimClient {
         if header.zxid.0 > 0 {
             self.last_zxid = self.last_zxid.max(header.zxid.0);
         }
+        self.keeper.on_reply(&pending.request, &reply)?;
         self.learn(&pending.request, &reply);
         record.add(RecordedEvent::Return { call: pending.call, zxid: header.zxid.0, reply });
         if matches!(pending.request, RecordedRequest::Close) {
@@ -556,7 +540,9 @@ impl SimClient {
                     Some(OneShotWatch::Exists)
                 }
                 (_, RecordedReply::Failed(_)) => None,
-                (RecordedRequest::Children(..), _) => Some(OneShotWatch::Children),
+                (RecordedRequest::Children(..) | RecordedRequest::KeeperList(_), _) => {
+                    Some(OneShotWatch::Children)
+                }
                 _ => Some(OneShotWatch::Data),
             };
             if let Some(kind) = watch_kind {

@@ -10,6 +10,8 @@ mod fingerprint;
 mod requests;
 mod mirror;
 pub mod recorder;
+mod workload;
+mod keeper_client;
 pub mod client;
 pub mod disk;
 mod net;
@@ -18,6 +20,7 @@ mod planted;
 mod holds;
 mod leases;
 mod restarts;
+mod keeper_peers;
 mod peer_links;
 mod snapshots;
 mod host;
@@ -221,6 +224,7 @@ fn config(plan: &SimPlan, server: usize, seed: u64) -> Config {
         seed: seed ^ server as u64,
         hold_ms: if plan.never_hold.contains(&server) { 0 } else { plan.hold_ms },
         logs_authors: plan.logs_authors,
+        keeper_features: plan.keeper_features && !plan.without_keeper.contains(&server),
         tick_ms: 1000,
         session_timeout_min_ms: 2_000,
         session_timeout_max_ms: SESSION_MS_MAX,
@@ -269,6 +273,8 @@ fn client(plan: &SimPlan, number: usize) -> SimClient {
     let mut client = SimClient::new(number, plan.timeout_ms, habit);
     client.accepts_read_only = plan.read_only && number % 2 == 1;
     client.uses_local_sessions = plan.local_sessions != LocalSessionMode::Off;
+    client.keeper.is_enabled = plan.keeper_features && number != 3;
+    client.keeper.may_be_refused = !plan.without_keeper.is_empty();
     client.patient = plan.patient && number.is_multiple_of(2);
     client.reconnect_style =
         if !plan.reconnects_often || habit != ClientWorkload::All || client.patient {

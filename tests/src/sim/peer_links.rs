@@ -28,7 +28,11 @@ impl SimWorld {
                 let result = self.monitor.on_sent(from, other, port, &sent, disk);
                 self.require(result);
 
-                let received = planted::in_received(&sent);
+                let mut received = planted::in_received(&sent);
+                if port == PeerPort::Quorum {
+                    self.i52_old_leaders_get_no_keeper_write(other.server, &received);
+                    self.hide_keeper_extension(server, &mut received);
+                }
                 let mut rest = &received[..];
                 // Split the bytes at arbitrary points, as TCP may.
                 while !rest.is_empty() {

@@ -299,6 +299,10 @@ pub struct SimPlan {
     /// The servers with `agent.holdMs=0`. Like other server versions, they do not log session
     /// resumes when they lead.
     pub never_hold: Vec<usize>,
+    /// Whether most clients use ClickHouse Keeper's operations.
+    pub keeper_features: bool,
+    /// The servers that act like a release without those operations.
+    pub without_keeper: Vec<usize>,
 }
 
 /// The first N kinds of faults are drawn from a seed's first random stream. Later kinds have a
@@ -316,8 +320,25 @@ impl SimPlan {
         plan.schedules_snapshots = Rng::new(seed ^ 0x5c4e).one_in(2);
         if plan.operator_activity != OperatorActivity::None {
             plan.file_episodes = *Rng::new(seed ^ 0xf11e).pick(&[0, 0, 1, 2]);
+        } else if Rng::new(seed ^ 0xc11c).one_in(3) {
+            return plan.with_keeper(seed);
         }
         plan
+    }
+
+    /// Returns a plan with Keeper's operations. It concentrates on holds if the seed's usual plan
+    /// would not check the clients' replies.
+    pub fn keeper_clients(seed: u64) -> SimPlan {
+        let plan = SimPlan::from_seed(seed);
+        let plan = if plan.is_witnessed() { SimPlan::held_clients(seed) } else { plan };
+        plan.with_keeper(seed)
+    }
+
+    fn with_keeper(self, seed: u64) -> SimPlan {
+        let mut rng = Rng::new(seed ^ 0xc11d);
+        let is_mixed = rng.one_in(3);
+        let without_keeper = (0..self.servers()).filter(|_| is_mixed && rng.one_in(3)).collect();
+        SimPlan { keeper_features: true, without_keeper, ..self }
     }
 
     /// Returns a plan that may have any fault, but none of the options that `from_seed` adds.
@@ -500,6 +521,8 @@ impl SimPlan {
             file_episodes: 0,
             schedules_snapshots: false,
             never_hold: Vec::new(),
+            keeper_features: false,
+            without_keeper: Vec::new(),
         }
     }
 
@@ -558,6 +581,8 @@ impl SimPlan {
             file_episodes: 0,
             schedules_snapshots: false,
             never_hold: Vec::new(),
+            keeper_features: false,
+            without_keeper: Vec::new(),
         }
     }
 }

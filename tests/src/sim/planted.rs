@@ -57,7 +57,7 @@ pub(super) fn in_replies(frames: &[u8]) -> Vec<u8> {
 }
 
 /// Splits `bytes` into complete packets, each with its type, and the remaining bytes.
-fn split(mut bytes: &[u8]) -> (Vec<(i32, &[u8])>, &[u8]) {
+pub(super) fn split(mut bytes: &[u8]) -> (Vec<(i32, &[u8])>, &[u8]) {
     let mut list = Vec::new();
     while let Ok(Some((packet, length))) = QuorumPacket::decode_prefix(bytes) {
         list.push((packet.kind, &bytes[..length]));

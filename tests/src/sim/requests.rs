@@ -1,19 +1,17 @@
 //! Generates random client requests, and converts requests and replies between the wire format and
 //! the recorded history.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_wire::header::{ReplyHeader, RequestHeader};
 use zk_wire::jute::{Reader, Result};
-use zk_wire::multi::{encode_end, encode_header};
-use zk_wire::request::{
-    ReconfigRequest, encode_create, encode_path, encode_path_int, encode_path_watch,
-    encode_set_data,
-};
-use zk_wire::{Acl, Code, Op, Stat, Writer};
+use zk_wire::{Code, DecodeError, Op, Stat, Writer};
 
 use crate::drive::model::{ChangeResult, TreeChange};
+use crate::ensemble::call;
+use crate::history::record::KeeperList;
 use crate::history::{RecordedReply, RecordedRequest};
+use crate::record;
 use crate::rng::Rng;
 
 /// Znodes that all clients use.
@@ -58,14 +56,14 @@ pub fn random_read(rng: &mut Rng, seen: &[(String, i32)]) -> RecordedRequest {
     }
 }
 
-fn random_path(rng: &mut Rng, seen: &[(String, i32)]) -> String {
+pub fn random_path(rng: &mut Rng, seen: &[(String, i32)]) -> String {
     match rng.below(4) {
         0 if !seen.is_empty() => rng.pick(seen).0.clone(),
         _ => (*rng.pick(&PATHS)).to_owned(),
     }
 }
 
-fn random_change(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> TreeChange {
+pub fn random_change(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> TreeChange {
     let path = random_path(rng, seen);
     let data = Some(format!("{call}").into_bytes());
     let current = seen.iter().find(|(known, _)| *known == path).map_or(0, |(_, version)| *version);
@@ -89,70 +87,17 @@ fn random_change(rng: &mut Rng, call: u64, seen: &[(String, i32)]) -> TreeChange
     }
 }
 
-fn op_of(change: &TreeChange) -> Op {
-    match change {
-        TreeChange::Create(op, ..) => *op,
-        TreeChange::Delete(..) => Op::DELETE,
-        TreeChange::SetData(..) => Op::SET_DATA,
-        TreeChange::Check(..) => Op::CHECK,
-    }
-}
-
-fn encode_change(change: &TreeChange, out: &mut Vec<u8>) {
-    match change {
-        TreeChange::Create(op, path, data, flags, ttl_ms) => {
-            let ttl_ms = (*op == Op::CREATE_TTL).then_some(*ttl_ms);
-            encode_create(out, path, data.as_deref(), &Acl::open(), *flags, ttl_ms);
-        }
-        TreeChange::Delete(path, version) | TreeChange::Check(path, version) => {
-            encode_path_int(out, path, *version);
-        }
-        TreeChange::SetData(path, data, version) => {
-            encode_set_data(out, path, data.as_deref(), *version);
-        }
-    }
-}
-
 /// Encodes a request without the frame's length prefix.
 pub fn encode(xid: i32, request: &RecordedRequest, out: &mut Vec<u8>) {
-    let mut header = |op| RequestHeader { xid, op }.encode(out);
-    match request {
-        RecordedRequest::Change(change) => {
-            header(op_of(change));
-            encode_change(change, out);
-        }
+    let (op, record) = match request {
+        RecordedRequest::Change(change) => change.encode(),
         RecordedRequest::Multi(changes) => {
-            header(Op::MULTI);
-            for change in changes {
-                encode_header(out, op_of(change).0, false, -1);
-                encode_change(change, out);
-            }
-            encode_end(out);
+            (Op::MULTI, record::multi(&Vec::from_iter(changes.iter().map(TreeChange::encode))))
         }
-        RecordedRequest::GetData(path, watch) => {
-            header(Op::GET_DATA);
-            encode_path_watch(out, path, *watch);
-        }
-        RecordedRequest::Exists(path, watch) => {
-            header(Op::EXISTS);
-            encode_path_watch(out, path, *watch);
-        }
-        RecordedRequest::Children(path, watch) => {
-            header(Op::GET_CHILDREN2);
-            encode_path_watch(out, path, *watch);
-        }
-        RecordedRequest::Reconfig(joining, leaving) => {
-            header(Op::RECONFIG);
-            let joining = Some(joining.into());
-            let leaving = Some(leaving.into());
-            ReconfigRequest { joining, leaving, members: None, config_id: -1 }.encode(out);
-        }
-        RecordedRequest::Sync => {
-            header(Op::SYNC);
-            encode_path(out, "/");
-        }
-        RecordedRequest::Close => header(Op::CLOSE_SESSION),
-    }
+        _ => call::encode(request),
+    };
+    RequestHeader { xid, op }.encode(out);
+    out.extend(record);
 }
 
 fn decode_answer(op: Op, reader: &mut Reader<'_>) -> Result<ChangeResult> {
@@ -193,6 +138,25 @@ fn decode_multi(reader: &mut Reader<'_>) -> Result<RecordedReply> {
     })
 }
 
+fn decode_list(list: &KeeperList, reader: &mut Reader<'_>) -> Result<RecordedReply> {
+    let names = reader.strings("children")?.unwrap_or_default();
+    let sorted_names = names.iter().map(|name| name.to_string()).collect();
+    let mut parts = vec![RecordedReply::Children(sorted_names, Stat::decode(reader)?)];
+    if list.details.is_some() {
+        let mut stats = BTreeMap::new();
+        for index in 0..reader.count("stats")?.unwrap_or(0) {
+            stats.insert(names.get(index), RecordedReply::Stat(Stat::decode(reader)?));
+        }
+        let mut values = BTreeMap::new();
+        for index in 0..reader.count("values")?.unwrap_or(0) {
+            let data = reader.buffer("data")?.map(<[u8]>::to_vec);
+            values.insert(names.get(index), RecordedReply::Data(data, Stat::default()));
+        }
+        parts.extend(stats.into_values().chain(values.into_values()));
+    }
+    Ok(RecordedReply::Parts(parts))
+}
+
 /// Reads the reply to a request; the reader is positioned after the header.
 pub fn decode(
     request: &RecordedRequest,
@@ -204,7 +168,7 @@ pub fn decode(
     }
     Ok(match request {
         RecordedRequest::Change(change) => {
-            RecordedReply::Changed(decode_answer(op_of(change), reader)?)
+            RecordedReply::Changed(decode_answer(change.encode().0, reader)?)
         }
         RecordedRequest::Multi(_) if reader.is_empty() => RecordedReply::Failed(header.code),
         RecordedRequest::Multi(_) => decode_multi(reader)?,
@@ -217,6 +181,20 @@ pub fn decode(
             let names = reader.strings("children")?.unwrap_or_default();
             let names: BTreeSet<String> = names.into_iter().map(|name| name.into_owned()).collect();
             RecordedReply::Children(names, Stat::decode(reader)?)
+        }
+        RecordedRequest::KeeperList(list) => decode_list(list, reader)?,
+        RecordedRequest::MultiRead(reads) => {
+            let mut parts = Vec::new();
+            for read in reads {
+                let op = reader.int("MultiHeader.type")?;
+                if Op(op) != call::encode(read).0 {
+                    return Err(DecodeError::Value { field: "MultiHeader.type", value: op.into() });
+                }
+                reader.boolean("MultiHeader.done")?;
+                let code = Code(reader.int("MultiHeader.err")?);
+                parts.push(decode(read, &ReplyHeader { code, ..*header }, reader)?);
+            }
+            RecordedReply::Parts(parts)
         }
         RecordedRequest::Sync | RecordedRequest::Close => RecordedReply::Done,
     })

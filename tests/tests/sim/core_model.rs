@@ -10,7 +10,7 @@ use zk_tests::record;
 use zk_tests::rng::Rng;
 use zk_tests::search_size::search_size;
 use zk_wire::multi::{encode_end, encode_error, encode_header};
-use zk_wire::{Acl, Code, Op, Reader, Writer, Zxid};
+use zk_wire::{Code, Op, Reader, Writer, Zxid};
 
 const CONNS: usize = 4;
 /// What must come back: header and record.
@@ -26,23 +26,6 @@ struct Test {
     changes: usize,
     reads: usize,
     seen: BTreeMap<String, usize>,
-}
-
-fn record_of(change: &TreeChange) -> (Op, Vec<u8>) {
-    match change {
-        TreeChange::Create(op, path, data, flags, ttl_ms) => {
-            let mut out = Vec::new();
-            let ttl_ms = (*op == Op::CREATE_TTL).then_some(*ttl_ms);
-            let data = data.as_deref();
-            zk_wire::request::encode_create(&mut out, path, data, &Acl::open(), *flags, ttl_ms);
-            (*op, out)
-        }
-        TreeChange::Delete(path, version) => (Op::DELETE, record::path_int(path, *version)),
-        TreeChange::SetData(path, data, version) => {
-            (Op::SET_DATA, record::set_data(path, data.as_deref(), *version))
-        }
-        TreeChange::Check(path, version) => (Op::CHECK, record::path_int(path, *version)),
-    }
 }
 
 fn put_answer(answer: &ChangeResult, out: &mut Vec<u8>) {
@@ -156,7 +139,7 @@ impl Test {
 
     fn write(&mut self, conn: usize) {
         let change = self.change();
-        let (op, record) = record_of(&change);
+        let (op, record) = change.encode();
         let zxid = self.driver.logged().next().expect("far from the end");
         let session = self.sessions[conn];
         let time_ms = self.driver.now.wall_ms;
@@ -184,7 +167,7 @@ impl Test {
             let version = self.version(&path);
             changes.insert(self.rng.below(count), TreeChange::Check(path, version));
         }
-        let records: Vec<(Op, Vec<u8>)> = changes.iter().map(record_of).collect();
+        let records: Vec<(Op, Vec<u8>)> = changes.iter().map(TreeChange::encode).collect();
         let zxid = self.driver.logged().next().expect("far from the end");
         let session = self.sessions[conn];
         let time_ms = self.driver.now.wall_ms;

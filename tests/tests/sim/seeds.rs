@@ -66,6 +66,18 @@ fn random_ensembles_keep_their_promises() {
     assert!(unlogged_creates > 25 * scale, "{unlogged_creates} creates failed without a zxid");
 }
 
+/// Goal: Keeper's operations return correct results across holds, resent writes and restarts.
+#[test]
+fn keeper_clients_get_correct_replies() {
+    let mut counts = EventCounts::default();
+    for seed in 1..=search_size(12, 100) {
+        let outcome = trial::run_plan(SimPlan::keeper_clients(seed), seed, false);
+        assert_eq!(outcome.result.err().map(|failure| failure.text), None);
+        counts.add(&outcome.counts);
+    }
+    assert!(counts.0["forwarded Keeper multi"] > 100, "{:?}", counts.0);
+}
+
 /// Goal: a leader is elected although a joiner stood for election once, and a server with an empty
 /// disk, which does not know the joiner, heard a vote for it.
 #[test]

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use zk_tests::history::CheckSummary;
 use zk_tests::sim::trial::{self, TrialOutcome};
-use zk_tests::sim::{EventCounts, HOLD_EVENTS, SimFault};
+use zk_tests::sim::{EventCounts, HOLD_EVENTS, SimFault, SimPlan};
 
 #[derive(clap::Args)]
 pub struct SimArgs {
@@ -26,11 +26,20 @@ pub struct SimArgs {
     /// Like --bug, but for each planted bug in turn
     #[arg(long = "bugs")]
     all_bugs: bool,
+    /// Use ClickHouse Keeper's operations in every run
+    #[arg(long)]
+    keeper: bool,
     /// First seed
     seed: u64,
     /// Number of consecutive seeds to run
     #[arg(default_value_t = 1)]
     count: u64,
+}
+
+impl SimArgs {
+    fn plan(&self, seed: u64) -> SimPlan {
+        if self.keeper { SimPlan::keeper_clients(seed) } else { SimPlan::from_seed(seed) }
+    }
 }
 
 /// The results of all seeds.
@@ -103,7 +112,7 @@ fn run(args: &SimArgs) -> bool {
                     if seed >= end {
                         break;
                     }
-                    let outcome = trial::run(seed, args.verbose);
+                    let outcome = trial::run_plan(args.plan(seed), seed, args.verbose);
                     let mut report = report.lock().expect("each trial catches its own panics");
                     report.add(seed, &outcome, args.count == 1);
                 }
@@ -122,7 +131,7 @@ fn run(args: &SimArgs) -> bool {
         .collect();
     // Only long searches must cover every fault: about 1% of searches with 1,000 seeds miss the
     // rarest one.
-    if args.count >= 3_000 && !missing.is_empty() {
+    if args.count >= 3_000 && !args.keeper && !missing.is_empty() {
         println!("these faults were never injected: {missing:?}");
         return false;
     }
@@ -140,7 +149,7 @@ fn find_planted_bugs(args: &SimArgs) -> Result<bool, String> {
     for (bug, name, text) in ALL.iter().filter(|(bug, ..)| selected.contains(bug)) {
         let seeds = args.seed..args.seed + args.count;
         let first_failure = seeds.clone().find_map(|seed| {
-            let plan = zk_tests::sim::plan::SimPlan::from_seed(seed);
+            let plan = args.plan(seed);
             let failure = trial::run_with(*bug, plan, seed, args.verbose).result.err()?;
             Some((seed, failure))
         });
