@@ -4,7 +4,8 @@
     stalls.py [WORD...]     all cases, or those whose names contain one of the words
 
 A second client reads in a loop while a case runs. Each line has the most that the loop's thread has worked between
-one of those reads and its reply. $ZK_AGENT_BIN runs standalone, with default settings. The figures decide nothing.
+one of those reads and its reply. $ZK_AGENT_BIN runs standalone, with default settings apart from
+agent.keeperFeatures. The figures decide nothing.
 """
 
 import os
@@ -19,19 +20,28 @@ from collections.abc import Callable, Sequence
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import zk
-from zk import EXISTS, GET_CHILDREN, Client, Request, create, delete, multi, read, text
+from zk import EXISTS, GET_CHILDREN, GET_DATA, Client, Request, create, delete, multi, read, text
 
 MILLION, WATCHES, PER_MULTI = 1_000_000, 100_000, 2_000
 # Java's client sets its watches again in requests of 128 KiB; this is the most that a server takes.
 PATHS_PER_SET_WATCHES = 40_000
 EPHEMERAL = 1
 SET_WATCHES, GET_EPHEMERALS, COUNT_CHILDREN, CLOSE = 101, 103, 104, -11
+MULTI_READ, FILTERED_LIST, CREATE_IF_NOT_EXISTS, DETAILED_LIST = 22, 500, 502, 506
+KEEPER_FLAGS = read(GET_DATA, "/keeper/feature_flags")
+KEEPER_REQUEST_BYTES, KEEPER_REPLY_BYTES = 8 << 20, 64 << 20
+KEEPER_WRITES, KEEPER_CHILDREN, ROWS = 1 << 17, 1 << 19, 65_000
 RANDOM = random.Random(zk.SEED)
 
 
 def call(client: Client, requests: Sequence[Request]) -> None:
+    """Sends the requests one at a time, except that filtered lists are pipelined."""
+    is_pipelined = all(op == FILTERED_LIST for op, _ in requests)
+    if is_pipelined:
+        client.send(*requests)
     for request in requests:
-        if code := client.call(*request)[0]:
+        code, record, _ = client.answer() if is_pipelined else client.call(*request)
+        if code or (request[0] == zk.MULTI and record.startswith(b"\xff")):
             raise ConnectionError(f"a request of type {request[0]} failed with code {code}")
 
 
@@ -43,16 +53,16 @@ def paths(count: int) -> list[str]:
     return [f"/p/item-{number:010}" for number in range(count)]
 
 
-def children(flags: int = 0) -> list[Request]:
-    return in_multis([create(path, flags=flags) for path in paths(MILLION)])
+def children(flags: int = 0, count: int = MILLION) -> list[Request]:
+    return in_multis([create(path, flags=flags) for path in paths(count)])
 
 
-def scattered(flags: int = 0) -> list[Request]:
+def scattered(flags: int = 0, count: int = MILLION) -> list[Request]:
     """After deletions in random order, neighbours in a list are far apart in memory."""
     return [
-        *children(),
-        *in_multis([delete(path) for path in RANDOM.sample(paths(MILLION), MILLION)]),
-        *children(flags),
+        *children(count=count),
+        *in_multis([delete(path) for path in RANDOM.sample(paths(count), count)]),
+        *children(flags, count),
     ]
 
 
@@ -65,6 +75,36 @@ def watches() -> list[Request]:
     return [(SET_WATCHES, bytes(8) + each) for each in lists]
 
 
+def largest_multi(op: int, part: Callable[[str], Request]) -> Request:
+    """Fills a Keeper request with operations on consecutive short paths."""
+    count = (KEEPER_REQUEST_BYTES - 64) // (9 + len(part("/p/00000")[1]))
+    if op == zk.MULTI:
+        count = min(count, KEEPER_WRITES)
+    return op, multi(part(f"/p/{number % KEEPER_WRITES:05x}") for number in range(count))[1]
+
+
+def create_if_not_exists(path: str) -> Request:
+    return CREATE_IF_NOT_EXISTS, create(path, bytes(7))[1]
+
+
+def rows() -> list[Request]:
+    """ClickHouse reads a block of about 65,000 rows at once. These just fit into a reply."""
+    data = bytes(KEEPER_REPLY_BYTES // ROWS - 100)
+    return [KEEPER_FLAGS, *in_multis([create(path, data) for path in paths(ROWS)])]
+
+
+WITH_DETAILS = {"listed with details": [(DETAILED_LIST, text("/p") + bytes([0, 0, 1, 1]))]}
+NAMES_ONLY = {
+    "filtered 20 times": [(FILTERED_LIST, text("/p") + bytes([0, 2]))] * 20,
+    "listed twice": [(MULTI_READ, multi([read(GET_CHILDREN, "/p")] * 2)[1])],
+}
+SCANNED = {"scanned": [(MULTI_READ, multi(read(GET_DATA, path) for path in paths(ROWS))[1])]}
+LARGEST_REQUESTS = {
+    "creates": [largest_multi(zk.MULTI, create_if_not_exists)],
+    "reads": [largest_multi(MULTI_READ, lambda path: read(GET_DATA, path))],
+    "updates": [largest_multi(zk.MULTI, lambda path: zk.set_data(path, bytes(34)))],
+    "deletes": [largest_multi(zk.MULTI, delete)],
+}
 LISTING = {"listed": [read(GET_CHILDREN, "/p")], "counted": [(COUNT_CHILDREN, text("/p"))]}
 OWNING = {"listed": [(GET_EPHEMERALS, text("/"))], "closed": [(CLOSE, b"")]}
 # What prepares a state, and the steps that are measured in it.
@@ -74,6 +114,9 @@ CASES: dict[str, tuple[Callable[[], list[Request]], dict[str, list[Request]]]] =
     "a million ephemerals": (lambda: children(EPHEMERAL), OWNING),
     "a million scattered ephemerals": (lambda: scattered(EPHEMERAL), OWNING),
     "100,000 watches": (list, {"set again": watches(), "dropped": [(CLOSE, b"")]}),
+    "Keeper: largest requests": (lambda: [KEEPER_FLAGS], LARGEST_REQUESTS),
+    "Keeper: 64 MiB replies": (rows, SCANNED | WITH_DETAILS),
+    "Keeper: longest lists": (lambda: [KEEPER_FLAGS, *scattered(count=KEEPER_CHILDREN)], NAMES_ONLY | WITH_DETAILS),
 }
 
 
@@ -101,6 +144,7 @@ def measure(binary: str, name: str) -> None:
         with open(config := f"{home}/zoo.cfg", "w") as file:
             file.write(
                 f"dataDir={home}/data\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"
+                "agent.keeperFeatures=true\n"
             )
         prepared = [create("/p"), *prepare()]
         server = subprocess.Popen([binary, "--config", config], stderr=subprocess.DEVNULL)
@@ -110,7 +154,7 @@ def measure(binary: str, name: str) -> None:
             for step, requests in steps.items():
                 began = time.monotonic()
                 ms = longest_wait_ms(server.pid, port, threading.Thread(target=call, args=(client, requests)))
-                print(f"stalls: {name + ', ' + step:42} {ms:7.1f} ms, done in {time.monotonic() - began - 0.5:4.1f} s")
+                print(f"stalls: {name + ', ' + step:48} {ms:7.1f} ms, done in {time.monotonic() - began - 0.5:4.1f} s")
         finally:
             server.kill()
             server.wait()

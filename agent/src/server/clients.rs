@@ -150,10 +150,23 @@ impl ClientFrontend {
         admitted
     }
 
-    pub(super) fn refuse_oversized(&mut self, slot: u32, length: i32, limit: usize) {
+    pub(super) fn refuse_oversized(
+        &mut self,
+        slot: u32,
+        length: i32,
+        limit: usize,
+        is_keeper: bool,
+    ) {
+        let (name, remedy) = if is_keeper {
+            ("the limit for ClickHouse", "lower its max_block_size, or raise jute.maxbuffer")
+        } else {
+            (
+                "jute.maxbuffer",
+                "send smaller requests, or raise that limit on all servers and clients",
+            )
+        };
         let reason = format_args!(
-            "the client's request has {length} bytes, but jute.maxbuffer is {limit}; send smaller \
-             requests, or raise that limit on all servers and clients"
+            "the client's request has {length} bytes, but {name} is {limit}; {remedy}"
         );
         self.table.note_refusal(slot, RefusalCause::TooLarge, reason);
         self.table.on_oversized_request(slot);

@@ -236,7 +236,8 @@ impl RunningServer {
                     self.clients.refuse_oversized(
                         slot,
                         length,
-                        self.core.replica.config().request_bytes_max,
+                        length_max,
+                        keeper_length_max.is_some(),
                     );
                     Event::ClientOversized { conn, head }
                 }

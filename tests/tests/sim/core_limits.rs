@@ -3,8 +3,8 @@
 use zk_core::{Config, Effect};
 use zk_tests::drive::{DatabaseState, DriverEvent, ReplicaDriver, chaos, expansion};
 use zk_tests::raw::{RawReply, request};
-use zk_tests::record;
 use zk_tests::search_size::search_size;
+use zk_tests::{keeper, record};
 use zk_wire::{Acl, Code, Op};
 
 const LARGE: usize = 900_000;
@@ -75,6 +75,39 @@ fn a_multi_of_reads_has_a_bounded_reply() {
     send(&mut driver, 0, Op::MULTI_READ, &reads(400));
     assert!(driver.effects.list.iter().any(|it| matches!(it, Effect::ClientRefused { .. })));
     assert_eq!(RawReply::parse(&driver.sent[0].1).header.code, Code::BAD_ARGUMENTS);
+}
+
+/// Goal: Keeper's replies are limited individually, and together if one commit releases them.
+/// Method: a memory limit lowers the reply limit to 40 MiB. Lists of 36 MB wait behind writes.
+#[test]
+fn keeper_lists_have_bounded_replies() {
+    let mut driver =
+        driver(Config { keeper_features: true, pending_bytes_max: 10 << 20, ..Config::default() });
+    driver.connect(2, 0);
+    driver.settle();
+    let create = record::create("/", &[0; LARGE], 2);
+    for _ in 0..40 {
+        assert_eq!(driver.call(Op::CREATE, &create), Code::OK);
+    }
+    let (op, list) = keeper::detailed_list("/", false, 0, [true, true]);
+    for conn in 0..3 {
+        send(&mut driver, conn, Op::GET_DATA, &keeper::flags_record());
+        send(&mut driver, conn, Op::SET_DATA, &record::set_data("/", None, -1));
+        send(&mut driver, conn, op, &list);
+        assert!(driver.effects.list.iter().any(|effect| matches!(effect, Effect::Pause { .. })));
+    }
+    driver.settle();
+    let codes = [0, 1, 2].map(|conn| {
+        let (_, reply) = driver.sent.iter().rfind(|(to, _)| to.0 == conn).unwrap();
+        RawReply::parse(reply).header.code
+    });
+    assert_eq!(codes, [Code::OK, Code::OK, Code::BAD_ARGUMENTS]);
+    assert_eq!(driver.open.len(), 3);
+
+    for _ in 0..7 {
+        driver.call(Op::CREATE, &create);
+    }
+    assert_eq!(driver.call(op, &list), Code::BAD_ARGUMENTS);
 }
 
 /// Goal: the core pauses a client after a few waiting reads of a large znode, in each queue.

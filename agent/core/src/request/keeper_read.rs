@@ -16,15 +16,19 @@ use crate::tree::watch_table::mark;
 use crate::tree::{DataTree, ZnodeKind};
 
 /// The default reply size limit. A request that exceeds it fails with `BADARGUMENTS`.
-const REPLY_BYTES_MAX: usize = 128 << 20;
-/// The number of children that one request may visit before it fails with `BADARGUMENTS`.
+const REPLY_BYTES_MAX: usize = 64 << 20;
+/// The number of children that one request may visit before it fails with `BADARGUMENTS`. A child
+/// counts twice if the request needs more than its name.
 pub const VISITED_CHILDREN_MAX: usize = 1 << 20;
 
-/// Returns the reply size limit. A memory limit lowers it, but not below that of other clients.
-fn reply_bytes_max(config: &Config) -> usize {
+/// Returns the size limit for a reply that follows `step_bytes` of other output. It is never below
+/// the limit of other clients.
+fn reply_bytes_max(config: &Config, step_bytes: usize) -> usize {
     // This is a sixteenth of the memory limit. The shell may need two more copies of the reply.
-    let affordable_bytes = config.pending_bytes_max.saturating_mul(4);
-    REPLY_BYTES_MAX.min(affordable_bytes).max(multi_reply_bytes_max(config))
+    let affordable_bytes = REPLY_BYTES_MAX.min(config.pending_bytes_max.saturating_mul(4));
+    // One commit can release the reads of many connections in the same step.
+    let left_in_step = (2 * affordable_bytes).saturating_sub(step_bytes);
+    affordable_bytes.min(left_in_step).max(multi_reply_bytes_max(config))
 }
 
 /// Tracks one request's progress toward its limits.
@@ -58,7 +62,7 @@ impl ReadHandler<'_> {
             return Ok(());
         }
 
-        let end_max = out.len() + reply_bytes_max(self.config);
+        let end_max = out.len() + reply_bytes_max(self.config, out.len());
         let budget = &mut ReadBudget { end_max, visited_children: 0, is_exceeded: false };
         let permissions = Some(&mut PermissionCache::default());
         let mut in_one_step =
@@ -123,7 +127,8 @@ impl ReadHandler<'_> {
         let tree = self.tree;
         let path = list.target.path.as_deref().ok_or(Code::MARSHALLING_ERROR)?;
         let parent = self.find_readable(path)?;
-        budget.visited_children += tree.node(parent).children as usize;
+        let weight = if list.inspects_children() { 2 } else { 1 };
+        budget.visited_children += weight * tree.node(parent).children as usize;
         budget.check(out.len())?;
 
         let mut selected = Vec::new();

@@ -235,6 +235,8 @@ fn a_keeper_connection_may_send_larger_multis_but_no_larger_znodes() {
     let create = |index| create_if_not_exists(&format!("/{index}"), &vec![7; 1_000_000], 0);
     let creates: Vec<_> = (0..9).map(create).collect();
     assert_eq!(multi_code(&mut session, &creates), Code::CONNECTION_LOSS);
+    let too_many = vec![create_if_not_exists("/new", b"", 0); 131_073];
+    assert_eq!(multi_code(&mut session, &too_many), Code::CONNECTION_LOSS);
     let huge = record::create("/huge", &vec![7; 1 << 20], 0);
     assert_eq!(session.code(Op::CREATE, &huge), Code::CONNECTION_LOSS);
     assert_eq!(multi_code(&mut session, &[(Op(502), huge)]), Code::CONNECTION_LOSS);
@@ -243,7 +245,7 @@ fn a_keeper_connection_may_send_larger_multis_but_no_larger_znodes() {
 
     let lists = |count| multi(&vec![detailed_list("/", false, 0, [true, true]); count]);
     assert!(session.ok(Op::MULTI_READ, &lists(5)).len() > 40_000_000);
-    for too_large in [lists(17), multi(&vec![get("/0"); 135])] {
+    for too_large in [lists(9), multi(&vec![get("/0"); 68])] {
         assert_eq!(session.code(Op::MULTI_READ, &too_large), Code::BAD_ARGUMENTS);
     }
 }
@@ -256,9 +258,9 @@ fn filtered_lists_visit_a_limited_number_of_children() {
     let children = vec![(Op::CREATE, record::create("/p/a/", b"", 2)); 50_000];
     assert_eq!(multi_code(&mut session, &children), Code::OK);
     let lists = |count| multi(&vec![filtered_list("/p/a", false, 2); count]);
-    assert_eq!(session.code(Op::MULTI_READ, &lists(21)), Code::BAD_ARGUMENTS);
+    assert_eq!(session.code(Op::MULTI_READ, &lists(11)), Code::BAD_ARGUMENTS);
 
-    let slow_read = framed(&request(1, Op::MULTI_READ, &lists(20)));
+    let slow_read = framed(&request(1, Op::MULTI_READ, &lists(10)));
     session.raw.send(&slow_read.repeat(8));
     for _ in 0..8 {
         assert_eq!(session.receive().header.code, Code::OK);

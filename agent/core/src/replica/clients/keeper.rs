@@ -21,6 +21,9 @@ use crate::replica::rate_limit::LogRateLimit;
 /// The request size limit of a Keeper connection, unless `jute.maxbuffer` is larger. ClickHouse
 /// combines all reads of a block of rows into one request once it has received the flags.
 const REQUEST_BYTES_MAX: usize = 8 << 20;
+/// The number of operations in a multi that exceeds `jute.maxbuffer`, above which it is refused.
+/// With ClickHouse's long paths, a multi reaches the size limit at about the same point.
+const OPERATIONS_MAX: usize = 1 << 17;
 /// The minimum interval between warnings that the flags were withheld.
 const WARNING_INTERVAL_MS: i64 = 60_000;
 const UNSUPPORTED_LEADER: &str = "the leader runs ZooKeeper or a release without \
@@ -80,7 +83,8 @@ impl ClientManager {
 ///
 /// # Errors
 /// Fails like an oversized request if a single operation exceeds `jute.maxbuffer`. Other clients
-/// could not read the resulting znode, and ZooKeeper could not load it.
+/// could not read the resulting znode, and ZooKeeper could not load it. The same limit applies to a
+/// multi with more than [`OPERATIONS_MAX`] operations.
 #[inline(never)]
 pub(super) fn inspect_write(
     cx: &mut StepContext,
@@ -88,7 +92,7 @@ pub(super) fn inspect_write(
     frame: &RequestFrame<'_>,
 ) -> Result<Option<Box<KeeperMulti>>, Code> {
     if frame.header.op != Op::MULTI {
-        return check_operation_size(cx, id, frame.bytes.len()).map(|()| None);
+        return check_ordinary_limit(cx, id, frame.bytes.len()).map(|()| None);
     }
 
     let mut multi: Option<Box<KeeperMulti>> = None;
@@ -97,7 +101,10 @@ pub(super) fn inspect_write(
         let unread_bytes = parts.unread_bytes();
         // A malformed multi gets its error when it is prepared.
         let Ok(Some(part)) = parts.read_next() else { break };
-        check_operation_size(cx, id, unread_bytes - parts.unread_bytes())?;
+        check_ordinary_limit(cx, id, unread_bytes - parts.unread_bytes())?;
+        if position == OPERATIONS_MAX {
+            check_ordinary_limit(cx, id, frame.bytes.len())?;
+        }
         if let SubRequest::KeeperWrite(write) = part {
             let multi = multi.get_or_insert_default();
             if matches!(write, KeeperWrite::CreateIfNotExists(_)) {
@@ -108,7 +115,7 @@ pub(super) fn inspect_write(
     Ok(multi)
 }
 
-fn check_operation_size(cx: &mut StepContext, id: ConnId, bytes: usize) -> Result<(), Code> {
+fn check_ordinary_limit(cx: &mut StepContext, id: ConnId, bytes: usize) -> Result<(), Code> {
     let bytes_max = cx.config.request_bytes_max;
     if bytes <= bytes_max {
         return Ok(());

@@ -98,7 +98,7 @@ fn prepare(
         }
         Op::MULTI => {
             match preparer.multi(SubRequests::new(body.clone()).with_keeper(is_keeper), out) {
-                // In ZooKeeper, a malformed multi consumes a zxid unless the problem is a null list.
+                // In ZooKeeper, a malformed multi consumes a zxid unless it has a null list.
                 Err(DecodeError::Null { .. }) => return PrepareOutcome::Nothing,
                 decoded => Ok(decoded.unwrap_or(Err(Code::MARSHALLING_ERROR))),
             }
