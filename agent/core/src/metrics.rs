@@ -182,6 +182,8 @@ impl WriteSampler {
 /// All metrics that the core collects.
 #[derive(Debug, Default)]
 pub struct CoreMetrics {
+    /// The number of znodes that reads have listed or counted since the shell last reset it.
+    pub scanned_znodes: usize,
     pub counts: EventCounters,
     /// The sizes of replies, excluding the length prefix.
     pub replies: SizeStats,

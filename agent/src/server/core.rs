@@ -1,5 +1,6 @@
 //! Drives the core from the event loop by buffering its effects and scheduling its ticks.
 
+use zk_core::request::cost::result_cost;
 use zk_core::{ConnId, Effect, Effects, Event, LoadedState, Now, Replica};
 
 use super::AT_ONCE;
@@ -53,6 +54,15 @@ impl CoreDriver {
     pub(super) fn step(&mut self, now: Now, event: Event<'_>) {
         self.last_step = now;
         self.replica.step(now, event, &mut self.effects);
+    }
+
+    /// Handles a request, and returns the part of its cost that depends on its result.
+    #[inline]
+    pub(super) fn step_with_cost(&mut self, now: Now, event: Event<'_>) -> usize {
+        let output_start = self.effects.bytes.len();
+        self.replica.metrics().scanned_znodes = 0;
+        self.step(now, event);
+        result_cost(self.effects.bytes.len() - output_start, self.replica.metrics().scanned_znodes)
     }
 
     pub(super) fn last_step_ms(&self) -> i64 {

@@ -198,9 +198,16 @@ impl RunningServer {
             }
 
             self.core.replica.warm(batches.iter().filter_map(|(_, batch)| batch.requests()));
+            let mut cost = 0;
             for (slot, batch) in batches.drain(..) {
-                budget = budget.saturating_sub(self.serve_client(slot, batch, false));
+                if cost < TURN_COST_MAX || batch.ended {
+                    cost += self.serve_client(slot, batch, false);
+                } else {
+                    // The earlier clients cost far more than expected.
+                    self.clients.table.finish(slot, batch);
+                }
             }
+            budget = budget.saturating_sub(cost);
         }
         self.clients.batches = batches;
     }
@@ -232,7 +239,8 @@ impl RunningServer {
     /// Handles a client's requests, up to the limit for one visit, and returns their cost.
     fn serve_client(&mut self, slot: u32, mut batch: ReadBatch, has_waited: bool) -> usize {
         let conn = ConnId(slot);
-        let length_max = self.clients.table.limits().request_bytes_max;
+        let keeper_length_max = self.core.replica.keeper_request_bytes_max(conn);
+        let length_max = keeper_length_max.unwrap_or(self.clients.table.limits().request_bytes_max);
         let mut effects_seen = 0;
         while self.clients.table.is_served(slot) {
             if let Some((op, bytes)) = batch.peek_request(length_max) {
@@ -277,7 +285,8 @@ impl RunningServer {
                     self.clients.refuse_oversized(
                         slot,
                         length,
-                        self.core.replica.config().request_bytes_max,
+                        length_max,
+                        keeper_length_max.is_some(),
                     );
                     Event::ClientOversized { conn, head }
                 }
@@ -292,17 +301,15 @@ impl RunningServer {
                     break;
                 }
             };
-            let output_start = self.core.effects.bytes.len();
-            self.core.step(self.now, event);
-            let output_end = self.core.effects.bytes.len();
+            let cost = self.core.step_with_cost(self.now, event);
 
-            let is_large = output_end > EFFECT_BYTES_MAX;
+            let is_large = self.core.effects.bytes.len() > EFFECT_BYTES_MAX;
             if let Some(frame) = request
                 && self.admin.meters.traffic.count(frame) | is_large
             {
                 self.admin.observe(conn, frame, &self.core.replica, &self.clients.table, self.now);
             }
-            batch.cost += output_end - output_start;
+            batch.cost += cost;
             if is_large {
                 self.carry_out();
                 effects_seen = 0;

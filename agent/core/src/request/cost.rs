@@ -7,8 +7,7 @@ use zk_wire::Op;
 
 const READ: usize = 1 << 10;
 const WRITE: usize = 4 << 10;
-/// The cost of a read that may visit many znodes and still have a short reply.
-const SCAN: usize = 256 << 10;
+const SCANNED_ZNODE: usize = 32;
 /// A written byte is also replicated, checksummed and logged.
 const WRITTEN_BYTE: usize = 4;
 /// The cost of a byte in a request that consists of many small operations.
@@ -20,12 +19,17 @@ pub fn write_cost(op: Op, bytes: usize) -> usize {
     WRITE + bytes * if op == Op::MULTI { BATCHED_BYTE } else { WRITTEN_BYTE }
 }
 
-/// Returns the cost of any other request that has `bytes` bytes, excluding its reply.
+/// Returns the cost of any other request that has `bytes` bytes, excluding its result.
 #[inline]
 pub fn read_cost(op: Op, bytes: usize) -> usize {
     match op {
         Op::MULTI_READ | Op::SET_WATCHES | Op::SET_WATCHES2 => READ + bytes * BATCHED_BYTE,
-        Op::GET_ALL_CHILDREN_NUMBER | Op::GET_EPHEMERALS => SCAN,
         _ => READ + bytes,
     }
+}
+
+/// Returns the cost of producing a request's result.
+#[inline]
+pub fn result_cost(output_bytes: usize, scanned_znodes: usize) -> usize {
+    output_bytes + scanned_znodes * SCANNED_ZNODE
 }

@@ -3,6 +3,7 @@
 //! A read encodes its result directly after the reply header. It changes no state except watches.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::collections::VecDeque;
 
 use zk_wire::jute::Reader;
@@ -50,7 +51,7 @@ impl From<Code> for ReadRefusal {
     }
 }
 
-type ReadResult = Result<(), ReadRefusal>;
+pub(super) type ReadResult = Result<(), ReadRefusal>;
 
 /// The state needed to answer one read.
 #[derive(Debug)]
@@ -63,7 +64,10 @@ pub struct ReadHandler<'a> {
     pub ids: &'a [Id],
     pub conn: ConnId,
     pub session: i64,
-    /// The cached results of permission checks. It is set only inside a multi.
+    /// Counts the znodes that were visited for a result, which may be much shorter.
+    pub scanned_znodes: &'a Cell<usize>,
+    /// The cached results of permission checks. It is set only for a read of several znodes, which
+    /// is never deferred.
     pub permissions: Option<&'a mut PermissionCache>,
 }
 
@@ -91,6 +95,7 @@ impl ReadHandler<'_> {
                 let number = self.find_readable(&path)?;
                 // If the path is "" rather than "/", ZooKeeper counts "/" as a descendant.
                 let count = self.tree.descendants(number) + u64::from(path.is_empty());
+                self.record_scan(count as usize);
                 out.put_int(count as i32);
                 Ok(())
             }
@@ -137,7 +142,7 @@ impl ReadHandler<'_> {
     }
 
     #[inline]
-    fn check_permission(&mut self, number: u32, required: i32) -> ReadResult {
+    pub(super) fn check_permission(&mut self, number: u32, required: i32) -> ReadResult {
         let acls = &self.tree.acls;
         let acl = self.tree.node(number).acl;
         let is_permitted = match &mut self.permissions {
@@ -147,15 +152,23 @@ impl ReadHandler<'_> {
         if is_permitted { Ok(()) } else { Err(ReadRefusal::new(Code::NO_AUTH)) }
     }
 
+    pub(super) fn record_scan(&self, znodes: usize) {
+        self.scanned_znodes.update(|scanned| scanned.saturating_add(znodes));
+    }
+
     /// Looks up a znode and checks that the client may read it.
     #[inline]
-    fn find_readable(&mut self, path: &str) -> Result<u32, ReadRefusal> {
+    pub(super) fn find_readable(&mut self, path: &str) -> Result<u32, ReadRefusal> {
         let number = self.tree.find(path).ok_or(ReadRefusal::new(Code::NO_NODE))?;
         self.check_permission(number, perms::READ)?;
         Ok(number)
     }
 
-    fn exists(&mut self, request: &PathWatchRequest<'_>, out: &mut Vec<u8>) -> ReadResult {
+    pub(super) fn exists(
+        &mut self,
+        request: &PathWatchRequest<'_>,
+        out: &mut Vec<u8>,
+    ) -> ReadResult {
         let path = require_path(request.path.clone())?;
         if path.contains('\0') {
             return Err(ReadRefusal::new(Code::BAD_ARGUMENTS));
@@ -172,7 +185,11 @@ impl ReadHandler<'_> {
     }
 
     #[inline]
-    fn get_data(&mut self, request: &PathWatchRequest<'_>, out: &mut Vec<u8>) -> ReadResult {
+    pub(super) fn get_data(
+        &mut self,
+        request: &PathWatchRequest<'_>,
+        out: &mut Vec<u8>,
+    ) -> ReadResult {
         let path = request.path.as_deref().ok_or(ReadRefusal::new(Code::MARSHALLING_ERROR))?;
         let number = self.find_readable(path)?;
         if request.watch {
@@ -183,7 +200,7 @@ impl ReadHandler<'_> {
         Ok(())
     }
 
-    fn get_children(
+    pub(super) fn get_children(
         &mut self,
         request: &PathWatchRequest<'_>,
         with_stat: bool,
@@ -216,6 +233,7 @@ impl ReadHandler<'_> {
             self.put_long_list(ListingSource::Ephemerals(self.session, prefix.to_owned()), out)?;
         } else {
             let mut paths = self.tree.ephemerals_of(self.session);
+            self.record_scan(paths.len());
             paths.retain(|path| path.starts_with(prefix));
             out.put_strings(&paths);
         }

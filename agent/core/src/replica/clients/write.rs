@@ -6,6 +6,7 @@ use zk_wire::multi::{SubRequest, SubRequests};
 use zk_wire::request::{CreateRequest, PathVersionRequest, SetAclRequest, SetDataRequest};
 use zk_wire::{Code, Op, Writer};
 
+use super::keeper::inspect_write;
 use super::request::RequestFrame;
 use super::upstream::{ClientEventContext, UpstreamRole};
 use super::{ClientManager, write_window};
@@ -38,6 +39,16 @@ impl ClientManager {
             return;
         }
 
+        let mut keeper = None;
+        if self.conns[id].is_keeper {
+            match inspect_write(server.cx, id, &frame) {
+                Ok(multi) => keeper = multi,
+                Err(code) => {
+                    self.refuse(server.cx, server.pipeline, id, header, code);
+                    return;
+                }
+            }
+        }
         if self.try_defer_create(server, id, &frame) {
             return;
         }
@@ -48,6 +59,7 @@ impl ClientManager {
         let mut request = unapplied_write(server.cx, conn, &frame);
         let bulk_cost = write_window::bulk_cost(conn, op, frame.bytes.len());
         request.bulk_cost = bulk_cost;
+        request.keeper = keeper;
 
         let rejected = if !server.upstream.txn_role().forwards() {
             let write = WriteRequest { request, session, ids, ephemeral_error };
