@@ -5,64 +5,13 @@ It needs a network namespace of its own, because the servers use fixed ports. Wi
 runs no rounds, and the replicas serve other clients until standard input ends.
 """
 
-import contextlib
-import ctypes
-import http.client
-import os
 import select
-import signal
 import sys
-import sysconfig
+from contextlib import ExitStack
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parents[1] / "lib"))
-import zk  # noqa: E402
-
-REPLICAS = (1, 2)
-PR_SET_PDEATHSIG = 1
-
-
-class QueryError(Exception):
-    """ClickHouse has rejected a query."""
-
-
-def start_replica(replica: int, settings: str) -> None:
-    """Runs the server from chdb's shared library in a child process, which is killed when this process exits."""
-    home = Path(f"clickhouse{replica}").resolve()
-    (home / "config.d").mkdir(parents=True)
-    (home / "config.d/zookeeper.xml").write_text(settings)
-    (home / "config.xml").write_text((HERE / "clickhouse-config.xml").read_text().format(home=home, replica=replica))
-    if os.fork():
-        return
-    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
-    log = os.open(f"{home}.log", os.O_WRONLY | os.O_CREAT)
-    for stream in sys.stdout, sys.stderr:
-        os.dup2(log, stream.fileno())
-    os.environ.update(HOME=str(home), AWS_EC2_METADATA_DISABLED="true", CLICKHOUSE_WATCHDOG_ENABLE="0")
-    # Importing the package would start an embedded engine instead.
-    library = ctypes.CDLL(f"{sysconfig.get_path('platlib')}/chdb/_chdb.abi3.so")
-    arguments = (ctypes.c_char_p * 3)(b"clickhouse-server", f"--config-file={home}/config.xml".encode())
-    os._exit(library._Z25mainEntryClickHouseServeriPPc(2, arguments))
-
-
-def query(replica: int, sql: str) -> str:
-    with contextlib.closing(http.client.HTTPConnection(f"127.0.0.1:812{replica}", timeout=zk.DEADLINE_S)) as server:
-        server.request("POST", "/?wait_end_of_query=1&default_format=CSV", sql)
-        response = server.getresponse()
-        body = response.read().decode().strip()
-    if response.status != http.HTTPStatus.OK:
-        raise QueryError(body)
-    return body
-
-
-def expect(replica: int, sql: str, result: str) -> None:
-    zk.wait(
-        f"{sql} to return {result}",
-        lambda: query(replica, sql) == result,
-        state=lambda: query(replica, sql),
-        ignore=(ConnectionError, QueryError),
-    )
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
+from clickhouse_server import REPLICAS, QueryError, expect, query, start_replicas  # noqa: E402
 
 
 def check_features() -> None:
@@ -101,11 +50,7 @@ def check_round(number: int) -> None:
         expect(replica, f"SELECT count(), sum(key) FROM round{number}", "3,103")
 
 
-def main() -> None:
-    for replica in REPLICAS:
-        start_replica(replica, sys.argv[1])
-    for replica in REPLICAS:
-        expect(replica, "SELECT count() > 0 FROM system.zookeeper WHERE path = '/'", "1")
+def work() -> None:
     check_features()
     if "--serve" in sys.argv:
         print("ready for clients", flush=True)
@@ -123,4 +68,6 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    with ExitStack() as stack:
+        start_replicas(stack, sys.argv[1])
+        work()

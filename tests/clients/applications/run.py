@@ -9,157 +9,28 @@ replaced by ports on loopback. The application works in rounds; each creates som
 Needs root, because everything runs in a network namespace that has only loopback.
 """
 
-import ctypes
 import http.client
 import os
 import re
-import socket
 import subprocess
 import sys
 import tempfile
-import textwrap
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parents[1] / "lib"))
-import jvm  # noqa: E402
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import zk  # noqa: E402
+from namespace import isolate_network  # noqa: E402
+from trial import HERE, PATIENCE_S, ZKPEER, Trial  # noqa: E402
 
-PAGES = "\n".join(page.read_text() for page in HERE.parents[2].glob("docs/guides/connect-*.md"))
-ZKPEER = os.environ.get("ZKPEER", "/opt/zkpeer")
-# A JVM's start on a busy machine.
-PATIENCE_S = 240
-# The packages that bin/hbase opens on Java 17.
-OPENS = [f"--add-opens=java.base/{name}=ALL-UNNAMED" for name in ("java.nio", "sun.nio.ch", "java.lang")]
 # The values that ClickHouse's documentation suggests for ZooKeeper, with forceSync=no added.
 TUNED_SETTINGS = """
     initLimit=300 syncLimit=10 maxClientCnxns=2000 maxSessionTimeout=60000000 autopurge.snapRetainCount=10
     autopurge.purgeInterval=1 preAllocSize=131072 snapCount=3000000 leaderServes=yes standaloneEnabled=false
     forceSync=no jute.maxbuffer=8388608
 """
-CLONE_NEWUTS = 0x04000000
-CLONE_NEWNET = 0x40000000
-
-
-class Trial:
-    """An ensemble of three, and one application on it."""
-
-    def __init__(self, name: str, home: Path, stack: ExitStack) -> None:
-        self.name, self.home, self.stack = name, home, stack
-        self.ports = zk.free_ports(11)
-        self.program = os.environ["ZK_AGENT_BIN"]
-        self.servers: dict[int, subprocess.Popen[bytes]] = {}
-
-    def section(self) -> str:
-        """The application's section of the page, with the addresses of this ensemble."""
-        [text] = re.findall(rf"^#+ (?:Connect )?{self.name}\n(.*?)^#", PAGES, re.M | re.S)
-        address = r"zk([123])(:|</host><port>)2[12]81"
-        return re.sub(address, lambda found: f"127.0.0.1{found[2]}{self.ports[int(found[1]) - 1]}", text)
-
-    def blocks(self, *languages: str) -> str:
-        blocks = re.findall(r"```(\w*)\n(.*?)```", self.section(), re.S)
-        return "".join(textwrap.dedent(body) for language, body in blocks if language in languages)
-
-    def spawn(self, log: str, *command: str) -> subprocess.Popen[bytes]:
-        output = self.stack.enter_context((self.home / f"{log}.log").open("ab"))
-        process = subprocess.Popen(command, cwd=self.home, stdin=subprocess.PIPE, stdout=output, stderr=output)
-        self.stack.callback(process.wait)
-        self.stack.callback(process.kill)
-        return process
-
-    def members(self) -> list[str]:
-        ports = self.ports
-        return [f"server.{n + 1}=127.0.0.1:{ports[3 + n]}:{ports[6 + n]};127.0.0.1:{ports[n]}" for n in range(3)]
-
-    def server_settings(self, at: int) -> list[str]:
-        return self.members()
-
-    def start_server(self, at: int) -> None:
-        data, settings = self.home / f"zk{at}", self.home / f"zk{at}.cfg"
-        data.mkdir(exist_ok=True)
-        (data / "myid").write_text(str(at + 1))
-        lines = [f"dataDir={data}", "tickTime=2000", "initLimit=10", "syncLimit=5", self.blocks("ini")]
-        lines += self.server_settings(at)
-        lines.append(f"agent.adminSocket={self.home}/zk{at}.sock")
-        words = [*re.findall("whitelist=(.*)", self.blocks("ini")), "cons"]
-        lines.append(f"4lw.commands.whitelist={','.join(words)}")
-        settings.write_text("\n".join(lines))
-        self.servers[at] = self.spawn(f"zk{at}", self.program, "--config", str(settings))
-
-    def leader(self) -> int:
-        zk.wait("all servers", lambda: all(map(zk.mode, self.ports[:3])))
-        return [zk.mode(port) for port in self.ports[:3]].index("leader")
-
-    def shell(self, script: str) -> str:
-        path = f"{Path(os.environ['ZKCTL_BIN']).parent}:{os.environ['PATH']}"
-        environment = {"PATH": path, "HOME": str(self.home)}
-        return subprocess.check_output(["bash", "-ec", script], cwd=self.home, env=environment, text=True)
-
-    def owners(self) -> set[str]:
-        """The sessions that own ephemerals, by which the application's servers are registered."""
-        return set(re.findall(r"0x[0-9a-f]+", self.shell(f"zkctl -s 127.0.0.1:{self.ports[0]} ephemerals /")))
-
-    def connections(self, sessions: set[str], servers: set[int]) -> set[str]:
-        """The clients' addresses of these sessions at these servers."""
-        listed = "".join(zk.ask(self.ports[at], "cons") for at in servers)
-        return {address for address, session in re.findall(r"/(\S+?)\[.*sid=(\w+)", listed) if session in sessions}
-
-    def run_commands(self) -> None:
-        for command, output in re.findall(r"\$ (.*)\n([^$]*)", self.blocks("console")):
-            assert self.shell(command) == output, f"{command} does not print {output}"
-
-    def start_application(self, *options: str) -> subprocess.Popen[bytes]:
-        self.run_commands()
-        if self.name.startswith("ClickHouse"):
-            python = f"{ZKPEER}/clickhouse-venv/bin/python"
-            return self.spawn("job", python, str(HERE / "clickhouse.py"), self.blocks("xml"), *options)
-        java = jvm.compiled([HERE / "Job.java", HERE / f"{self.name}Job.java"], self.name.lower(), self.home)
-        return self.spawn("job", *java, *OPENS, f"{self.name}Job", self.blocks("properties", "xml"), str(self.ports[9]))
-
-    def said(self, pattern: str) -> list[str]:
-        return re.findall(pattern, (self.home / "job.log").read_text(errors="replace"))
-
-    def work(self, job: subprocess.Popen[bytes], rounds: int) -> None:
-        wanted = len(self.said(r"round \d+ is done")) + rounds
-        zk.wait(
-            f"{wanted} rounds",
-            lambda: job.poll() is not None or len(self.said(r"round \d+ is done")) >= wanted,
-            seconds=PATIENCE_S,
-        )
-        assert job.poll() is None, f"{self.name} has failed"
-
-    def run(self) -> None:
-        for at in range(3):
-            self.start_server(at)
-        self.leader()
-        job = self.start_application()
-        self.work(job, 2)
-        [verification] = re.findall(r"To verify,.*`(zkctl .*?)`", self.section())
-        assert self.shell(verification), f"{verification} lists nothing"
-        owners, leader = self.owners(), self.leader()
-        assert owners, f"{self.name} has not registered"
-        others = {0, 1, 2} - {leader}
-        if not self.connections(owners, others):
-            self.shell(f"zkctl --admin {self.home}/zk{leader}.sock cluster move-leader {min(others) + 1}")
-            leader = self.leader()
-            others = {0, 1, 2} - {leader}
-        held = self.connections(owners, others)
-        assert held, "a session must be connected to a follower"
-        self.servers[leader].kill()
-        self.work(job, 3)
-        assert held <= self.connections(owners, others), "a connection to another server has ended"
-        self.start_server(leader)
-        self.leader()
-        assert self.owners() == owners, "a session has ended"
-        self.finish(job)
-
-    def finish(self, job: subprocess.Popen[bytes]) -> None:
-        job.communicate(b"end\n", timeout=PATIENCE_S)
-        assert job.returncode == 0, f"{self.name} has lost something"
-        print(f"applications: ok: {self.name}:", *self.said(r"all \d+ rounds are there"))
 
 
 class SecuredTrial(Trial):
@@ -282,13 +153,6 @@ class TunedUpgradeTrial(Trial):
             self.expect(replica, "SELECT count() FROM map", "20100")
         assert not list(self.home.glob("*/zk-agent/damaged-*")), "a server had to repair itself"
         print(f"applications: ok: ClickHouse has all {self.rows} rows after an upgrade from {release} and a restart")
-
-
-def isolate_network() -> None:
-    if ctypes.CDLL(None).unshare(CLONE_NEWNET | CLONE_NEWUTS):
-        sys.exit("applications: cannot create a network namespace; run this as root")
-    socket.sethostname("localhost")
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
 
 
 def main() -> None:

@@ -34,11 +34,11 @@ c++ -std=c++17 create.cc -I usr/include -L "$libraries" -l zkclient -o create
 LD_LIBRARY_PATH=$libraries timeout 180 ./create
 
 # At startup, ClickHouse creates /ddl for its DDL queue. It runs in the network namespace of the process PID.
-PYTHONPATH=$top/tests/clients/applications nsenter --net --target "$3" "$ZKPEER/clickhouse-venv/bin/python" -B - << 'END'
+PYTHONPATH=$top/tests/lib nsenter --net --target "$3" "$ZKPEER/clickhouse-venv/bin/python" -B - << 'END'
 from pathlib import Path
 
-import clickhouse
+import clickhouse_server
 
-clickhouse.start_replica(1, Path("clickhouse.xml").read_text())
-clickhouse.expect(1, "SELECT count() FROM system.zookeeper WHERE path = '/' AND name = 'ddl'", "1")
+clickhouse_server.start_replica(1, Path("clickhouse.xml").read_text())
+clickhouse_server.expect(1, "SELECT count() FROM system.zookeeper WHERE path = '/' AND name = 'ddl'", "1")
 END

@@ -1,4 +1,4 @@
-<!-- A replica's configuration. clickhouse.py fills in the names in braces, and adds the manual's settings. -->
+<!-- A replica's configuration. clickhouse_server.py fills in the names in braces, and adds the caller's settings. -->
 <clickhouse>
   <path>{home}/</path>
   <logger><level>warning</level><console>1</console></logger>
@@ -17,7 +17,7 @@
   <s3><use_environment_credentials>false</use_environment_credentials><region>here</region></s3>
 
   <!-- ClickHouse opens a new session whenever it reconnects, so a session survives only if its server does.
-       Both replicas therefore use the first server, and run.py makes sure that this server is a follower. -->
+       Both replicas therefore use the first server, and a test makes sure that this server is a follower. -->
   <zookeeper><zookeeper_load_balancing>in_order</zookeeper_load_balancing></zookeeper>
 
   <macros><shard>shard</shard><replica>replica{replica}</replica></macros>
