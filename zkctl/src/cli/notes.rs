@@ -37,7 +37,8 @@ still be applied after the server rejects one.
 Sequence counters are preserved, so that a copied queue continues with the next number. If the \
 server cannot set a counter directly, zkctl advances it by creating and deleting a child, up to \
 about 100,000 times. If the counter is still too low, zkctl prints a warning, and mv does not \
-delete the source.
+delete the source. The counters of ClickHouse Keeper can only be estimated, so do not run \
+ClickHouse on a copy of Keeper's znodes.
 
 If a znode's final ACL would prevent the copy, zkctl gives it a temporary ACL.
 

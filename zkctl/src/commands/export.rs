@@ -15,6 +15,7 @@ use crate::output::printer::{OutputPrinter, print_notice};
 use crate::output::progress::ProgressIndicator;
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
+use crate::tree::keeper_source::warn_if_keeper;
 use crate::tree::subtree::{INCOMPLETE_LINE, absolute_path, check_acl, read, to_json};
 
 /// The number of bytes to buffer before writing to standard output.
@@ -57,6 +58,7 @@ pub fn export(ctx: &mut CommandContext<'_>, args: &ExportArgs) -> Result<()> {
     }
     let root = ctx.path(&args.path)?;
     let conn = ctx.conn()?;
+    warn_if_keeper(&conn);
     let Some(name) = args.file_name() else { return export_to_stdout(ctx, &conn, &root, args) };
 
     let failed = |error: std::io::Error| {

@@ -259,6 +259,13 @@ impl ClientSession {
         self.client.chroot()
     }
 
+    /// Returns the options for a session that sees the real root, or `None` if this session does.
+    pub fn options_without_chroot(&self) -> Option<ConnectOptions> {
+        let (servers, _) = self.servers().split_once('/').filter(|_| !self.chroot().is_empty())?;
+        let auth = self.identities.borrow().clone();
+        Some(ConnectOptions { servers: servers.to_owned(), auth, ..self.target.clone() })
+    }
+
     /// Creates a znode and returns its final path.
     pub fn create(
         &self,

@@ -8,6 +8,7 @@ use crate::base::failure::{CommandFailure, Result};
 use crate::output::progress::ProgressIndicator;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::context::CommandContext;
+use crate::tree::keeper_source::warn_if_keeper;
 use crate::tree::sequence_counters::SequenceCounters;
 use crate::tree::subtree::{absolute_path, check_acl, list, read, relative};
 use crate::tree::writer::{OnExistingZnode, SubtreeWriter, WriteSummary};
@@ -126,6 +127,7 @@ pub fn copy_subtree(
         return Err(CommandFailure::usage(message));
     }
 
+    warn_if_keeper(from);
     crate::tree::znode::create_parents(to, &target)?;
     let progress = ProgressIndicator::start(ctx.shows_progress(), "copying", 0);
     let mut writer = args.how.writer(to, counters);

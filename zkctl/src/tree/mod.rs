@@ -5,6 +5,7 @@ pub mod znode;
 pub mod create_mode;
 pub mod listing;
 pub mod sequence_counters;
+pub mod keeper_source;
 pub mod subtree;
 pub mod interim_acl;
 pub mod writer;

@@ -23,6 +23,7 @@ mod holders;
 mod hosts;
 mod in_place;
 mod jobs;
+mod keeper_source;
 mod messages;
 mod recipes;
 mod safe;
