@@ -234,6 +234,7 @@ everything() {
     folder zk-older older_jars 3.4.14 3.5.10 3.6.4 3.7.1 3.8.0 3.8.6
     for name in kafka solr hbase; do folder $name application "$here/clients/applications/$name.xml"; done
     folder clickhouse-venv venv "$here/clients/applications/clickhouse-requirements.txt"
+    folder clickhouse-engine-venv venv "$here/clients/applications/clickhouse-engine-requirements.txt"
     folder examples-venv venv "$here/../docs/examples/python/requirements.txt"
     folder root-bookworm host_root bookworm locales
     folder root-trixie host_root trixie locales

@@ -30,13 +30,14 @@
     </pair>
   </remote_servers>
   <distributed_ddl><path>/ddl</path></distributed_ddl>
+  <backups><allowed_path>{home.parent}/backups</allowed_path></backups>
   <keeper_map_path_prefix>/maps</keeper_map_path_prefix>
   <user_defined_zookeeper_path>/functions</user_defined_zookeeper_path>
   <user_directories>
     <users_xml><path>config.xml</path></users_xml>
     <replicated><zookeeper_path>/access</zookeeper_path></replicated>
   </user_directories>
-  <profiles><default/></profiles>
+  <profiles><default><s3_use_adaptive_timeouts>0</s3_use_adaptive_timeouts></default></profiles>
   <users>
     <default><password/><networks><ip>127.0.0.1</ip></networks><access_management>1</access_management></default>
   </users>

@@ -43,8 +43,8 @@ def start_replicas(stack: contextlib.ExitStack, settings: str, directory: Path =
         expect(replica, "SELECT count() > 0 FROM system.zookeeper WHERE path = '/'", "1")
 
 
-def query(replica: int, sql: str) -> str:
-    with contextlib.closing(http.client.HTTPConnection(f"127.0.0.1:812{replica}", timeout=zk.DEADLINE_S)) as server:
+def query(replica: int, sql: str, timeout_s: float = zk.DEADLINE_S) -> str:
+    with contextlib.closing(http.client.HTTPConnection(f"127.0.0.1:812{replica}", timeout=timeout_s)) as server:
         server.request("POST", "/?wait_end_of_query=1&default_format=CSV", sql)
         response = server.getresponse()
         body = response.read().decode().strip()

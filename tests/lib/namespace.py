@@ -1,4 +1,4 @@
-"""Keeps third-party programs away from the host's network."""
+"""Keeps third-party programs away from the host's network, and from outliving their test."""
 
 import ctypes
 import socket
@@ -7,6 +7,8 @@ import sys
 
 CLONE_NEWUTS = 0x04000000
 CLONE_NEWNET = 0x40000000
+# A command with this prefix is killed when the thread that started it exits.
+DIES_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL")
 
 
 def isolate_network() -> None:

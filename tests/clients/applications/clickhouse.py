@@ -33,7 +33,7 @@ def check_features() -> None:
     except QueryError as error:
         assert "multi-read" in str(error), error
     else:
-        raise AssertionError("a refreshable view was accepted, but the manual says that it requires Keeper")
+        raise AssertionError("a refreshable view was accepted, but the manual says that it requires a setting")
 
 
 def write_round(number: int) -> None:

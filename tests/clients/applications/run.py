@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""run.py [ClickHouse|Solr|HBase|Kafka|secured|tuned ..] - the applications of docs/guides/connect-*.md, as shown.
+"""run.py [TRIAL..] - the applications of docs/guides/connect-*.md, as shown.
 
 Goal: each does its main job on our ensemble, also while the leader is killed, and loses neither data nor its session.
-Its connections to the other servers stay open. "secured" runs the Java client and ClickHouse with TLS and logins.
+Its connections to the other servers stay open. TRIALS also lists trials with other goals, which their classes state.
 Method: the page's blocks are the settings of the three servers and of the application, with zk1:2181 and the others
 replaced by ports on loopback. The application works in rounds; each creates something, writes to it and reads it.
   ZK_AGENT_BIN, ZKCTL_BIN  our programs          ZKPEER  the folder that tests/setup.sh fills
@@ -22,8 +22,10 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import zk  # noqa: E402
+from clickhouse_features import KeeperFeaturesTrial  # noqa: E402
+from clickhouse_migration import DowngradeTrial, MigrationTrial, SecuredMigrationTrial  # noqa: E402
 from namespace import isolate_network  # noqa: E402
-from trial import HERE, PATIENCE_S, ZKPEER, Trial  # noqa: E402
+from trial import EARLIER_SERVERS, HERE, PATIENCE_S, ZKPEER, Trial  # noqa: E402
 
 # The values that ClickHouse's documentation suggests for ZooKeeper, with forceSync=no added.
 TUNED_SETTINGS = """
@@ -34,23 +36,19 @@ TUNED_SETTINGS = """
 
 
 class SecuredTrial(Trial):
-    """An ensemble that accepts only TLS and has a protected root, with the Java client and ClickHouse on it."""
+    """An ensemble that accepts only TLS and has a protected root, with the Java client on it."""
 
-    def section(self) -> str:
-        return super().section().replace("/etc/clickhouse-server", str(self.home))
+    heading = "Java client"
 
     def server_settings(self, at: int) -> list[str]:
         return [
             *(member.split(";")[0] for member in self.members()),
-            f"secureClientPort={self.ports[at]}",
-            f"ssl.keyStore.location={self.home}/zk-tls/127.0.0.1.pem",
-            f"ssl.trustStore.location={self.home}/zk-tls/ca.pem",
+            *self.tls_settings(at),
             f"sasl.users={self.home}/users",
             "superUser=admin",
         ]
 
     def run(self) -> None:
-        self.name = "Java client"
         self.shell(f"""
             umask 077
             echo PASSWORD > password
@@ -64,8 +62,6 @@ class SecuredTrial(Trial):
         protect_root = "zkctl acl set / world:anyone:r,sasl:admin:cdrwa"
         zk.wait("a quorum", lambda: self.shell(protect_root) == "", ignore=(subprocess.CalledProcessError,))
         self.check_java_client()
-        self.name = "ClickHouse with TLS and authentication"
-        self.check_clickhouse()
 
     def check_java_client(self) -> None:
         self.run_commands()
@@ -76,20 +72,11 @@ class SecuredTrial(Trial):
         assert {"x509 CN=alice", "sasl alice"} <= set(identities), identities
         print(f"applications: ok: {self.name} with TLS and a login")
 
-    def check_clickhouse(self) -> None:
-        job = self.start_application()
-        self.work(job, 2)
-        [verification] = re.findall(r"To verify,.*`(zkctl .*?)`", self.section())
-        acl = self.shell(verification)
-        assert "CN=clickhouse" in acl and "world" not in acl, acl
-        exit_code = self.shell("zkctl --user alice --password-file password set /clickhouse/tables/0 x || echo $?")
-        assert exit_code.strip() == "6", "another user must be denied access to a table"
-        self.finish(job)
-
 
 class TunedUpgradeTrial(Trial):
     """ClickHouse inserts rows while a tuned ensemble is upgraded from the latest release and then fully restarted."""
 
+    heading = "ClickHouse"
     rows = 0
 
     def server_settings(self, at: int) -> list[str]:
@@ -124,9 +111,8 @@ class TunedUpgradeTrial(Trial):
         self.wait_for_rows()
 
     def run(self) -> None:
-        self.name = "ClickHouse"
         release = (HERE.parents[1] / "releases.txt").read_text().split()[-1]
-        self.program = f"{os.environ.get('CARGO_TARGET_DIR', HERE.parents[2] / 'target')}/earlier/{release}"
+        self.program = f"{EARLIER_SERVERS}/{release}"
         for at in range(3):
             self.start_server(at)
         self.leader()
@@ -155,13 +141,26 @@ class TunedUpgradeTrial(Trial):
         print(f"applications: ok: ClickHouse has all {self.rows} rows after an upgrade from {release} and a restart")
 
 
+DEFAULT_TRIALS: dict[str, type[Trial]] = {
+    "ClickHouse": Trial,
+    "Solr": Trial,
+    "HBase": Trial,
+    "Kafka": Trial,
+    "secured": SecuredTrial,
+    "keeper-features": KeeperFeaturesTrial,
+    "migration": MigrationTrial,
+    "secured-migration": SecuredMigrationTrial,
+}
+# The other trials need the servers of earlier releases.
+TRIALS = {**DEFAULT_TRIALS, "tuned": TunedUpgradeTrial, "downgrade": DowngradeTrial}
+
+
 def main() -> None:
     isolate_network()
-    for name in sys.argv[1:] or ["ClickHouse", "Solr", "HBase", "Kafka", "secured"]:
+    for name in sys.argv[1:] or DEFAULT_TRIALS:
         with tempfile.TemporaryDirectory() as home, ExitStack() as stack:
             try:
-                trial = {"secured": SecuredTrial, "tuned": TunedUpgradeTrial}.get(name, Trial)
-                trial(name, Path(home), stack).run()
+                TRIALS[name](name, Path(home), stack).run()
             except Exception:
                 for log in sorted(Path(home).glob("*.log"), reverse=True):
                     print(f"---- {log.name}", *log.read_text(errors="replace").splitlines()[-60:], sep="\n")

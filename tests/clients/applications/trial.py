@@ -9,10 +9,13 @@ from pathlib import Path
 
 import jvm
 import zk
+from namespace import DIES_WITH_PARENT
 
 HERE = Path(__file__).resolve().parent
 PAGES = "\n".join(page.read_text() for page in HERE.parents[2].glob("docs/guides/connect-*.md"))
 ZKPEER = os.environ.get("ZKPEER", "/opt/zkpeer")
+EARLIER_SERVERS = f"{os.environ.get('CARGO_TARGET_DIR', HERE.parents[2] / 'target')}/earlier"
+[KEEPER_FEATURES] = re.findall(r"ensemble restart --set (agent.keeper\S+)", PAGES)
 # A JVM's start on a busy machine.
 PATIENCE_S = 240
 # The packages that bin/hbase opens on Java 17.
@@ -22,8 +25,11 @@ OPENS = [f"--add-opens=java.base/{name}=ALL-UNNAMED" for name in ("java.nio", "s
 class Trial:
     """An ensemble of three, and one application on it."""
 
+    # The heading of the manual's section, if it differs from the trial's name.
+    heading = ""
+
     def __init__(self, name: str, home: Path, stack: ExitStack) -> None:
-        self.name, self.home, self.stack = name, home, stack
+        self.name, self.home, self.stack = self.heading or name, home, stack
         self.ports = zk.free_ports(11)
         self.program = os.environ["ZK_AGENT_BIN"]
         self.servers: dict[int, subprocess.Popen[bytes]] = {}
@@ -40,6 +46,7 @@ class Trial:
 
     def spawn(self, log: str, *command: str) -> subprocess.Popen[bytes]:
         output = self.stack.enter_context((self.home / f"{log}.log").open("ab"))
+        command = (*DIES_WITH_PARENT, *command)
         process = subprocess.Popen(command, cwd=self.home, stdin=subprocess.PIPE, stdout=output, stderr=output)
         self.stack.callback(process.wait)
         self.stack.callback(process.kill)
@@ -52,6 +59,16 @@ class Trial:
     def server_settings(self, at: int) -> list[str]:
         return self.members()
 
+    def tls_settings(self, at: int) -> list[str]:
+        return [
+            f"secureClientPort={self.ports[at]}",
+            f"ssl.keyStore.location={self.home}/zk-tls/127.0.0.1.pem",
+            f"ssl.trustStore.location={self.home}/zk-tls/ca.pem",
+        ]
+
+    def server_command(self) -> list[str]:
+        return [self.program, "--config"]
+
     def start_server(self, at: int) -> None:
         data, settings = self.home / f"zk{at}", self.home / f"zk{at}.cfg"
         data.mkdir(exist_ok=True)
@@ -62,11 +79,24 @@ class Trial:
         words = [*re.findall("whitelist=(.*)", self.blocks("ini")), "cons"]
         lines.append(f"4lw.commands.whitelist={','.join(words)}")
         settings.write_text("\n".join(lines))
-        self.servers[at] = self.spawn(f"zk{at}", self.program, "--config", str(settings))
+        self.servers[at] = self.spawn(f"zk{at}", *self.server_command(), str(settings))
+
+    def status(self, at: int) -> str:
+        return zk.ask(self.ports[at], "srvr")
 
     def leader(self) -> int:
-        zk.wait("all servers", lambda: all(map(zk.mode, self.ports[:3])))
-        return [zk.mode(port) for port in self.ports[:3]].index("leader")
+        """Waits until all servers have joined a leader, and returns the leader's index."""
+
+        def settled_modes() -> list[str] | None:
+            modes = re.findall(r"Mode: (\w+)", "".join(map(self.status, range(3))))
+            return modes if sorted(modes) == ["follower", "follower", "leader"] else None
+
+        return zk.wait("all servers", settled_modes).index("leader")
+
+    def move_leader(self, at: int) -> None:
+        if (leader := self.leader()) != at:
+            self.shell(f"zkctl --admin {self.home}/zk{leader}.sock cluster move-leader {at + 1}")
+            assert self.leader() == at
 
     def shell(self, script: str) -> str:
         path = f"{Path(os.environ['ZKCTL_BIN']).parent}:{os.environ['PATH']}"
@@ -88,7 +118,7 @@ class Trial:
 
     def start_application(self, *options: str) -> subprocess.Popen[bytes]:
         self.run_commands()
-        if self.name.startswith("ClickHouse"):
+        if self.name == "ClickHouse":
             python = f"{ZKPEER}/clickhouse-venv/bin/python"
             return self.spawn("job", python, str(HERE / "clickhouse.py"), self.blocks("xml"), *options)
         java = jvm.compiled([HERE / "Job.java", HERE / f"{self.name}Job.java"], self.name.lower(), self.home)
@@ -118,7 +148,7 @@ class Trial:
         assert owners, f"{self.name} has not registered"
         others = {0, 1, 2} - {leader}
         if not self.connections(owners, others):
-            self.shell(f"zkctl --admin {self.home}/zk{leader}.sock cluster move-leader {min(others) + 1}")
+            self.move_leader(min(others))
             leader = self.leader()
             others = {0, 1, 2} - {leader}
         held = self.connections(owners, others)

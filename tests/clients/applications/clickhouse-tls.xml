@@ -1,0 +1,19 @@
+<!-- The settings that `zkctl ensemble add-app` writes. clickhouse_migration.py fills in the names in braces. -->
+<clickhouse>
+  <zookeeper>
+    <node><host>127.0.0.1</host><port>{ports[0]}</port><secure>1</secure></node>
+    <node><host>127.0.0.1</host><port>{ports[1]}</port><secure>1</secure></node>
+    <node><host>127.0.0.1</host><port>{ports[2]}</port><secure>1</secure></node>
+    <root>/clickhouse</root>
+    <identity>clickhouse:PASSWORD</identity>
+  </zookeeper>
+  <openSSL>
+    <client>
+      <certificateFile>{tls}/clickhouse.pem</certificateFile>
+      <privateKeyFile>{tls}/clickhouse.pem</privateKeyFile>
+      <caConfig>{tls}/ca.pem</caConfig>
+      <verificationMode>strict</verificationMode>
+      <invalidCertificateHandler><name>RejectCertificateHandler</name></invalidCertificateHandler>
+    </client>
+  </openSSL>
+</clickhouse>
