@@ -1,4 +1,4 @@
-<!-- A replica's configuration. clickhouse.py fills in the names in braces, and adds the manual's settings. -->
+<!-- A replica's configuration. clickhouse_server.py fills in the names in braces, and adds the caller's settings. -->
 <clickhouse>
   <path>{home}/</path>
   <logger><level>warning</level><console>1</console></logger>
@@ -17,7 +17,7 @@
   <s3><use_environment_credentials>false</use_environment_credentials><region>here</region></s3>
 
   <!-- ClickHouse opens a new session whenever it reconnects, so a session survives only if its server does.
-       Both replicas therefore use the first server, and run.py makes sure that this server is a follower. -->
+       Both replicas therefore use the first server, and a test makes sure that this server is a follower. -->
   <zookeeper><zookeeper_load_balancing>in_order</zookeeper_load_balancing></zookeeper>
 
   <macros><shard>shard</shard><replica>replica{replica}</replica></macros>
@@ -30,13 +30,14 @@
     </pair>
   </remote_servers>
   <distributed_ddl><path>/ddl</path></distributed_ddl>
+  <backups><allowed_path>{home.parent}/backups</allowed_path></backups>
   <keeper_map_path_prefix>/maps</keeper_map_path_prefix>
   <user_defined_zookeeper_path>/functions</user_defined_zookeeper_path>
   <user_directories>
     <users_xml><path>config.xml</path></users_xml>
     <replicated><zookeeper_path>/access</zookeeper_path></replicated>
   </user_directories>
-  <profiles><default/></profiles>
+  <profiles><default><s3_use_adaptive_timeouts>0</s3_use_adaptive_timeouts></default></profiles>
   <users>
     <default><password/><networks><ip>127.0.0.1</ip></networks><access_management>1</access_management></default>
   </users>
