@@ -30,6 +30,9 @@ const PAUSE: Duration = Duration::from_millis(5);
 const COMPLETE_AT_PERCENT: u64 = 80;
 /// The time for which zero-filling pauses after a large log write.
 const AFTER_LARGE_WRITE: Duration = Duration::from_millis(50);
+/// The pause between the pieces of a fill that large writes have postponed, while the log is idle.
+/// Catching up at full speed would take the disk and the CPU from the requests that follow.
+const POSTPONED_PAUSE: Duration = Duration::from_millis(20);
 /// The longest pause after a background write. Without a limit, a disk stall would be followed by
 /// an equally long pause, during which the log may need the next segment.
 const YIELDING_PAUSE_MAX: Duration = Duration::from_millis(100);
@@ -94,6 +97,7 @@ struct ZeroFillPacer<'p> {
     piece_began: Instant,
     active_until: Instant,
     large_until: Instant,
+    was_postponed: bool,
 }
 
 impl ZeroFillPacer<'_> {
@@ -106,6 +110,7 @@ impl ZeroFillPacer<'_> {
             piece_began: now,
             active_until: now,
             large_until: now,
+            was_postponed: false,
         }
     }
 
@@ -117,6 +122,7 @@ impl ZeroFillPacer<'_> {
         }
         if write_bytes >= LARGE_WRITE_BYTES {
             self.large_until = now + AFTER_LARGE_WRITE;
+            self.was_postponed = true;
         }
         now < self.active_until && !self.pace.is_urgent()
     }
@@ -129,11 +135,12 @@ impl ZeroFillPacer<'_> {
     }
 
     /// Waits until the piece at `offset` may be written, and returns its size. Returns `None` if
-    /// the log cannot wait for the rest to be filled.
+    /// the log or a purge cannot wait for the rest to be filled.
     fn next_piece(&mut self, offset: u64) -> Option<usize> {
         if self.is_log_active() {
             std::thread::sleep(yielding_pause(self.piece_began.elapsed()));
         }
+        let mut is_paced = false;
         if offset > 0 && self.is_allocated && self.pace.is_direct.load(Relaxed) {
             while self.should_wait(offset) {
                 std::thread::sleep(PAUSE);
@@ -141,9 +148,16 @@ impl ZeroFillPacer<'_> {
             if self.pace.is_urgent() {
                 return None;
             }
+            is_paced = self.was_postponed && !self.is_log_active();
+            if is_paced {
+                if self.pace.is_hurried.load(Relaxed) {
+                    return None;
+                }
+                std::thread::sleep(POSTPONED_PAUSE);
+            }
         }
         self.piece_began = Instant::now();
-        let bytes = if self.is_log_active() { YIELDING_BYTES } else { ZEROS_BYTES };
+        let bytes = if self.is_log_active() || is_paced { YIELDING_BYTES } else { ZEROS_BYTES };
         Some((self.size - offset).min(bytes as u64) as usize)
     }
 
@@ -275,5 +289,17 @@ mod tests {
         let expected = open_direct(&path).map_or(header.size, |_| ZEROS_BYTES as u64);
         assert_eq!(end_after(LARGE_WRITE_BYTES, true, true), expected);
         assert_eq!(end_after(100, true, true), expected);
+    }
+
+    #[test]
+    fn a_postponed_fill_continues_slowly_and_yields_to_a_purge() {
+        let pace = LogActivity::default();
+        let mut pacer = ZeroFillPacer::new(&pace, 64 << 20, true);
+        pace.on_write(LARGE_WRITE_BYTES, true, 0);
+        let began = Instant::now();
+        assert_eq!(pacer.next_piece(1 << 20), Some(YIELDING_BYTES));
+        assert!(began.elapsed() >= ACTIVE_AFTER_WRITE + POSTPONED_PAUSE);
+        pace.hurry();
+        assert_eq!(pacer.next_piece(2 << 20), None);
     }
 }
