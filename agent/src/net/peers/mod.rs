@@ -270,7 +270,12 @@ impl PeerConnections {
             self.buffer_until_authenticated(peer, bytes);
             return;
         }
-        link.output.push(bytes);
+        match &mut link.stream {
+            Some(stream) if link.phase == LinkPhase::Open && !link.io.blocked => {
+                link.output.write_or_push(bytes, stream);
+            }
+            _ => link.output.push(bytes),
+        }
         link.sends += 1;
         link.needs_drained_event = true;
         self.schedule_flush(peer);

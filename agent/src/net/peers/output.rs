@@ -39,6 +39,18 @@ impl PeerOutput {
         self.chunks.push_back(chunk);
     }
 
+    /// Writes a large packet without copying it if nothing is queued, and queues the remainder.
+    pub fn write_or_push(&mut self, mut bytes: &[u8], socket: &mut impl Write) {
+        // After an error, the remainder is queued, so the next flush fails and reports it.
+        while self.len == 0
+            && bytes.len() >= CHUNK_BYTES
+            && let Ok(written @ 1..) = socket.write(bytes)
+        {
+            bytes = &bytes[written..];
+        }
+        self.push(bytes);
+    }
+
     /// Appends another queue, which must not have been partially sent.
     pub fn append(&mut self, mut other: PeerOutput) {
         assert!(other.start == 0, "{} bytes of the appended queue were already sent", other.start);
@@ -144,6 +156,19 @@ mod tests {
         socket.capacity = usize::MAX;
         assert!(output.flush(&mut socket).unwrap());
         assert_eq!(socket.written, sent);
+    }
+
+    #[test]
+    fn a_large_packet_skips_only_an_empty_queue() {
+        let packets = [1, 2].map(|byte| vec![byte; 2 * CHUNK_BYTES]);
+        let mut output = PeerOutput::default();
+        let mut socket = LimitedWriter { written: Vec::new(), capacity: 100 };
+        output.write_or_push(&packets[0], &mut socket);
+        socket.capacity = usize::MAX;
+        output.write_or_push(&packets[1], &mut socket);
+        assert_eq!(socket.written.len(), 100);
+        assert!(output.flush(&mut socket).unwrap());
+        assert_eq!(socket.written, packets.concat());
     }
 
     #[test]
