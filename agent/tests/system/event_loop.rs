@@ -427,6 +427,73 @@ fn little_is_read_ahead_of_a_paused_client() {
     }
 }
 
+/// Goal: a backlog of writes stays in its socket, where it delays no other write, and is answered
+/// in order later. A waiting client still makes progress if the window never opens.
+/// Method: the log is held, so the write window fills up.
+#[test]
+fn a_quiet_write_overtakes_a_flood_of_writes() {
+    for (count, value_bytes) in [(3000, 100), (60, 500_000)] {
+        for running in both(&[("globalOutstandingLimit", "100000")]) {
+            let mut flooder = running.client();
+            let mut quiet = running.client();
+            assert_eq!(call(&mut flooder, &create("/a", b"")), 0);
+            running.visit(|server| server.registry_and_disk().1.defer_writes(true));
+            let value = vec![0; value_bytes];
+            let set = |xid| {
+                request(xid, Op::SET_DATA, |out| encode_set_data(out, "/a", Some(&value), -1))
+            };
+            let flood: Vec<u8> = (1..=count).flat_map(set).collect();
+            let mut writer = flooder.try_clone().unwrap();
+            std::thread::spawn(move || writer.write_all(&flood));
+            running
+                .wait_until("a full window", |server| server.view().clients.has_waiting_writers());
+
+            let received = |slot| {
+                running
+                    .visit(move |server| server.view().clients.get(slot).unwrap().frames_received)
+            };
+            quiet.write_all(&create("/quiet", b"")).unwrap();
+            wait_until("the quiet write", || received(1) == 2);
+            let admitted = received(0);
+            assert!(admitted < count as u64 / 2, "{admitted} writes are ahead of the quiet one");
+            wait_until("an overdue write", || received(0) > admitted);
+
+            running.visit(|server| server.registry_and_disk().1.defer_writes(false));
+            assert_eq!(receive(&mut quiet)[12..16], [0; 4]);
+            for xid in 1..=count {
+                assert_eq!(receive(&mut flooder)[..4], xid.to_be_bytes());
+            }
+        }
+    }
+}
+
+/// Goal: a cheap request is answered in the next turn, however many expensive requests came first.
+/// Method: the loop stands still while the requests are sent, and then runs a single turn.
+#[test]
+fn a_quiet_read_overtakes_a_flood_of_large_reads() {
+    const FLOODERS: u32 = 20;
+    let running = run(&[("ioThreads", "1")]);
+    let mut flooders: Vec<_> = (0..FLOODERS).map(|_| running.client()).collect();
+    let mut quiet = running.client();
+    assert_eq!(call(&mut flooders[0], &create("/large", &vec![0; 600_000])), 0);
+    for flooder in &mut flooders {
+        assert_eq!(call(flooder, &get(1, "/large", false)), 0);
+    }
+    let (total, quiet_frames) = running.visit(move |server| {
+        for flooder in &mut flooders {
+            flooder.write_all(&get(2, "/large", false).repeat(4)).unwrap();
+        }
+        quiet.write_all(&get(1, "/", false)).unwrap();
+        server.view().clients.reset_received();
+        server.turn(&mut Events::with_capacity(64)).unwrap();
+        let clients = server.view().clients;
+        let total: u64 = clients.iter().map(|(_, conn)| conn.frames_received).sum();
+        (total, clients.get(FLOODERS).unwrap().frames_received)
+    });
+    assert_eq!(quiet_frames, 1);
+    assert!((2..=5).contains(&total), "one turn handled {total} requests");
+}
+
 /// Goal: more clients than one turn accepts, serves or flushes all get their replies and events.
 #[test]
 fn many_clients_are_served_over_several_turns() {

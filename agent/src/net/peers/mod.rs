@@ -59,7 +59,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 /// The maximum number of distinct messages about remote hosts that are logged per minute.
 const LOGGED_LINES_MAX: usize = 64;
 /// The number of reads allowed in one turn for each ready connection.
-const READS_PER_TURN: usize = 8;
+const READS_PER_TURN: usize = 2;
 
 /// An event for the core.
 #[derive(Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //!
 //! Transactions commit in order, so every write waits for all earlier ones. The *write window*
 //! keeps that queue only as deep as throughput needs. Like a delay-based TCP window, it is adjusted
-//! once per round trip, until writes take a little over twice their *base latency*, which is their
+//! once per round trip, until writes take a few times their *base latency*, which is their
 //! latency without a queue. Slow disks and long links therefore get a larger window.
 //!
 //! The window is only advice to the shell, which leaves further bulk writes unread. It never
@@ -20,21 +20,23 @@ const INTERACTIVE_COST_MAX: usize = 64 << 10;
 const PIPELINED_MIN: usize = 4;
 /// The smallest window, which fits about 50 small writes.
 const SIZE_MIN: usize = 256 << 10;
-const SIZE_INITIAL: usize = 16 * SIZE_MIN;
 /// A round with at most this much work measures the base latency. It leaves space for several
 /// servers that have the smallest window.
 const UNLOADED_COST_MAX: usize = 6 * SIZE_MIN;
-/// The queueing delay that is accepted even if the base latency is close to zero.
-const DELAY_MS: usize = 8;
+/// The target latency as a multiple of the base latency. Group commit alone doubles the latency,
+/// and slow disks also need large batches.
+const TARGET_FACTOR: usize = 4;
+const TARGET_MS_MIN: usize = 12;
 /// The window is at least the ensemble's work per round divided by this number. Otherwise, writes
 /// that no window limits, such as writes through a ZooKeeper member, would crowd it out.
-const SHARE_DIVISOR: usize = 8;
+const SHARE_DIVISOR: usize = 12;
 
 /// Returns how much of the window a write takes, which is 0 unless it is a bulk write.
 #[inline]
 pub(super) fn bulk_cost(conn: &ClientConn, op: Op, bytes: usize) -> u32 {
     let cost = write_cost(op, bytes);
-    let is_bulk = cost > INTERACTIVE_COST_MAX || conn.waiting.len() >= PIPELINED_MIN;
+    let is_bulk =
+        cost > INTERACTIVE_COST_MAX || conn.waiting.len() + conn.throttled >= PIPELINED_MIN;
     if is_bulk && op != Op::CLOSE_SESSION { u32::try_from(cost).unwrap_or(u32::MAX) } else { 0 }
 }
 
@@ -62,7 +64,7 @@ pub(super) struct WriteWindow {
 
 impl WriteWindow {
     pub fn new() -> WriteWindow {
-        WriteWindow { size: SIZE_INITIAL, used: 0, base_latency_ms: usize::MAX, round: None }
+        WriteWindow { size: SIZE_MIN, used: 0, base_latency_ms: usize::MAX, round: None }
     }
 
     #[inline]
@@ -113,13 +115,110 @@ impl WriteWindow {
             self.base_latency_ms = latency_ms;
         }
 
-        let target_ms = 2 * self.base_latency_ms + DELAY_MS;
-        let ideal = round.used_max.saturating_mul(target_ms) / latency_ms.max(1);
-        if latency_ms <= target_ms {
-            self.size = self.size.max(ideal.min(2 * round.used_max));
-        } else if ideal < self.size && round.used_max > 0 {
-            self.size = self.size.midpoint(ideal);
+        let target_ms = TARGET_MS_MIN.max(TARGET_FACTOR * self.base_latency_ms);
+        let used = round.used_max.min(self.size);
+        let ideal = used.saturating_mul(target_ms) / latency_ms.max(1);
+        // A minimum step keeps the window moving when the base latency has risen to the target.
+        let step = used / 16;
+        if latency_ms < target_ms {
+            self.size = self.size.max(ideal.clamp(used + step, TARGET_FACTOR * used));
+        } else {
+            self.size -= step.max((used - ideal) / 2);
         }
         self.size = self.size.max(SIZE_MIN).max(round.applied_cost / SHARE_DIVISOR);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+
+    use zk_wire::header::RequestHeader;
+
+    use super::*;
+    use crate::hash::SeededRng;
+    use crate::ids::{ClientHandle, ConnId};
+    use crate::time::Now;
+
+    /// Flooded servers whose writes pass through one bottleneck, followed by a fixed delay.
+    struct FloodedEnsemble {
+        windows: Vec<WriteWindow>,
+        write_bytes: usize,
+        /// The time that the bottleneck needs for one write.
+        service_us: i64,
+        busy_until_us: i64,
+        now_ms: i64,
+        /// The writes in commit order, with their commit times and servers.
+        writes: VecDeque<(i64, usize, UnappliedWrite)>,
+    }
+
+    impl FloodedEnsemble {
+        /// Returns the latencies of the writes that were answered.
+        fn run(&mut self, duration_ms: i64, delay_ms: i64) -> Vec<i64> {
+            let mut latencies_ms = Vec::new();
+            for _ in 0..duration_ms {
+                self.now_ms += 1;
+                while self.writes.front().is_some_and(|(due_ms, ..)| *due_ms <= self.now_ms) {
+                    let (_, server, write) = self.writes.pop_front().unwrap();
+                    for window in &mut self.windows {
+                        window.on_applied(write.op, self.write_bytes);
+                    }
+                    self.windows[server].on_answered(&write, self.now_ms);
+                    latencies_ms.push(self.now_ms - write.arrived_ms);
+                }
+                for server in 0..self.windows.len() {
+                    self.windows[server].adjust();
+                    while !self.windows[server].is_full() {
+                        self.submit(server, delay_ms);
+                    }
+                }
+            }
+            latencies_ms
+        }
+
+        fn submit(&mut self, server: usize, delay_ms: i64) {
+            let client = Some(ClientHandle { conn: ConnId(0), serial: 1 });
+            let header = RequestHeader { xid: 1, op: Op::SET_DATA };
+            let now = Now { mono_ms: self.now_ms, ..Now::default() };
+            let mut write = UnappliedWrite::new(client, header, now);
+            write.bulk_cost = write_cost(header.op, self.write_bytes) as u32;
+            self.windows[server].on_submitted(write.bulk_cost, self.now_ms);
+            self.busy_until_us = self.busy_until_us.max(self.now_ms * 1000) + self.service_us;
+            self.writes.push_back((self.busy_until_us / 1000 + delay_ms, server, write));
+        }
+    }
+
+    /// Goal: a flood keeps its throughput without a long queue, whatever the hardware.
+    /// Method: draw the server count, the write size and the speed, and change the delay twice.
+    #[test]
+    fn the_window_keeps_the_bottleneck_busy_and_its_queue_short() {
+        for seed in 0..40 {
+            let mut rng = SeededRng::new(seed);
+            let servers = 1 + rng.below(5) as i64;
+            let write_bytes = [100, 10_000, 500_000][rng.below(3) as usize];
+            let cost = write_cost(Op::SET_DATA, write_bytes) as i64;
+            let service_us = cost * (2 + rng.below(5) as i64) / 1000;
+            let mut ensemble = FloodedEnsemble {
+                windows: (0..servers).map(|_| WriteWindow::new()).collect(),
+                write_bytes,
+                service_us,
+                busy_until_us: 0,
+                now_ms: 0,
+                writes: VecDeque::new(),
+            };
+            let mut longest_delay_ms = 0;
+            for _ in 0..3 {
+                let delay_ms = [1, 4, 12, 60][rng.below(4) as usize];
+                longest_delay_ms = longest_delay_ms.max(delay_ms);
+                ensemble.run(3000, delay_ms);
+                let latencies_ms = ensemble.run(1000, delay_ms);
+                let busy_percent = latencies_ms.len() as i64 * service_us / 10_000;
+                assert!(busy_percent >= 90, "seed {seed}: the bottleneck is {busy_percent}% busy");
+
+                let worst_ms = latencies_ms.into_iter().max().unwrap();
+                let limit_ms = 50 + 6 * (longest_delay_ms + servers * service_us / 1000);
+                assert!(worst_ms <= limit_ms, "seed {seed}: {worst_ms} ms exceed {limit_ms} ms");
+            }
+        }
     }
 }

@@ -24,3 +24,4 @@ mod stalled_disks;
 mod swapped_addresses;
 mod syncs;
 mod throttle;
+mod write_window;

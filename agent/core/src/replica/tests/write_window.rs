@@ -1,0 +1,49 @@
+//! The write window fills and opens in every role.
+
+use zk_wire::Op;
+use zk_wire::request::encode_set_data;
+
+use super::testbed::TestEnsemble;
+use crate::members::Sid;
+
+const FOLLOWER: Sid = 1;
+const LEADER: Sid = 3;
+
+/// Stalls all disks, and sends large writes until the server's window is full.
+fn fill_window(bed: &mut TestEnsemble, sid: Sid) {
+    bed.create(sid, "/a");
+    bed.slow.extend([1, 2, 3]);
+    bed.create(sid, "/pending");
+    assert!(!bed.replica(sid).is_write_window_full());
+    let value = vec![0; 500_000];
+    for _ in 0..30 {
+        bed.request(sid, Op::SET_DATA, |out| encode_set_data(out, "/a", Some(&value), -1));
+        if bed.replica(sid).is_write_window_full() {
+            return;
+        }
+    }
+    panic!("the window of server {sid} never filled");
+}
+
+#[test]
+fn a_window_counts_only_the_unanswered_writes_of_its_own_clients() {
+    for (flooded, other) in [(FOLLOWER, LEADER), (LEADER, FOLLOWER)] {
+        let mut bed = TestEnsemble::of(&[1, 2, 3]);
+        for _ in 0..2 {
+            fill_window(&mut bed, flooded);
+            assert!(!bed.replica(other).is_write_window_full());
+            for sid in [1, 2, 3] {
+                bed.resume_disk(sid);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_full_window_opens_when_the_leader_is_lost() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    fill_window(&mut bed, FOLLOWER);
+    bed.crash(LEADER);
+    bed.advance_time(100);
+    assert!(!bed.replica(FOLLOWER).is_write_window_full());
+}
