@@ -1,9 +1,8 @@
-//! Passes disk, peer, client and timer events to the core.
+//! Passes disk, peer, connection and timer events to the core.
 
 use zk_core::event::SaslStep;
 use zk_core::refusal::RefusalCause;
-use zk_core::replica::{ConnStatus, is_write};
-use zk_core::request::cost::{read_cost, write_cost};
+use zk_core::replica::ConnStatus;
 use zk_core::{ConnId, Event};
 use zk_secure::sasl::SaslServerStep;
 
@@ -13,18 +12,8 @@ use super::{LoopExit, RunningServer};
 use crate::disk::log::reader::LogReadResult;
 use crate::disk::{DiskServiceEvent, LogWriterEvent};
 use crate::log_events::SNAPSHOT_FAILED;
-use crate::net::clients::BATCHES_MAX;
-use crate::net::clients::batch::ReadBatch;
-use crate::net::{ClientInput, PeerEvent};
+use crate::net::PeerEvent;
 
-/// The work after which a turn serves no further client, and a visit handles no further request. It
-/// corresponds to about 900 small reads, 200 small writes or 1 MiB of replies.
-const TURN_COST_MAX: usize = 1 << 20;
-/// When the effect buffer exceeds this size, it is drained in the middle of a client's batch.
-const EFFECT_BYTES_MAX: usize = 256 << 10;
-/// The total size of the requests whose znodes are prefetched together. With a much larger size,
-/// the first znodes would be evicted from the CPU cache before they are used.
-const PREFETCH_BYTES: usize = 2 << 10;
 /// The maximum number of times per turn that the core may refill a drained peer connection.
 const REFILLS_PER_TURN: usize = 8;
 
@@ -167,163 +156,6 @@ impl RunningServer {
             let certificate = opened.certificate.as_deref();
             self.step(Event::ClientOpened { conn, peer: opened.peer, certificate });
         }
-    }
-
-    pub(super) fn serve_clients(&mut self) {
-        self.serve_ready_clients();
-        self.serve_waiting_writers();
-    }
-
-    fn serve_ready_clients(&mut self) {
-        let mut ready = self.clients.table.ready_count();
-        let mut batches = std::mem::take(&mut self.clients.batches);
-        // After a stall, all clients must be read within a limited number of turns.
-        let mut budget = if self.core.is_after_stall() { usize::MAX } else { TURN_COST_MAX };
-
-        while ready > 0 && budget > 0 && self.may_serve() {
-            // Read several clients first, so that the core can prefetch their znodes together.
-            let mut bytes = 0;
-            let mut expected_cost = 0;
-            while ready > 0
-                && batches.len() < BATCHES_MAX
-                && bytes < PREFETCH_BYTES
-                && expected_cost < budget
-            {
-                ready -= 1;
-                let Some(slot) = self.clients.table.pop_ready() else { break };
-                let Some(batch) = self.clients.table.receive(slot) else { continue };
-                bytes += batch.requests().map_or(0, <[u8]>::len);
-                expected_cost += batch.expected_cost;
-                batches.push((slot, batch));
-            }
-
-            self.core.replica.warm(batches.iter().filter_map(|(_, batch)| batch.requests()));
-            let mut cost = 0;
-            for (slot, batch) in batches.drain(..) {
-                if cost < TURN_COST_MAX || batch.ended {
-                    cost += self.serve_client(slot, batch, false);
-                } else {
-                    // The earlier clients cost far more than expected.
-                    self.clients.table.finish(slot, batch);
-                }
-            }
-            budget = budget.saturating_sub(cost);
-        }
-        self.clients.batches = batches;
-    }
-
-    fn serve_waiting_writers(&mut self) {
-        let mut cost = 0;
-        while cost < TURN_COST_MAX && self.has_due_writer() {
-            if let Some(slot) = self.clients.table.pop_writer()
-                && let Some(batch) = self.clients.table.receive(slot)
-            {
-                self.core.replica.warm(batch.requests().into_iter());
-                cost += self.serve_client(slot, batch, true);
-            }
-        }
-    }
-
-    /// Returns whether a bulk write has to wait for the write window. `has_waited` is whether the
-    /// client has just come from the front of that queue.
-    #[inline]
-    fn must_wait_for_window(&self, batch: &ReadBatch, has_waited: bool) -> bool {
-        let is_full = self.core.replica.is_write_window_full();
-        if has_waited {
-            is_full && batch.frames() > 0
-        } else {
-            is_full || self.clients.table.has_waiting_writers()
-        }
-    }
-
-    /// Handles a client's requests, up to the limit for one visit, and returns their cost.
-    fn serve_client(&mut self, slot: u32, mut batch: ReadBatch, has_waited: bool) -> usize {
-        let conn = ConnId(slot);
-        let keeper_length_max = self.core.replica.keeper_request_bytes_max(conn);
-        let length_max = keeper_length_max.unwrap_or(self.clients.table.limits().request_bytes_max);
-        let mut effects_seen = 0;
-        while self.clients.table.is_served(slot) {
-            if let Some((op, bytes)) = batch.peek_request(length_max) {
-                if batch.cost >= TURN_COST_MAX && batch.frames() > 0 {
-                    break;
-                }
-                let cost = if is_write(op) { write_cost(op, bytes) } else { read_cost(op, bytes) };
-                if self.must_wait_for_window(&batch, has_waited)
-                    && self.core.replica.is_bulk_write(conn, op, bytes)
-                {
-                    // Assume that the client's other requests are similar.
-                    let visit_cost = (cost * (batch.unparsed_bytes() / bytes)).min(TURN_COST_MAX);
-                    self.clients.table.wait_for_window(
-                        slot,
-                        visit_cost.max(cost),
-                        self.now.mono_ms,
-                    );
-                    break;
-                }
-                batch.cost += cost;
-            }
-
-            let is_first = batch.is_first();
-            let mut request = None;
-            let event = match batch.next(length_max) {
-                ClientInput::Frame(frame) => {
-                    let refused = if is_first {
-                        !self.clients.admits_handshake(slot, frame, self.now.mono_ms)
-                    } else {
-                        !self.clients.table.admits_large(slot, frame.len())
-                    };
-                    if refused {
-                        batch.ended = true;
-                        break;
-                    }
-                    if !is_first {
-                        request = Some(frame);
-                    }
-                    Event::ClientRequest { conn, frame }
-                }
-                ClientInput::Oversized(head, length) => {
-                    self.clients.refuse_oversized(
-                        slot,
-                        length,
-                        length_max,
-                        keeper_length_max.is_some(),
-                    );
-                    Event::ClientOversized { conn, head }
-                }
-                ClientInput::Incomplete(_) => break,
-                ClientInput::Word(word, mask) => {
-                    self.serve_word(slot, word, mask);
-                    break;
-                }
-                ClientInput::Refused(reason) => {
-                    self.clients.table.refuse_stream(slot, reason, is_first);
-                    batch.ended = true;
-                    break;
-                }
-            };
-            let cost = self.core.step_with_cost(self.now, event);
-
-            let is_large = self.core.effects.bytes.len() > EFFECT_BYTES_MAX;
-            if let Some(frame) = request
-                && self.admin.meters.traffic.count(frame) | is_large
-            {
-                self.admin.observe(conn, frame, &self.core.replica, &self.clients.table, self.now);
-            }
-            batch.cost += cost;
-            if is_large {
-                self.carry_out();
-                effects_seen = 0;
-            }
-            if self.core.must_stop_reading(conn, &mut effects_seen) {
-                break;
-            }
-        }
-
-        self.carry_out();
-        self.admin.meters.frames += batch.frames() as u64;
-        let cost = batch.cost;
-        self.clients.table.finish(slot, batch);
-        cost
     }
 
     /// Reports closed connections to the core, and then frees their slots.

@@ -6,8 +6,8 @@
 //!
 //! Each component owns its state and is independent of the loop. Its `deadline_ms` method returns
 //! the time when it next has work, or `AT_ONCE`. `RunningServer` connects the components: `events`
-//! feeds the core, `effects` dispatches its output, and `control` handles signals and admin
-//! requests.
+//! and `requests` feed the core, `effects` dispatches its output, and `control` handles signals and
+//! admin requests.
 
 mod core;
 mod sasl;
@@ -19,6 +19,7 @@ mod reload;
 mod admin_frontend;
 mod effects;
 mod events;
+mod requests;
 mod snapshots;
 mod control;
 mod restart;
