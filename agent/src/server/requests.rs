@@ -3,6 +3,7 @@
 use zk_core::replica::is_write;
 use zk_core::request::cost::{read_cost, write_cost};
 use zk_core::{ConnId, Event};
+use zk_wire::Op;
 
 use super::RunningServer;
 use crate::net::ClientInput;
@@ -12,6 +13,9 @@ use crate::net::clients::batch::ReadBatch;
 /// The work after which a turn serves no further client, and a visit handles no further request. It
 /// corresponds to about 900 small reads, 200 small writes or 1 MiB of replies.
 const TURN_COST_MAX: usize = 1 << 20;
+/// The limit for a visit to a client that has hung up. Its last requests often close its session,
+/// and would be discarded as soon as a reply cannot be sent.
+const HUNG_UP_COST_MAX: usize = 8 * TURN_COST_MAX;
 /// When the effect buffer exceeds this size, it is drained in the middle of a client's batch.
 const EFFECT_BYTES_MAX: usize = 256 << 10;
 /// The total size of the requests whose znodes are prefetched together. With a much larger size,
@@ -50,7 +54,7 @@ impl RunningServer {
             self.core.replica.warm(batches.iter().filter_map(|(_, batch)| batch.requests()));
             let mut cost = 0;
             for (slot, batch) in batches.drain(..) {
-                if cost < TURN_COST_MAX || batch.ended {
+                if cost < TURN_COST_MAX || batch.ended || batch.has_hung_up {
                     cost += self.serve_client(slot, batch, false);
                 } else {
                     // The earlier clients cost far more than expected.
@@ -64,7 +68,9 @@ impl RunningServer {
 
     fn serve_waiting_writers(&mut self) {
         let mut cost = 0;
-        while cost < TURN_COST_MAX && self.has_due_writer() {
+        while self.has_due_writer()
+            && (cost < TURN_COST_MAX || self.clients.table.is_input_memory_low())
+        {
             if let Some(slot) = self.clients.table.pop_writer()
                 && let Some(batch) = self.clients.table.receive(slot)
             {
@@ -78,12 +84,50 @@ impl RunningServer {
     /// client has just come from the front of that queue.
     #[inline]
     fn must_wait_for_window(&self, batch: &ReadBatch, has_waited: bool) -> bool {
+        let table = &self.clients.table;
         let is_full = self.core.replica.is_write_window_full();
-        if has_waited {
+        let is_behind = if has_waited {
             is_full && batch.frames() > 0
         } else {
-            is_full || self.clients.table.has_waiting_writers()
+            is_full || table.has_waiting_writers()
+        };
+        is_behind && !batch.has_hung_up && !table.is_input_memory_low()
+    }
+
+    /// Returns the cost of a request, or `None` if it has to wait for a later visit.
+    #[inline]
+    fn admit_request(
+        &mut self,
+        slot: u32,
+        batch: &ReadBatch,
+        (op, frame): (Op, &[u8]),
+        has_waited: bool,
+    ) -> Option<usize> {
+        let cost_max = if batch.has_hung_up { HUNG_UP_COST_MAX } else { TURN_COST_MAX };
+        if batch.cost >= cost_max && batch.frames() > 0 {
+            return None;
         }
+
+        let replica = &self.core.replica;
+        if !is_write(op) {
+            if replica.would_queue_large_read(ConnId(slot), frame) && !batch.has_hung_up {
+                self.clients.table.wait_for_reply(slot);
+                return None;
+            }
+            return Some(read_cost(op, frame.len()));
+        }
+
+        let cost = write_cost(op, frame.len());
+        if self.must_wait_for_window(batch, has_waited)
+            && replica.is_bulk_write(ConnId(slot), op, frame.len())
+        {
+            // Assume that the client's other requests are similar.
+            let backlog_cost = cost * (batch.unparsed_bytes() / frame.len());
+            let visit_cost = backlog_cost.min(TURN_COST_MAX).max(cost);
+            self.clients.table.wait_for_window(slot, visit_cost, self.now.mono_ms);
+            return None;
+        }
+        Some(cost)
     }
 
     /// Handles a client's requests, up to the limit for one visit, and returns their cost.
@@ -93,23 +137,10 @@ impl RunningServer {
         let length_max = keeper_length_max.unwrap_or(self.clients.table.limits().request_bytes_max);
         let mut effects_seen = 0;
         while self.clients.table.is_served(slot) {
-            if let Some((op, bytes)) = batch.peek_request(length_max) {
-                if batch.cost >= TURN_COST_MAX && batch.frames() > 0 {
+            if let Some(request) = batch.peek_request(length_max) {
+                let Some(cost) = self.admit_request(slot, &batch, request, has_waited) else {
                     break;
-                }
-                let cost = if is_write(op) { write_cost(op, bytes) } else { read_cost(op, bytes) };
-                if self.must_wait_for_window(&batch, has_waited)
-                    && self.core.replica.is_bulk_write(conn, op, bytes)
-                {
-                    // Assume that the client's other requests are similar.
-                    let visit_cost = (cost * (batch.unparsed_bytes() / bytes)).min(TURN_COST_MAX);
-                    self.clients.table.wait_for_window(
-                        slot,
-                        visit_cost.max(cost),
-                        self.now.mono_ms,
-                    );
-                    break;
-                }
+                };
                 batch.cost += cost;
             }
 

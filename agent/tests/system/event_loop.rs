@@ -467,6 +467,40 @@ fn a_quiet_write_overtakes_a_flood_of_writes() {
     }
 }
 
+/// Goal: a client that sends a burst and hangs up does not lose its last requests to the window.
+#[test]
+fn a_waiting_writer_that_hangs_up_is_read_to_the_end() {
+    for running in both(&[]) {
+        let mut client = running.client();
+        running.visit(|server| server.registry_and_disk().1.defer_writes(true));
+        let burst: Vec<u8> =
+            (0..900).flat_map(|number| create(&format!("/{number}"), b"")).collect();
+        client.write_all(&burst).unwrap();
+        running.wait_until("a full window", |server| server.view().clients.has_waiting_writers());
+        drop(client);
+        running.wait_until("the close", |server| server.view().clients.count() == 0);
+        running.visit(|server| server.registry_and_disk().1.defer_writes(false));
+        assert_eq!(call(&mut running.client(), &get(1, "/899", false)), 0);
+    }
+}
+
+/// Goal: large reads do not pile up behind writes, where one commit would have to answer them all.
+#[test]
+fn a_large_read_stays_unread_until_the_earlier_write_is_answered() {
+    for running in both(&[]) {
+        let mut client = running.client();
+        assert_eq!(call(&mut client, &create("/large", &vec![0; 200_000])), 0);
+        running.visit(|server| server.registry_and_disk().1.defer_writes(true));
+        client.write_all(&[create("/a", b""), get(2, "/large", false)].concat()).unwrap();
+        running.wait_until("the pause", |server| !server.view().clients.is_served(0));
+        assert_eq!(running.visit(|server| server.view().core.status().stats.received), 3);
+        running.visit(|server| server.registry_and_disk().1.defer_writes(false));
+        for xid in 1..=2i32 {
+            assert_eq!(receive(&mut client)[..4], xid.to_be_bytes());
+        }
+    }
+}
+
 /// Goal: a cheap request is answered in the next turn, however many expensive requests came first.
 /// Method: the loop stands still while the requests are sent, and then runs a single turn.
 #[test]

@@ -247,10 +247,18 @@ impl Replica {
             && self.pipeline.has_disk_space()
     }
 
-    /// Returns whether the connection's next request is a large or pipelined write.
+    /// Returns whether the connection's next write is large or pipelined.
     #[inline]
     pub fn is_bulk_write(&self, conn: ConnId, op: Op, bytes: usize) -> bool {
-        is_write(op) && self.clients.is_bulk_write(conn, op, bytes)
+        self.clients.is_bulk_write(conn, op, bytes)
+    }
+
+    /// Returns whether the shell should leave a read unread until the connection gets a reply.
+    ///
+    /// A commit answers the queued reads of all connections in one step, whatever they cost.
+    #[inline]
+    pub fn would_queue_large_read(&self, conn: ConnId, frame: &[u8]) -> bool {
+        self.clients.would_queue_large_read(&self.pipeline, conn, frame)
     }
 
     /// Releases unused memory after a peak in connections or writes. Clients notice no difference.

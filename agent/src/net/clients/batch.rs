@@ -27,6 +27,8 @@ pub struct ReadBatch {
     pub(super) missing: usize,
     /// Whether the stream ends after these bytes.
     pub ended: bool,
+    /// Whether the client has closed its side, although more bytes may remain to be read.
+    pub has_hung_up: bool,
     /// The cost of reading the bytes and handling the requests so far.
     pub cost: usize,
     /// The cost of the connection's recent batches.
@@ -40,13 +42,13 @@ impl ReadBatch {
         self.framing.is_at_frame().then(|| &self.bytes[self.position..self.end])
     }
 
-    /// Returns the operation and size of the next request if it is complete, without consuming it.
+    /// Returns the operation and frame of the next complete request, without consuming it.
     #[inline]
-    pub fn peek_request(&self, length_max: usize) -> Option<(Op, usize)> {
+    pub fn peek_request(&self, length_max: usize) -> Option<(Op, &[u8])> {
         let bytes = self.requests()?;
         let FrameStatus::Frame { length } = peek(bytes, length_max) else { return None };
-        let header = RequestHeader::decode(&mut Reader::new(&bytes[4..4 + length])).ok()?;
-        Some((header.op, length))
+        let frame = &bytes[4..4 + length];
+        Some((RequestHeader::decode(&mut Reader::new(frame)).ok()?.op, frame))
     }
 
     /// Returns the number of bytes that have not been parsed yet.

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use zk_core::refusal::RefusalCause;
 
 use super::ClientTable;
+use super::threads::find_connection;
 use crate::net::clients::batch::VISIT_COST;
 use crate::net::clients::conn::{ClientConnection, SocketOwner};
 use crate::net::clients::io_thread::IoThreadCommand;
@@ -20,6 +21,10 @@ impl ClientTable {
     pub fn schedule_hangups(&mut self, accepted: usize) {
         let count = self.hung_up.len().min(HANGUPS_PER_TURN + accepted);
         for client in self.hung_up.drain(..count) {
+            if let Some(conn) = find_connection(&mut self.slots, client) {
+                conn.pause.remove(ReadPauseReason::WriteWindow);
+                conn.pause.remove(ReadPauseReason::EarlierReply);
+            }
             self.ready.push(client, VISIT_COST);
         }
     }

@@ -21,6 +21,7 @@ struct QueuedItem<T> {
 pub(super) struct FairQueue<T: Ord> {
     items: BinaryHeap<Reverse<QueuedItem<T>>>,
     clock: u64,
+    total_cost: u64,
 }
 
 impl<T: Ord> FairQueue<T> {
@@ -36,14 +37,16 @@ impl<T: Ord> FairQueue<T> {
     #[inline]
     pub fn push(&mut self, item: T, cost: usize) {
         let delay = 2 * (self.items.len() as u64 + 1) * cost as u64;
-        let due = self.clock + delay.min(OVERTAKING_COST_MAX);
+        let due = self.clock + delay.min(self.total_cost + OVERTAKING_COST_MAX);
+        self.total_cost += cost as u64;
         self.items.push(Reverse(QueuedItem { due, cost, item }));
     }
 
     #[inline]
     pub fn pop(&mut self) -> Option<T> {
         let Reverse(QueuedItem { cost, item, .. }) = self.items.pop()?;
-        self.clock += (cost as u64).min(OVERTAKING_COST_MAX);
+        self.clock += cost as u64;
+        self.total_cost -= cost as u64;
         if self.items.is_empty() {
             self.clock = 0;
         }
@@ -52,6 +55,7 @@ impl<T: Ord> FairQueue<T> {
 
     pub fn retain(&mut self, mut keep: impl FnMut(&T) -> bool) {
         self.items.retain(|Reverse(queued)| keep(&queued.item));
+        self.total_cost = self.items.iter().map(|Reverse(queued)| queued.cost as u64).sum();
     }
 }
 
@@ -61,16 +65,18 @@ mod tests {
 
     #[test]
     fn a_cheap_item_overtakes_a_standing_queue() {
-        let mut queue = FairQueue::default();
-        for flooder in 1..=50 {
-            queue.push(flooder, 100_000);
-        }
-        for step in 0..1000 {
-            let flooder = queue.pop().unwrap();
-            queue.push(flooder, 100_000);
-            if step > 50 {
-                queue.push(0, 10_000);
-                assert_eq!(queue.pop(), Some(0), "step {step}");
+        for (flooders, cost) in [(50, 100_000), (1000, 1 << 20)] {
+            let mut queue = FairQueue::default();
+            for flooder in 1..=flooders {
+                queue.push(flooder, cost);
+            }
+            for step in 0..3 * flooders {
+                let flooder = queue.pop().unwrap();
+                queue.push(flooder, cost);
+                if step > flooders {
+                    queue.push(0, 10_000);
+                    assert_eq!(queue.pop(), Some(0), "step {step} with {flooders} flooders");
+                }
             }
         }
     }

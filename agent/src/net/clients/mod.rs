@@ -341,6 +341,7 @@ impl ClientTable {
             frames: 0,
             missing: 0,
             ended,
+            has_hung_up: conn.io.hung_up,
             cost: visit_cost + (end - start),
             expected_cost: conn.expected_cost as usize,
         })
@@ -354,9 +355,11 @@ impl ClientTable {
             return;
         };
         conn.framing = batch.framing;
-        // The average recognizes a client that alternates between cheap and expensive requests.
-        let average_cost = (batch.expected_cost + 3 * batch.cost) / 4;
-        conn.expected_cost = u32::try_from(average_cost).unwrap_or(u32::MAX);
+        if batch.frames > 0 || batch.missing > 0 {
+            // The average recognizes a client that alternates between cheap and expensive requests.
+            let average_cost = (batch.expected_cost + 3 * batch.cost) / 4;
+            conn.expected_cost = u32::try_from(average_cost).unwrap_or(u32::MAX);
+        }
         conn.frames_received += batch.frames as u64;
         self.counters.packets_received += batch.frames as u64;
         if batch.frames > 0 {

@@ -57,6 +57,7 @@ impl ClientTable {
                 self.drop_now(slot);
             }
         }
+        self.on_output(slot);
         self.charge_output(slot, bytes.len());
     }
 
@@ -84,6 +85,7 @@ impl ClientTable {
         self.counters.bytes_sent += bytes.len() as u64;
         self.output_bytes += bytes.len();
         self.schedule_flush(slot);
+        self.on_output(slot);
         self.charge_output(slot, bytes.len());
     }
 

@@ -17,6 +17,8 @@ pub enum ReadPauseReason {
     Closing = 8,
     /// The client's next request is waiting for space in the write window.
     WriteWindow = 16,
+    /// The client's next request is a large read that follows an unanswered request.
+    EarlierReply = 32,
 }
 
 /// The set of reasons that apply to one client. Its requests are read only if the set is empty.

@@ -64,6 +64,25 @@ impl ClientTable {
         }
     }
 
+    /// Pauses a client until it gets more output.
+    pub fn wait_for_reply(&mut self, slot: u32) {
+        if let Some(conn) = self.get_mut(slot) {
+            conn.pause.insert(ReadPauseReason::EarlierReply);
+            self.monitor_liveness(slot);
+        }
+    }
+
+    /// Ends the pause of [`ClientTable::wait_for_reply`].
+    #[inline]
+    pub(super) fn on_output(&mut self, slot: u32) {
+        if let Some(conn) = self.get_mut(slot)
+            && conn.pause.contains(ReadPauseReason::EarlierReply)
+        {
+            conn.pause.remove(ReadPauseReason::EarlierReply);
+            self.schedule_read(slot);
+        }
+    }
+
     /// Pauses a client until [`ClientTable::pop_writer`] returns it. `cost` is the expected cost of
     /// the writes that it has sent.
     pub fn wait_for_window(&mut self, slot: u32, cost: usize, now_ms: i64) {
@@ -100,7 +119,7 @@ impl ClientTable {
         Some(client.0)
     }
 
-    fn is_input_memory_low(&self) -> bool {
+    pub fn is_input_memory_low(&self) -> bool {
         self.input_bytes > self.input_total_max / 2
     }
 }

@@ -15,6 +15,7 @@ mod connect;
 mod auth;
 mod request;
 mod keeper;
+mod admission;
 mod listings;
 mod watches;
 mod write;
@@ -31,7 +32,7 @@ mod handover;
 use std::collections::VecDeque;
 use std::net::IpAddr;
 
-use zk_wire::{Op, Zxid};
+use zk_wire::Zxid;
 
 use super::context::StepContext;
 use super::pipeline::CommitPipeline;
@@ -296,15 +297,6 @@ impl ClientManager {
         if std::mem::take(&mut conn.throttled) > 0 {
             self.throttled.drop_conn(id);
         }
-    }
-
-    #[inline]
-    pub fn is_write_window_full(&self) -> bool {
-        self.write_window.is_full()
-    }
-
-    pub fn is_bulk_write(&self, id: ConnId, op: Op, bytes: usize) -> bool {
-        self.conns.get(id).is_some_and(|conn| write_window::bulk_cost(conn, op, bytes) > 0)
     }
 
     pub fn count(&self) -> usize {
