@@ -33,6 +33,10 @@ pub const SENT_BYTES_MIN: usize = 32 << 10;
 pub const REPORTS_BYTES_MAX: usize = 1 << 20;
 /// The maximum number of reads before the thread posts its reports and checks for new commands.
 const READS_PER_ROUND_MAX: usize = 128;
+/// Once a round has sent this much, further large outputs wait for a later round.
+const SENT_PER_ROUND_BYTES_MAX: usize = 1 << 20;
+/// A smaller output is always sent immediately.
+const LARGE_OUTPUT_BYTES_MIN: usize = 32 << 10;
 const EVENTS_MAX: usize = 1024;
 const STACK_BYTES: usize = 512 << 10;
 const WAKER: Token = Token(usize::MAX);
@@ -115,6 +119,8 @@ pub struct IoThread {
     seats: Vec<Option<Box<IoThreadSocket>>>,
     /// The seats with pending input. Each entry includes the client, because seats are reused.
     ready: VecDeque<(u32, ClientSlotId)>,
+    /// The seats whose large output is waiting for a later round.
+    unflushed: VecDeque<u32>,
     reports: MessageBatch<IoThreadReport>,
     /// Sockets to close after the reports have been posted. This order means that a client which
     /// reconnects immediately is usually not counted twice toward `maxClientCnxns`.
@@ -158,6 +164,7 @@ impl IoThread {
             poll,
             seats: Vec::new(),
             ready: VecDeque::new(),
+            unflushed: VecDeque::new(),
             reports: MessageBatch::default(),
             pending_close: Vec::new(),
             buffer: Vec::new(),
@@ -177,6 +184,7 @@ impl IoThread {
             self.wait(&mut events);
             self.channels.commands.take(&mut commands);
             self.execute(&mut commands);
+            self.flush_large_outputs();
             self.read_clients();
             self.report();
         }
@@ -195,7 +203,9 @@ impl IoThread {
     fn wait(&mut self, events: &mut Events) {
         self.channels.wakeup.set_asleep(true);
         let wants_to_read = !self.ready.is_empty() || self.catch_up.is_some();
-        let has_work = self.channels.commands.size() > 0 || (wants_to_read && self.may_read());
+        let has_work = self.channels.commands.size() > 0
+            || !self.unflushed.is_empty()
+            || (wants_to_read && self.may_read());
         if has_work {
             self.channels.wakeup.set_asleep(false);
         }
@@ -249,7 +259,7 @@ impl IoThread {
                 IoThreadCommand::Send(seat, length) => {
                     let (frames, rest) = bytes.split_at(length);
                     bytes = rest;
-                    self.send(seat, frames);
+                    self.send_or_postpone(seat, frames);
                 }
                 IoThreadCommand::Credit(seat, count) => {
                     if let Some(socket) = self.socket(seat).filter(|socket| !socket.has_ended) {
@@ -308,6 +318,29 @@ impl IoThread {
         }));
         assert!(before.is_none(), "seat {seat} of a network thread is already in use");
         self.schedule_read(seat);
+    }
+
+    fn send_or_postpone(&mut self, seat: u32, frames: &[u8]) {
+        let is_busy = self.released >= SENT_PER_ROUND_BYTES_MAX || !self.unflushed.is_empty();
+        if is_busy
+            && frames.len() >= LARGE_OUTPUT_BYTES_MIN
+            && let Some(socket) = self.socket(seat)
+        {
+            socket.queue.push(frames);
+            self.unflushed.push_back(seat);
+        } else {
+            self.send(seat, frames);
+        }
+    }
+
+    /// Sends at least one postponed output, and more if the round's limit allows it.
+    fn flush_large_outputs(&mut self) {
+        while let Some(seat) = self.unflushed.pop_front() {
+            self.send(seat, &[]);
+            if self.released >= SENT_PER_ROUND_BYTES_MAX && !self.has_ended {
+                break;
+            }
+        }
     }
 
     /// Writes the queued output followed by `frames`, and queues whatever the socket cannot accept.
