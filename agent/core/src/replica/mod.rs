@@ -227,10 +227,14 @@ impl Replica {
     /// Returns the monotonic time in milliseconds at which the next `Tick` event is needed.
     pub fn deadline(&self, now: Now) -> i64 {
         let ensemble = self.ensemble.as_deref();
-        let makes_txns = ensemble.is_none_or(|ensemble| ensemble.leading_epoch().is_some());
-        let own_ms = self.pipeline.deadline_ms(now, makes_txns).min(self.clients.deadline_ms(now));
+        let own_ms =
+            self.pipeline.deadline_ms(now, self.makes_txns()).min(self.clients.deadline_ms(now));
         let own_ms = own_ms.min(self.clients.stall_deadline_ms(self.has_requests_in_progress()));
         ensemble.map_or(own_ms, |ensemble| own_ms.min(ensemble.deadline_ms(&self.pipeline)))
+    }
+
+    fn makes_txns(&self) -> bool {
+        self.ensemble.as_ref().is_none_or(|ensemble| ensemble.leading_epoch().is_some())
     }
 
     fn has_requests_in_progress(&self) -> bool {

@@ -5,13 +5,14 @@ use zk_wire::jute::{self, Reader};
 use zk_wire::request::AclList;
 use zk_wire::{Op, frame};
 
-use super::Replica;
+use super::{Replica, is_write};
 use crate::tree::ZnodePrefetcher;
 
 /// Calls `add` with each path in a request. Validation is left to the request's handler.
-fn visit_paths(body: &[u8], mut add: impl FnMut(&[u8])) -> jute::Result<()> {
+fn visit_paths(body: &[u8], prepares_writes: bool, mut add: impl FnMut(&[u8])) -> jute::Result<()> {
     let reader = &mut Reader::new(body);
     match RequestHeader::decode(reader)?.op {
+        op if !prepares_writes && is_write(op) => {}
         Op::GET_DATA | Op::SET_DATA | Op::EXISTS | Op::CREATE | Op::CREATE2 | Op::DELETE => {
             add(reader.buffer("path")?.unwrap_or_default());
         }
@@ -45,13 +46,15 @@ impl Replica {
     /// incomplete.
     #[inline(never)] // `tests/bench/instructions` measures this symbol.
     pub fn warm<'a>(&self, clients: impl Iterator<Item = &'a [u8]>) {
+        // A learner forwards writes without looking at their znodes.
+        let prepares_writes = self.makes_txns();
         let mut warmer = ZnodePrefetcher::new(self.tree());
         for frames in clients {
             let mut rest = frames;
             while let frame::FrameStatus::Frame { length } = frame::peek(rest, frames.len()) {
                 let (body, after) = rest[4..].split_at(length);
                 rest = after;
-                let _malformed = visit_paths(body, |path| warmer.add(path));
+                let _malformed = visit_paths(body, prepares_writes, |path| warmer.add(path));
             }
         }
         warmer.finish();
@@ -78,7 +81,7 @@ mod tests {
         }
         encode_end(&mut body);
         let mut paths = Vec::new();
-        visit_paths(&body, |path| paths.extend_from_slice(path)).unwrap();
+        visit_paths(&body, true, |path| paths.extend_from_slice(path)).unwrap();
         assert_eq!(paths, b"/a/b/c/d");
     }
 }
