@@ -19,6 +19,7 @@ use super::fips;
 use super::installation::{
     InstallationQuery, REPLY_TIMEOUT, ServerInstallation, ServingStatus, WaivedChecks, check_config,
 };
+use super::keeper_features;
 use super::newest_data::{MigrationDataDirs, ServerProgram};
 use super::plan::SettingDisposition;
 use super::process::agent_options;
@@ -293,6 +294,9 @@ fn check_for_zookeeper(args: &InPlaceArgs, old: &ServerInstallation) -> Result<R
     let zookeeper =
         DiscoveredSettings { file: old.settings.file.clone(), ..DiscoveredSettings::default() };
     if let Some(warning) = fips::warning(&old.settings, &zookeeper, &args.start) {
+        eprintln!("zkctl: {warning}");
+    }
+    if let Some(warning) = keeper_features::warning(&old.settings) {
         eprintln!("zkctl: {warning}");
     }
     Ok(RequiredSettings { settings, ..RequiredSettings::default() })

@@ -18,6 +18,7 @@ mod behavior_changes;
 mod plan;
 mod file_access;
 mod fips;
+mod keeper_features;
 mod installation;
 mod args;
 mod copy_check;
@@ -268,7 +269,7 @@ fn required_for_rollback(
     Ok(agent.inspection_error.is_none().then_some(required))
 }
 
-fn warn_about_fips_mode(zookeeper: &ServerInstallation, common: &CommonMigrateArgs) {
+fn print_rollback_warnings(zookeeper: &ServerInstallation, common: &CommonMigrateArgs) {
     // Later steps report an unreadable configuration file.
     let file =
         std::fs::read(&common.to).ok().and_then(|bytes| PropertiesDocument::parse(&bytes).ok());
@@ -276,6 +277,9 @@ fn warn_about_fips_mode(zookeeper: &ServerInstallation, common: &CommonMigrateAr
         DiscoveredSettings { file: file.unwrap_or_default(), ..DiscoveredSettings::default() };
     let start_command = common.start.as_deref().unwrap_or_default();
     if let Some(warning) = fips::warning(&agent, &zookeeper.settings, start_command) {
+        eprintln!("zkctl: {warning}");
+    }
+    if let Some(warning) = keeper_features::warning(&agent) {
         eprintln!("zkctl: {warning}");
     }
 }
@@ -288,7 +292,7 @@ fn back_to_zookeeper(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -
     steps::locate_data_dirs(&source, common)?
         .check_is_behind(ServerProgram::ZooKeeper, before.as_ref().map(|status| status.program))
         .map_err(unchanged)?;
-    warn_about_fips_mode(&source, common);
+    print_rollback_warnings(&source, common);
     let required = if args.options_taken { None } else { required_for_rollback(&source, common)? };
 
     let aside = source.data_dir.join("version-2");
