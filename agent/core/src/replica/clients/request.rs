@@ -85,8 +85,8 @@ fn exceeded_read_limit(op: Op, code: Code, is_keeper: bool) -> Option<&'static s
         return None;
     }
     Some(if is_keeper {
-        "a Keeper read has too large a reply, too many children or an unknown filter; lower \
-         ClickHouse's max_block_size, or raise jute.maxbuffer"
+        "a Keeper read has too many children, an unknown filter or too large a reply; for a large \
+         reply only, lower ClickHouse's max_block_size, or raise jute.maxbuffer"
     } else {
         "the reply to a read-only multi is too large; split the multi, or raise jute.maxbuffer"
     })
