@@ -71,7 +71,7 @@ pub fn sessions(
         let id = format!("{:#x}", row.session.id);
         let address = row.address.map(|address| address.to_string());
         let bytes = row.client.as_ref().map(|client| client.bytes);
-        let logins = row.client.filter(|_| shows_logins).map(|client| client.logins);
+        let logins = if shows_logins { row.client.map(|client| client.logins) } else { None };
         let matches = |text: &String| text.to_ascii_lowercase().contains(&filter);
         if !matches(&id) && !address.iter().chain(logins.iter().flatten()).any(matches) {
             return;

@@ -186,10 +186,11 @@ pub fn top(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
         let KeyCounts { key: (session, address), reads, writes } = requests;
         let address = address.map(|address| address.to_string());
         let bytes = connection.as_ref().map(|client| client.recent_bytes);
+        let logins = if shows_logins { connection.map(|client| client.logins) } else { None };
         let details = object! {
             "bytes_in_per_s": bytes.map(|bytes| byte_rate(bytes.received)),
             "bytes_out_per_s": bytes.map(|bytes| byte_rate(bytes.sent)),
-            "login": connection.filter(|_| shows_logins).map(|client| Json::list(client.logins)),
+            "login": logins.map(Json::list),
         };
         object! { "session": Json::hex(session), "address": address }
             .and(rates(reads, writes))
