@@ -242,7 +242,8 @@ impl Client {
                 Some(true) => {
                     self.check_may_block()?;
                     let done = ReplyHandler::Wait(Arc::clone(&wait));
-                    remove_server_watch(session, now_ms, &server_path, mode, done).map(Some)
+                    remove_server_watch(session, now_ms, &server_path, mode.watcher_type(), done)
+                        .map(Some)
                 }
             }
         })?;
@@ -261,7 +262,7 @@ impl Client {
             if remove_local_watcher(session, &path, mode, watcher) == Some(true) {
                 let done = ReplyHandler::Then(Box::new(|_| ()));
                 // If this fails, the server keeps the watch and the client ignores its events.
-                let _ = remove_server_watch(session, now_ms, &path, mode, done);
+                let _ = remove_server_watch(session, now_ms, &path, mode.watcher_type(), done);
             }
         });
     }
@@ -358,15 +359,15 @@ fn remove_local_watcher(
     Some(!is_in_use)
 }
 
-/// Queues the request that removes a persistent watch from the server.
-fn remove_server_watch(
+/// Queues the request that removes a watch from the server.
+pub(super) fn remove_server_watch(
     session: &mut Session<ReplyHandler, Watcher>,
     now_ms: u64,
     server_path: &str,
-    mode: AddWatchMode,
+    watcher_type: WatcherType,
     done: ReplyHandler,
 ) -> Result<Ticket> {
-    let body = |out: &mut Vec<u8>| encode_path_int(out, server_path, mode.watcher_type() as i32);
+    let body = |out: &mut Vec<u8>| encode_path_int(out, server_path, watcher_type as i32);
     // The watcher is already gone, so the caller could not retry if a full queue rejected this.
     let limits = QueueLimitPolicy::Exempt;
     let submitted = session.submit_with(

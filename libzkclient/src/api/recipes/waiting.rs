@@ -3,9 +3,9 @@
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use zk_wire::request::encode_path_int;
-use zk_wire::{Code, Op, Stat};
+use zk_wire::{Code, Stat};
 
+use crate::api::blocking::remove_server_watch;
 use crate::api::call::{Call, Encode};
 use crate::api::calls::{self, Mode, WatcherType};
 use crate::api::client::{Client, ReplyHandler, Watcher};
@@ -14,7 +14,6 @@ use crate::api::parents::create_path;
 use crate::coordination::is_watched;
 use crate::error::{Error, Result};
 use crate::session::watches::WatchKind;
-use crate::session::{QueueLimitPolicy, RequestOptions};
 
 /// How long a recipe waits between two attempts after a lost connection.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -254,12 +253,9 @@ pub(super) fn remove_unused_watch(client: &Client, path: &str) {
     // Both steps run under one lock, so another thread cannot add a watch between them.
     client.handle().change(|now_ms, session| {
         if session.state().is_connected() && !is_watched(session, &path) {
-            let body = |out: &mut Vec<u8>| encode_path_int(out, &path, WatcherType::Data as i32);
             let done = ReplyHandler::Then(Box::new(|_| ()));
-            let options = RequestOptions::default();
-            let limits = QueueLimitPolicy::Exempt;
             // This fails only if the session is ending, which removes the watch too.
-            let _ = session.submit_with(now_ms, Op::REMOVE_WATCHES, body, options, limits, done);
+            let _ = remove_server_watch(session, now_ms, &path, WatcherType::Data, done);
         }
     });
 }
