@@ -643,7 +643,7 @@ typedef struct zkc_stats_t {
   uint64_t connects;
   // The number of connection attempts.
   uint64_t dials;
-  // The number of sessions that have expired, including those that the client gave up.
+  // The number of sessions that have expired, on the server or after `give_up_after_ms`.
   uint64_t expiries;
   // The time since a server last granted the session or sent a reply or an event, or -1 if no
   // server has. Replies to pings are included.

@@ -11,7 +11,7 @@ use zk_wire::{Acl, Code, Op, Reader, Stat};
 use super::parents::PathCreation;
 use crate::error::{Error, Result};
 
-/// The type of a one-time watch. The values are those of a `removeWatches` request.
+/// The type of a one-time watch. Each value is the type's code in a `removeWatches` request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum WatchType {
     Children = 1,

@@ -294,7 +294,7 @@ pub struct zkc_stats_t {
     pub connects: u64,
     /// The number of connection attempts.
     pub dials: u64,
-    /// The number of sessions that have expired, including those that the client gave up.
+    /// The number of sessions that have expired, on the server or after `give_up_after_ms`.
     pub expiries: u64,
     /// The time since a server last granted the session or sent a reply or an event, or -1 if no
     /// server has. Replies to pings are included.

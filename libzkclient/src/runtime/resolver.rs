@@ -111,7 +111,7 @@ pub fn look_up_aside(
 /// The results of a lookup so far.
 #[derive(Clone)]
 pub(crate) struct LookupProgress {
-    /// All servers. Those that are unfinished or have failed keep their previous addresses.
+    /// All servers. A server keeps its previous addresses if its lookup is pending or has failed.
     pub servers: Vec<ResolvedServer>,
     /// A log message for each name that has failed.
     pub warnings: Vec<String>,

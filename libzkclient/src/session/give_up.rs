@@ -42,7 +42,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
     }
 
-    /// Returns the time at which to give up, or `u64::MAX` if there is none.
+    /// Returns when the client will treat the session as expired, or `u64::MAX` for never.
     pub(super) fn give_up_deadline_ms(&self) -> u64 {
         if self.give_up.after_ms == 0 || self.state.is_connected() || self.state.is_final() {
             return u64::MAX;

@@ -18,7 +18,7 @@ pub struct Stats {
     pub connects: u64,
     /// The number of connection attempts.
     pub dials: u64,
-    /// The number of sessions that have expired, including those that the client gave up.
+    /// The number of sessions that have expired, on the server or after `give_up_after_ms`.
     pub expiries: u64,
     /// The time since a server last granted the session or sent a reply or an event, or `None` if
     /// no server has. Replies to pings are included.
