@@ -48,8 +48,7 @@ pub struct SshArgs {
 impl SshArgs {
     /// Prepares to run a job's scripts on a host, with one shared login where that is possible.
     pub fn host(&self, name: &str) -> Result<RemoteHost> {
-        let default_transport = if is_this_host(name) { None } else { Some("ssh") };
-        let mut host = RemoteHost::new(name, self.ssh.as_deref().or(default_transport), self.sudo)?;
+        let mut host = RemoteHost::new(name, self.ssh.as_deref(), self.sudo)?;
         // Any other remote shell may not accept additional options.
         if let Some(transport) = &mut host.transport
             && matches!(Vec::from_iter(transport.split(' '))[..], ["ssh"] | ["ssh", "-l", _])
@@ -113,9 +112,8 @@ impl RemoteHost {
             let message = format!("{name:?} is not a valid host name; correct its server line");
             return Err(CommandFailure::new(exit::FAILED, message));
         }
-        let is_here = name == "localhost" || host::is_local_host(name);
         let transport = match transport {
-            None if is_here => None,
+            None if is_this_host(name) => None,
             transport => Some(transport.unwrap_or("ssh").to_owned()),
         };
         Ok(RemoteHost { name: name.to_owned(), transport, sudo })
