@@ -209,7 +209,7 @@ fn add_member_faults(findings: &mut Vec<HealthFinding>, members: &[ObservedMembe
     }
 }
 
-/// Fetches a server's warnings, and prints those that its remark does not already contain.
+/// Fetches a server's warnings, and prints each warning that its remark does not already contain.
 fn report_warnings(ctx: &CommandContext<'_>, finding: &mut HealthFinding) {
     if finding.state == HealthState::Unreachable {
         return;
@@ -222,11 +222,8 @@ fn report_warnings(ctx: &CommandContext<'_>, finding: &mut HealthFinding) {
             diagnostics::UNSUPPORTED
         ));
     }
-    let names_certificate = certificate_remark(&finding.status).as_ref() == Some(&finding.remark);
     for warning in finding.warnings.iter().flatten() {
-        let is_repeated = finding.remark.contains(warning)
-            || (names_certificate && warning.starts_with("CERTIFICATE"));
-        if !is_repeated {
+        if !finding.remark.contains(warning) {
             warnings::print(server, warning);
         }
     }
