@@ -211,6 +211,7 @@ def check_sessions(scene, page):
     page.click("tbody a", owner.id)
     page.see(".detail", owner.id, "/app/workers/worker-1", "/app/config", "children")
     scene.shoot("sessions")
+    assert not page.run(OVERFLOW), page.run(OVERFLOW)
     page.click(".detail a", "worker-1")
     page.see(".detail", "ephemeral", "Owner", owner.id)
     for client in [owner, elsewhere, *idle]:

@@ -15,16 +15,16 @@ const OPERATIONS = {
 };
 
 function sessionTable(sessions, chosen, empty) {
-  const columns = [[t('session')], [t('address'), 'tight.extra'], [t('ephemerals'), 'num'], [t('watches'), 'num'],
+  const columns = [[t('session')], [t('ephemerals'), 'num'], [t('watches'), 'num'],
     [t('requests'), 'num.extra'], [t('bytesIn'), 'num.extra'], [t('bytesOut'), 'num.extra'],
-    [t('outstanding'), 'num.extra'], [t('timeout'), 'num.extra'], [t('lastOp'), 'extra']];
+    [t('outstanding'), 'num.extra'], [t('timeout'), 'num.extra'], [t('lastOp'), 'tight.extra']];
   return table(columns, sessions.map((session) => {
     // Only the server that has the connection knows these figures.
     const here = (value, format = count) => (session.address ? format(value) : '–');
-    const address = () => (session.address ? raw(session.address) : muted(`${t('elsewhere')} ${BigInt(session.id) >> 56n}`));
+    const address = session.address ? raw(session.address) : muted(`${t('elsewhere')} ${BigInt(session.id) >> 56n}`);
     return {
       current: session.id === chosen,
-      cells: [[sessionLink(session.id), el('p.narrow', address()), logins(session.login)], address(),
+      cells: [[sessionLink(session.id), el('p', address), logins(session.login)],
         count(session.ephemerals), here(session.watches), here(session.requests),
         here(session.bytes_in, size), here(session.bytes_out, size), here(session.outstanding),
         duration(session.timeout_ms), OPERATIONS[session.last_op] ?? session.last_op ?? '–'],
