@@ -129,21 +129,42 @@ fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Option<Ve
     Ok(Some(rows.collect()))
 }
 
-fn query_admin_port(client: &AdminClient, server: &str) -> Result<Vec<Vec<Value>>> {
+/// A connection that has a session, as listed by the admin port.
+pub struct SessionConnection {
+    pub session_id: i64,
+    /// The client's address.
+    pub client: Value,
+    /// The timeout, the queued, received and sent packets, the last operation and the peak latency.
+    pub statistics: [Value; 6],
+}
+
+/// Lists a server's connections through its admin port.
+pub fn query_connections(client: &AdminClient, server: &str) -> Result<Vec<SessionConnection>> {
     let listed = client.json("GET", "/commands/connections")?;
     if let Some(reason) = listed["error"].as_str() {
         let message = format!("sessions {server}: {}", printable(reason));
         return Err(CommandFailure::new(exit::UNREACHABLE, message));
     }
 
-    let dump = client.json("GET", "/commands/dump")?;
     let lists = ["connections", "secure_connections"].map(|name| listed[name].as_array());
-    let rows = lists.into_iter().flatten().flatten().filter_map(|connection| {
-        let id = connection["session_id"].as_i64().filter(|id| *id != 0)?;
+    let connections = lists.into_iter().flatten().flatten().filter_map(|connection| {
+        Some(SessionConnection {
+            session_id: connection["session_id"].as_i64().filter(|id| *id != 0)?,
+            client: connection["remote_socket_address"].clone(),
+            statistics: FIELDS.map(|(.., name)| connection[name].clone()),
+        })
+    });
+    Ok(connections.collect())
+}
+
+fn query_admin_port(client: &AdminClient, server: &str) -> Result<Vec<Vec<Value>>> {
+    let connections = query_connections(client, server)?;
+    let dump = client.json("GET", "/commands/dump")?;
+    let rows = connections.into_iter().map(|connection| {
+        let id = connection.session_id;
         let owned = dump["session_id_to_ephemeral_paths"][id.to_string()].as_array();
-        let first = [json!(hex(id)), connection["remote_socket_address"].clone(), json!(server)];
-        let fields = FIELDS.map(|(.., name)| connection[name].clone());
-        Some(row(first, json!(owned.map_or(0, Vec::len)), fields))
+        let first = [json!(hex(id)), connection.client, json!(server)];
+        row(first, json!(owned.map_or(0, Vec::len)), connection.statistics)
     });
     Ok(rows.collect())
 }

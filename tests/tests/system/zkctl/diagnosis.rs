@@ -17,7 +17,8 @@ use zk_tests::{record, wait};
 use zk_wire::Op;
 use zkclient::{Client, Sasl, Settings};
 
-use super::{Ran, command, fed, finish, good, zkctl};
+use super::terminal::Terminal;
+use super::{Ran, binary, command, fed, finish, good, zkctl};
 use crate::admin::http::{BY_ADDRESS, standalone};
 
 struct SecuredEnsemble {
@@ -116,6 +117,23 @@ fn only_the_administrator_sees_the_logins_on_all_members() {
 
     let anonymous = zkctl(secured.ensemble.address(0), &["health", "--synced"]);
     assert!(anonymous.exit == 13 && anonymous.out.contains("needs a valid login"), "{anonymous:?}");
+}
+
+#[test]
+fn ui_lists_sessions_without_cons() {
+    let secured = SecuredEnsemble::start();
+    let mut ui = Terminal::run(&format!(
+        "{} -s {} --ca {} --cert {} --user admin --password-file {} ui",
+        binary().display(),
+        secured.secure_ports[0],
+        secured.files.ca.display(),
+        secured.files.client.display(),
+        secured.files.write("password", "secret").display()
+    ));
+    ui.shows(&["zookeeper"]);
+    ui.press("2");
+    ui.shows(&["SESSION", "0x"]);
+    ui.press("q");
 }
 
 #[test]

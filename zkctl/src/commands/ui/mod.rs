@@ -6,6 +6,7 @@ mod tree;
 mod servers;
 
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::admin::AdminClient;
 use crate::output::screen::{
     FullScreen, KeyPress, ScreenSize, ServerTable, SortableTable, StyledLine,
 };
@@ -53,6 +54,7 @@ struct UiState {
     servers: String,
     members: Vec<MonitoredMember>,
     target: ConnectOptions,
+    local_socket: Option<AdminClient>,
     /// The index of the current page in [`PAGES`].
     page: usize,
     tree: TreePage,
@@ -86,6 +88,7 @@ pub fn ui(ctx: &mut CommandContext<'_>, args: &UiArgs) -> Result<()> {
             &addresses(&ctx.target.servers)?,
         ),
         target: ctx.target.clone(),
+        local_socket: AdminClient::for_local_socket(ctx),
         page: 0,
         tree: TreePage::open(reader, start)?,
         server_table: None,
@@ -112,7 +115,11 @@ impl UiState {
     fn switch_to(&mut self, page: usize) -> Result<()> {
         if page != self.page {
             self.server_table = match page {
-                SESSIONS => Some(servers::sessions(&self.members, &self.target)?),
+                SESSIONS => Some(servers::sessions(
+                    &self.members,
+                    &self.target,
+                    self.local_socket.as_ref(),
+                )?),
                 ENSEMBLE => Some(servers::ensemble(&self.members, &self.target)?),
                 _ => None,
             };

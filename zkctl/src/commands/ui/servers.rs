@@ -1,5 +1,5 @@
 //! The sessions page and the ensemble page. Both use four-letter words, so they need neither a
-//! session nor a quorum.
+//! session nor a quorum. If `cons` is forbidden, the sessions page uses the admin port.
 
 use std::time::Duration;
 
@@ -8,14 +8,18 @@ use zk_wire::wording::{is_refusal, printable};
 
 use crate::base::failure::Result;
 use crate::commands::health::short_version;
+use crate::commands::sessions::{SessionConnection, query_connections};
 use crate::commands::top::{self, ServerSample};
+use crate::ensemble::admin::AdminClient;
+use crate::ensemble::admin::client::escape_strings;
 use crate::ensemble::member_probe::MemberProber;
 use crate::ensemble::servers::parse_config;
+use crate::output::printer::{cell, hex};
 use crate::output::screen::{ColumnSpec, PollResult, ServerTable, SortableTable};
 use crate::output::table_labels::operation_name;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::four_letter::{
-    Endpoint, FourLetterResponse, ListedConnection, ask, connections, forbidden_message,
+    FourLetterResponse, ListedConnection, ask, connections, forbidden_message,
 };
 
 /// The sessions page refreshes less often, because the output of `cons` is large on a busy server.
@@ -86,21 +90,81 @@ pub fn ensemble(members: &[MonitoredMember], target: &ConnectOptions) -> Result<
 }
 
 /// Builds the sessions page.
-pub fn sessions(members: &[MonitoredMember], target: &ConnectOptions) -> Result<ServerTable> {
+pub fn sessions(
+    members: &[MonitoredMember],
+    target: &ConnectOptions,
+    local_socket: Option<&AdminClient>,
+) -> Result<ServerTable> {
     let first: [ColumnSpec; 3] = [("session", 0), ("client", 1), ("server", 3)];
     let columns = [&first[..], &FIELDS.map(|(column, _)| column)].concat();
     let mut server_table =
         ServerTable::new(SortableTable::new(&columns, 0), SESSIONS_REFRESH_INTERVAL);
     for member in members {
-        let endpoint = target.endpoint(&member.address);
-        server_table.add(&member.address, Vec::new(), move || sessions_of(&endpoint))?;
+        let mut source = SessionSource {
+            server: member.address.clone(),
+            target: target.clone(),
+            local_socket: local_socket.cloned(),
+            admin: None,
+        };
+        server_table.add(&member.address, Vec::new(), move || source.poll())?;
     }
     Ok(server_table)
 }
 
-fn sessions_of(endpoint: &Endpoint) -> PollResult {
-    let server = &endpoint.address;
-    let (reason, is_unreachable) = match ask(endpoint, "cons") {
+/// Polls one server for the sessions page.
+struct SessionSource {
+    server: String,
+    target: ConnectOptions,
+    /// The admin socket on this host, which may belong to another server.
+    local_socket: Option<AdminClient>,
+    /// The admin port that answered the previous poll, if `cons` is forbidden.
+    admin: Option<AdminClient>,
+}
+
+impl SessionSource {
+    fn poll(&mut self) -> PollResult {
+        if let Some(admin) = self.admin.take()
+            && let Ok(result) = self.poll_admin_port(admin)
+        {
+            return result;
+        }
+        let response = ask(&self.target.endpoint(&self.server), "cons");
+        if matches!(response, FourLetterResponse::Forbidden)
+            && let Some(admin) = self.find_admin_port()
+        {
+            return self.poll_admin_port(admin).unwrap_or_else(|failure| PollResult {
+                remark: Some(failure.message),
+                ..PollResult::default()
+            });
+        }
+        sessions_from_cons(&self.server, response)
+    }
+
+    fn find_admin_port(&self) -> Option<AdminClient> {
+        match &self.local_socket {
+            Some(socket) if socket.belongs_to(&self.server) => Some(socket.clone()),
+            _ => AdminClient::discover(&self.target, &self.server),
+        }
+    }
+
+    fn poll_admin_port(&mut self, admin: AdminClient) -> Result<PollResult> {
+        let connections = query_connections(&admin, &self.server)?;
+        self.admin = Some(admin);
+        let rows = connections.into_iter().map(|connection| admin_row(&self.server, connection));
+        Ok(PollResult { rows: rows.collect(), ..PollResult::default() })
+    }
+}
+
+fn admin_row(server: &str, connection: SessionConnection) -> Vec<Value> {
+    let SessionConnection { session_id, client, mut statistics } = connection;
+    let [.., last_operation, _] = &mut statistics;
+    *last_operation = json!(operation_name(&cell(last_operation)));
+    let first = [json!(hex(session_id)), client, json!(server)];
+    first.into_iter().chain(statistics).map(escape_strings).collect()
+}
+
+fn sessions_from_cons(server: &str, response: FourLetterResponse) -> PollResult {
+    let (reason, is_unreachable) = match response {
         FourLetterResponse::Text(text) if is_refusal(&text) => (printable(text.trim_end()), false),
         FourLetterResponse::Text(text) => {
             let rows = connections(&text)

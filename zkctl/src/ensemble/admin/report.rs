@@ -113,9 +113,13 @@ impl AdminClient {
 
     /// Returns a client for the local socket, if `server` is a client address of the local server.
     pub fn local_at(ctx: &CommandContext<'_>, server: &str) -> Option<AdminClient> {
-        let client = AdminClient::for_local_socket(ctx)?;
-        let settings = client.settings().ok()?;
-        (server == DEFAULT_SERVERS || listens_at(&settings, server)).then_some(client)
+        AdminClient::for_local_socket(ctx).filter(|client| client.belongs_to(server))
+    }
+
+    /// Returns whether `server` is a client address of the server that owns this local socket.
+    pub fn belongs_to(&self, server: &str) -> bool {
+        self.settings()
+            .is_ok_and(|settings| server == DEFAULT_SERVERS || listens_at(&settings, server))
     }
 
     /// Returns the local server's TLS port, if the command uses the default plaintext address but
