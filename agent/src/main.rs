@@ -67,13 +67,17 @@ fn dispatch(command: AgentCommand) -> ExitCode {
         }
         AgentCommand::Run { config, overrides } => run(config, overrides),
         AgentCommand::Tool(tool, arguments) => run_tool(tool, arguments),
-        AgentCommand::Offline(config, job) => run_job(config, &job),
+        AgentCommand::Offline { config, overrides, job } => run_job(config, overrides, &job),
         AgentCommand::History(options) => run_history(&options),
     }
 }
 
-fn run_job(config: Option<PathBuf>, job: &DataDirCommand) -> ExitCode {
-    match load_offline(config, matches!(job, DataDirCommand::Backup { .. })) {
+fn run_job(
+    config: Option<PathBuf>,
+    overrides: Vec<(String, String)>,
+    job: &DataDirCommand,
+) -> ExitCode {
+    match load_offline(config, overrides, matches!(job, DataDirCommand::Backup { .. })) {
         Ok(settings) => match offline::run(job, &settings, &mut logging::print_message) {
             Ok(text) => print(&text),
             Err(failure) => fail(&failure),
@@ -142,7 +146,8 @@ fn run_history(options: &history::HistoryOptions) -> ExitCode {
             admin_socket: None,
         }),
         // The client port is optional here, and a user who cannot read `myid` cannot determine it.
-        None => load_offline(config.clone(), true).or_else(|_| load_offline(config.clone(), false)),
+        None => load_offline(config.clone(), Vec::new(), true)
+            .or_else(|_| load_offline(config.clone(), Vec::new(), false)),
     };
 
     let is_denied = |file: &PathBuf| {
@@ -168,7 +173,7 @@ fn run_tool(tool: FileTool, mut arguments: ToolArguments) -> ExitCode {
     }
 
     let has_config = config.is_some();
-    let default_dir = match load_offline(config, false) {
+    let default_dir = match load_offline(config, Vec::new(), false) {
         Ok(settings) => {
             let explicit_dir =
                 if tool == FileTool::Export { &arguments.data_dir } else { &arguments.path };

@@ -222,7 +222,12 @@ pub enum AgentCommand {
     /// Run a tool that accepts the path of any data file or directory.
     Tool(FileTool, ToolArguments),
     /// Run a job on the directories that the given configuration file specifies.
-    Offline(Option<PathBuf>, DataDirCommand),
+    Offline {
+        config: Option<PathBuf>,
+        /// The settings from `-D`.
+        overrides: Vec<(String, String)>,
+        job: DataDirCommand,
+    },
     History(history::HistoryOptions),
     Help,
     Version,
@@ -444,7 +449,8 @@ fn backup_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
     if keep.is_some() && before.is_some() {
         return Err("--keep does not apply to backups made with --before; omit --keep".into());
     }
-    Ok(AgentCommand::Offline(config, DataDirCommand::Backup { to, keep, before }))
+    let job = DataDirCommand::Backup { to, keep, before };
+    Ok(AgentCommand::Offline { config, overrides: Vec::new(), job })
 }
 
 fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
@@ -526,8 +532,11 @@ fn job_command(
     parser: &mut Parser,
 ) -> Result<AgentCommand, Error> {
     let mut config = None;
+    let mut overrides = Vec::new();
     while let Some(argument) = parser.next()? {
         match (argument, &mut job) {
+            // `zkctl cluster` passes its `--data-dir` this way if the file has no `dataDir`.
+            (Arg::Short('D'), _) => overrides.push(parse_override(parser)?),
             (Arg::Long("config"), _) => config = Some(parser.value()?.into()),
             (
                 Arg::Long("from"),
@@ -546,7 +555,8 @@ fn job_command(
             (other, _) => return Err(other.unexpected()),
         }
     }
-    Ok(AgentCommand::Offline(Some(config.ok_or(format!("{name} needs --config FILE"))?), job))
+    let config = config.ok_or(format!("{name} needs --config FILE"))?;
+    Ok(AgentCommand::Offline { config: Some(config), overrides, job })
 }
 
 fn tool_command(tool: FileTool, parser: &mut Parser) -> Result<AgentCommand, Error> {
@@ -647,10 +657,11 @@ mod tests {
             |overrides| AgentCommand::CheckConfig { file: "a".into(), scope: None, overrides };
         assert_eq!(parsed("check-config a"), Ok(check(vec![])));
         assert_eq!(parsed("check-config a -Db=c"), Ok(check(vec![("b".into(), "c".into())])));
-        let backup = AgentCommand::Offline(
-            None,
-            DataDirCommand::Backup { to: "/b".into(), keep: Some(3), before: None },
-        );
+        let backup = AgentCommand::Offline {
+            config: None,
+            overrides: Vec::new(),
+            job: DataDirCommand::Backup { to: "/b".into(), keep: Some(3), before: None },
+        };
         assert_eq!(parsed("backup --keep 3 --to /b"), Ok(backup));
         let rest =
             ToolArguments { json: true, path: Some("dir".into()), ..ToolArguments::default() };

@@ -31,9 +31,10 @@ pub fn settings_source(
 /// only if `needs_port` is set, because that can require DNS lookups.
 pub fn load_offline(
     config: Option<PathBuf>,
+    overrides: Vec<(String, String)>,
     needs_port: bool,
 ) -> Result<OfflineToolSettings, SettingError> {
-    offline::load(&settings_source(config, Vec::new()), needs_port)
+    offline::load(&settings_source(config, overrides), needs_port)
 }
 
 /// Returns the configuration file for a tool that was given neither `--config` nor a directory.

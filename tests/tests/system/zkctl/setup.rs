@@ -190,6 +190,24 @@ impl Host {
     }
 }
 
+#[test]
+fn init_reads_an_existing_data_directory_that_no_file_names() {
+    let scratch = ScratchDir::new("zkctl-data-dir");
+    for (index, has_file) in [true, false].into_iter().enumerate() {
+        let host = Host::new(scratch.path(), index);
+        std::fs::create_dir(host.folder.join("data")).unwrap();
+        if has_file {
+            std::fs::write(host.conf(), "snapCount=5000\n").unwrap();
+        }
+        let options = host.words();
+        let mut words = vec!["cluster", "init", "127.0.0.1", "127.0.0.2", "--id=1", "--start=true"];
+        words.extend(options.iter().map(String::as_str));
+        let ran = alone(&words);
+        assert_eq!(ran.exit, 0, "{ran:?}");
+        assert!(host.folder.join("data/myid").exists());
+    }
+}
+
 /// Goal: cluster init writes what the server takes, once, and refuses to be another member; a
 /// server joins a running ensemble, is shown, and leaves it.
 #[test]

@@ -79,8 +79,13 @@ pub struct StoredDataSummary {
 }
 
 impl StoredDataSummary {
+    /// Returns whether the data has no client znodes and has never been part of an ensemble.
+    pub fn is_unused(&self) -> bool {
+        self.znodes == 0 && self.zxid.epoch() == 0
+    }
+
     /// Parses the JSON output of `zk-agent recover`.
-    fn from_json(json: &Value) -> Option<StoredDataSummary> {
+    pub fn from_json(json: &Value) -> Option<StoredDataSummary> {
         let members = json["members"].as_str().map(zoo_cfg::parse_members);
         Some(StoredDataSummary {
             zxid: Zxid::from_hex(json["zxid"].as_str()?)?,
@@ -269,10 +274,8 @@ impl<'a> LocalServerConfig<'a> {
     /// Runs a `zk-agent` subcommand on the server's files, and returns its standard output.
     pub fn run_agent_command(&self, name: &str, options: &[OsString]) -> Result<String> {
         let mut command = Command::new(host::find_agent()?);
-        command.arg(name).args(options);
-        if self.args.conf.exists() {
-            command.arg("--config").arg(&self.args.conf);
-        }
+        let conf = if self.args.conf.exists() { &self.args.conf } else { Path::new("/dev/null") };
+        command.arg(name).args(options).arg("--config").arg(conf);
         if self.settings.value(names::DATA_DIR).is_none() {
             command.arg(format!("-DdataDir={}", self.data_dir.display()));
         }
@@ -322,8 +325,7 @@ impl<'a> LocalServerConfig<'a> {
         let mut command = Command::new(host::find_agent()?);
         command.args(["recover", "--dry-run", "--json", "--config"]).arg(trial.path());
         let json = serde_json::from_str(&host::run(&mut command)?.stdout).unwrap_or_default();
-        Ok(StoredDataSummary::from_json(&json)
-            .is_some_and(|stored| stored.znodes == 0 && stored.zxid.epoch() == 0))
+        Ok(StoredDataSummary::from_json(&json).is_some_and(|stored| stored.is_unused()))
     }
 
     /// Summarizes the server's own data. Unreadable data is treated as empty if `will_discard` is
