@@ -86,13 +86,18 @@ impl RemoteConfig {
 
     /// Fails if the server would reject `text` as its configuration.
     pub fn check(&self, text: &PropertiesDocument) -> Result<()> {
+        self.run_trial(text, CHECK_SCRIPT).map(drop)
+    }
+
+    /// Runs a script in which `$n` names a temporary file with `text`, and returns its output.
+    pub fn run_trial(&self, text: &PropertiesDocument, script: &str) -> Result<Vec<u8>> {
         let bytes = text.bytes();
         let script = format!(
-            "n=$(mktemp {}.XXXXXX) && trap 'rm -f \"$n\"' EXIT && {} && {CHECK_SCRIPT}",
+            "n=$(mktemp {}.XXXXXX) && trap 'rm -f \"$n\"' EXIT && {} && {script}",
             sh_quoted(&self.path),
             receive_script(bytes.len())
         );
-        self.remote.run(&script, &bytes).map(drop)
+        self.remote.run(&script, &bytes)
     }
 
     /// Returns the path of `name` in the configuration directory.

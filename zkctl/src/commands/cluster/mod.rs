@@ -18,7 +18,7 @@ mod recover;
 mod clear_data;
 
 pub use args::{ClusterCommand, DEFAULT_DATA_DIR};
-pub use local_server::is_loopback;
+pub use local_server::{StoredDataSummary, is_loopback};
 
 use crate::base::failure::{Result, exit};
 use crate::ensemble::member_tls::{TlsConnectTarget, with_route};

@@ -14,12 +14,21 @@ use super::job::refuse;
 use super::members::{command_line, query};
 use crate::base::failure::Result;
 use crate::base::quoting::sh_quoted;
-use crate::commands::cluster::DEFAULT_DATA_DIR;
+use crate::commands::cluster::{DEFAULT_DATA_DIR, StoredDataSummary};
 use crate::ensemble::remote::RemoteHost;
 use crate::ensemble::remote_config::RemoteConfig;
 
-/// The directories that `ProtectHome` and `PrivateTmp` hide from the packaged service.
-const HIDDEN_DIRECTORIES: [&str; 4] = ["/home", "/root", "/tmp", "/var/tmp"];
+/// The directories that the packaged units hide, each with the systemd setting that hides it.
+const HIDDEN_DIRECTORIES: [(&str, &str); 4] = [
+    ("/home", "ProtectHome"),
+    ("/root", "ProtectHome"),
+    ("/tmp", "PrivateTmp"),
+    ("/var/tmp", "PrivateTmp"),
+];
+/// The services that need access to the data and log directories.
+const DATA_SERVICES: [&str; 3] = ["zk-agent", "zk-agent-backup", "zk-agent-verify"];
+/// Summarizes a server's data. The path of its configuration file must follow.
+const SUMMARY_COMMAND: &str = "zk-agent recover --dry-run --json --config";
 
 /// Returns whether a configuration belongs to a member of some ensemble.
 pub fn has_membership(settings: &PropertiesDocument) -> bool {
@@ -41,26 +50,15 @@ pub fn check(conf: &RemoteConfig, next: &PropertiesDocument) -> Result<()> {
     }
     let current = custom_directories(&conf.document);
     // The service creates its default directory when it first starts.
-    if !current.is_empty() || conf.remote.has_file(DEFAULT_DATA_DIR)? {
-        let script =
-            command_line(&["zk-agent", "recover", "--dry-run", "--json", "--config", &conf.path]);
-        let znodes = query(&conf.remote, &script, |summary| summary["found_znodes"].as_i64());
-        if let Err(failure) = &znodes
-            && conf.document.path(DATA_LOG_DIR).is_some()
-        {
-            return refuse(format!(
-                "{name}: its data cannot be read; if you added dataLogDir to an unused host, remove \
-                 that line, and use the --log-dir option of ensemble create instead ({failure})"
-            ));
-        }
-        if znodes? > 0 {
-            return refuse(format!(
-                "{name} has znodes, which you can save with zkctl export; {remedy}"
-            ));
-        }
+    let may_have_data = !current.is_empty() || conf.remote.has_file(DEFAULT_DATA_DIR)?;
+    if may_have_data && count_znodes(conf)? > 0 {
+        return refuse(format!(
+            "{name} has znodes, which you can save with zkctl export; {remedy}"
+        ));
     }
 
-    for directory in custom_directories(next) {
+    let directories = custom_directories(next);
+    for directory in &directories {
         // Other characters have special meanings in a systemd unit.
         let is_allowed = |c: char| c.is_alphanumeric() || "/._-+@".contains(c);
         if !directory.starts_with('/') || !directory.chars().all(is_allowed) {
@@ -68,23 +66,74 @@ pub fn check(conf: &RemoteConfig, next: &PropertiesDocument) -> Result<()> {
                 "{directory:?} must be an absolute path of letters, digits and the characters ._-+@"
             ));
         }
-        if HIDDEN_DIRECTORIES.iter().any(|hidden| Path::new(&directory).starts_with(hidden)) {
-            return refuse(format!("the service's sandbox hides {directory}; choose another path"));
-        }
-        if !conf.remote.has_file(&directory)? {
+        check_sandbox(&conf.remote, directory)?;
+        if !conf.remote.has_file(directory)? {
             return refuse(format!(
                 "{name}: {directory} does not exist; mount its disk or create it"
             ));
         }
-        let listing = conf.remote.run(&command_line(&["ls", "-A", &directory]), b"")?;
-        let is_empty = String::from_utf8_lossy(&listing).lines().all(|entry| entry == "lost+found");
-        if !is_empty && !current.contains(&directory) {
+        let listing = conf.remote.run(&command_line(&["ls", "-A", directory]), b"")?;
+        // One directory may contain the other, which this loop checks separately.
+        let is_empty = String::from_utf8_lossy(&listing).lines().all(|entry| {
+            let path = Path::new(directory).join(entry);
+            entry == "lost+found" || directories.iter().any(|other| Path::new(other) == path)
+        });
+        if !is_empty && !current.contains(directory) {
             return refuse(format!(
                 "{name}: {directory} is not empty; move its contents elsewhere"
             ));
         }
     }
     Ok(())
+}
+
+/// Counts the znodes that clients have created on a host. Fails if its data cannot be read.
+fn count_znodes(conf: &RemoteConfig) -> Result<i64> {
+    let script = format!("{SUMMARY_COMMAND} {}", sh_quoted(&conf.path));
+    match query(&conf.remote, &script, |json| StoredDataSummary::from_json(&json)) {
+        Ok(stored) => Ok(stored.znodes),
+        Err(_) if is_unused_with_new_log_dir(conf) => Ok(0),
+        Err(failure) => Err(failure),
+    }
+}
+
+/// Returns whether `dataLogDir` was set after the first start of a server that has no znodes.
+///
+/// An empty log directory proves nothing, because its disk may be unmounted. The complete log must
+/// be readable in `dataDir`.
+fn is_unused_with_new_log_dir(conf: &RemoteConfig) -> bool {
+    let Some(log_dir) = conf.document.path(DATA_LOG_DIR) else { return false };
+    let mut settings = conf.document.clone();
+    settings.remove(|key| key == DATA_LOG_DIR);
+    let script = format!(
+        "files=$(cd -- {} && find . ! -type d -size +0) && [ -z \"$files\" ] && \
+         {SUMMARY_COMMAND} \"$n\"",
+        sh_quoted(&log_dir)
+    );
+    let Ok(output) = conf.run_trial(&settings, &script) else { return false };
+    let json = serde_json::from_slice(&output).unwrap_or_default();
+    StoredDataSummary::from_json(&json).is_some_and(|stored| stored.is_unused())
+}
+
+/// Fails if a service's sandbox hides `directory`, taking the host's drop-ins into account.
+fn check_sandbox(remote: &RemoteHost, directory: &str) -> Result<()> {
+    let hidden = HIDDEN_DIRECTORIES.iter().find(|(top, _)| Path::new(directory).starts_with(top));
+    let Some((_, setting)) = hidden else { return Ok(()) };
+    let mut services = Vec::new();
+    for service in DATA_SERVICES {
+        if remote.run(&format!("systemctl show --value -p {setting} {service}"), b"")? == b"yes\n" {
+            services.push(service);
+        }
+    }
+    if services.is_empty() {
+        return Ok(());
+    }
+    refuse(format!(
+        "{}: systemd's sandbox hides {directory}; choose another path, or set {setting}=no in a \
+         drop-in for {}",
+        remote.name,
+        services.join(", ")
+    ))
 }
 
 /// Stops the unused server, and gives it the configuration `next` and access to its directories.
