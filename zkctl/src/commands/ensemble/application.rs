@@ -7,7 +7,7 @@ use zk_wire::ensemble::HostPort;
 use zkclient::calls::Mode;
 
 use super::args::AddApplicationArgs;
-use super::certificates::{X509_SUPERUSER, check_no_rotation};
+use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
 use super::client_settings::{CERTIFICATE_DIR, ClientSettings};
 use super::credentials::{client_subject, stored_password};
 use super::job::{EnsembleJob, refuse};
@@ -17,6 +17,7 @@ use crate::base::failure::Result;
 use crate::base::host;
 use crate::commands::quota::{self, QuotaRecord};
 use crate::commands::tls::authority::{self, CertificateAuthority, KEY_MODE};
+use crate::commands::tls::crl::CrlFile;
 use crate::commands::user::is_superuser_key;
 use crate::output::acl_text;
 use crate::output::printer::print_notice;
@@ -55,6 +56,13 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
              zkctl acl set -R {path} {acl_entry}"
         ));
     }
+    let is_revoked = has_revoked_certificate(&authority, name, &members)?;
+    if is_revoked {
+        job.confirm(&format!(
+            "the certificate of {name} is revoked or from an earlier CA, and a new one would \
+             restore the application's access"
+        ))?;
+    }
     if session.get_acl("/")?.0 == Acl::open() {
         print_notice(&format!(
             "any client can delete {path} while it is empty; restrict the ACL of /"
@@ -81,7 +89,11 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
     let settings_dir = dir.join("apps").join(name);
     let dir = dir.display().to_string();
     job.step(&dir, "write the certificate and the client settings", |_| {
-        authority.issue_unless_valid(&subject, args.issuer.days)?;
+        if is_revoked {
+            authority.issue(&subject, args.issuer.days, true)?;
+        } else {
+            authority.issue_unless_valid(&subject, args.issuer.days)?;
+        }
         write_settings(&settings_dir, &settings)
     })?;
     job.finish(&format!(
@@ -91,6 +103,22 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
         settings.connection_string(),
         settings_dir.display()
     ))
+}
+
+/// Returns whether a client's current certificate is revoked. That includes a certificate from an
+/// earlier CA, because a rotation reissues all certificates that are not revoked.
+fn has_revoked_certificate(
+    authority: &CertificateAuthority,
+    name: &str,
+    members: &[ManagedMember],
+) -> Result<bool> {
+    let file = authority.file_of(name);
+    if !file.exists() {
+        return Ok(false);
+    }
+    let current = authority::read(&file)?;
+    let revoked = with_installed_revocations(CrlFile::open(authority)?, members)?;
+    Ok(!authority.has_issued(&current) || revoked.contains(&current))
 }
 
 fn check_name(member: &ManagedMember, name: &str) -> Result<()> {
