@@ -23,6 +23,11 @@ use crate::session::four_letter::host;
 
 /// The port that `-s` implies. It also selects a server that accepts only TLS.
 const DEFAULT_PORT: u16 = 2181;
+/// Exits with an explanation unless a job can manage the host.
+const REQUIREMENTS_SCRIPT: &str = "\
+    [ \"$(id -u)\" = 0 ] || { echo 'this job needs root; add --sudo' >&2; exit 1; }; \
+    { command -v zk-agent && command -v zkctl; } > /dev/null || \
+    { echo install the zk-agent and zkctl packages first >&2; exit 1; }";
 
 /// A row of `zkctl members`.
 #[derive(Clone)]
@@ -103,11 +108,7 @@ impl ManagedMember {
 pub fn read_host(job: &EnsembleJob<'_, '_>, name: &str) -> Result<RemoteConfig> {
     job.ctx.check_interrupt()?;
     let remote = job.args.remote.host(name)?;
-    remote.execute(
-        "[ \"$(id -u)\" = 0 ] || { echo 'this job needs root; add --sudo' >&2; exit 1; }; \
-         command -v zk-agent && command -v zkctl || \
-         { echo install the zk-agent and zkctl packages first >&2; exit 1; }",
-    )?;
+    remote.execute(REQUIREMENTS_SCRIPT)?;
     RemoteConfig::read(&remote, SERVICE_CONFIG)
 }
 
@@ -148,10 +149,11 @@ pub fn configured_hosts(settings: &PropertiesDocument) -> Result<Vec<String>> {
 /// Asks `hosts` for the membership, and prefers the answer of a server that has a leader.
 pub fn list_from(job: &EnsembleJob<'_, '_>, hosts: &[String]) -> Result<Vec<ListedMember>> {
     let mut answer = refuse("no member could be asked; select the ensemble with --context or -s");
+    let script = format!("{REQUIREMENTS_SCRIPT}; {}", zkctl(&["members"]));
     for name in hosts {
         job.ctx.check_interrupt()?;
         let listed: Result<Vec<ListedMember>> =
-            query(&job.args.remote.host(name)?, &zkctl(&["members"]), |rows| {
+            query(&job.args.remote.host(name)?, &script, |rows| {
                 rows.as_array()?.iter().map(|row| ListedMember::from_json(row, name)).collect()
             });
         match listed {
