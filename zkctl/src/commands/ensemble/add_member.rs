@@ -9,6 +9,7 @@ use zk_config::hosts::is_wildcard;
 use zk_config::keys::is_membership_key;
 use zk_config::names::{
     CLIENT_PORT, CLIENT_PORT_ADDRESS, DYNAMIC_CONFIG_FILE, SASL_USERS, SECURE_CLIENT_PORT,
+    STANDALONE_ENABLED,
 };
 use zk_wire::properties::PropertiesDocument;
 use zkclient::Sasl;
@@ -63,6 +64,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     job.step(name, "join the ensemble, and start the timers", |job| {
         join(job, args, model, &conf.remote)?;
         members::wait_until_synced(job, &conf.remote)?;
+        copy_standalone_setting(model, &conf)?;
         new_host::enable_units(&conf.remote)
     })?;
     let (serving, stopped): (Vec<_>, Vec<_>) =
@@ -146,6 +148,7 @@ fn set_up(
 }
 
 fn shared_files(model: &ManagedMember) -> Result<BTreeMap<String, Vec<u8>>> {
+    stores::check_separate(model)?;
     if model.remote().has_file("/run/credentials/zk-agent.service")? {
         return refuse(format!("{} uses systemd credentials; {MANUAL_REMEDY}", model.name()));
     }
@@ -175,8 +178,10 @@ fn is_host_specific(address: &str) -> bool {
 /// Returns the settings of `model` without its membership, and with the new host's own values.
 fn adapted_settings(model: &ManagedMember, host: &str, key_store: &str) -> PropertiesDocument {
     let mut settings = model.conf.document.clone();
-    settings
-        .remove(|key| is_membership_key(key) || [DYNAMIC_CONFIG_FILE, "peerType"].contains(&key));
+    settings.remove(|key| {
+        is_membership_key(key)
+            || [DYNAMIC_CONFIG_FILE, STANDALONE_ENABLED, "peerType"].contains(&key)
+    });
     // The client ports may have been defined only in the `server.N` line.
     if let Some(plain) = &model.endpoints.plain {
         settings.set(CLIENT_PORT, &plain.port.to_string());
@@ -198,6 +203,18 @@ fn adapted_settings(model: &ManagedMember, host: &str, key_store: &str) -> Prope
         }
     }
     adapted
+}
+
+/// Copies `standaloneEnabled`, which may be false only after the host has its `server.N` lines.
+fn copy_standalone_setting(model: &ManagedMember, conf: &RemoteConfig) -> Result<()> {
+    let Some(value) = model.conf.document.value(STANDALONE_ENABLED) else { return Ok(()) };
+    let mut conf = conf.read_again()?;
+    if conf.document.value(STANDALONE_ENABLED).is_some() {
+        return Ok(());
+    }
+    let mut next = conf.document.clone();
+    next.set(STANDALONE_ENABLED, value);
+    conf.write(&next)
 }
 
 /// Returns the quoted options that give a new member the same ports as `model`.

@@ -82,6 +82,7 @@ pub fn renew(job: &mut EnsembleJob<'_, '_>, args: &RenewEverywhereArgs) -> Resul
         for installed in stores::certificates(member, &[authority.info()])? {
             let subject = installed.subject()?;
             if is_selected(&subject.name) {
+                stores::check_separate(member)?;
                 installations.push((member, installed));
             }
             if !subjects.iter().any(|known| known.name == subject.name) {

@@ -58,6 +58,7 @@ impl<'a> InstalledTrustStore<'a> {
 /// Runs one phase of the rotation.
 pub fn rotate(job: &mut EnsembleJob<'_, '_>, args: &RotateCaArgs) -> Result<()> {
     let members = members::reach_all(job)?;
+    members.iter().try_for_each(stores::check_separate)?;
     match args.phase {
         RotationPhase::Start => start(job, &args.issuer, &members),
         RotationPhase::Finish => finish(job, &args.issuer, &members),

@@ -47,6 +47,18 @@ pub fn paths(conf: &RemoteConfig, ending: &str) -> BTreeSet<String> {
     entries.filter_map(|(key, _)| conf.document.path(key)).collect()
 }
 
+/// Fails if one file is both a key store and a trust store. Replacing either store would erase the
+/// other, and copying the trust store would copy the private key.
+pub fn check_separate(member: &ManagedMember) -> Result<()> {
+    let key_stores = paths(&member.conf, KEY_STORE);
+    let trust_stores = paths(&member.conf, TRUST_STORE);
+    let Some(path) = key_stores.intersection(&trust_stores).next() else { return Ok(()) };
+    refuse(format!(
+        "{}: {path} is both a key store and a trust store; split it into two files",
+        member.name()
+    ))
+}
+
 /// Returns a member's certificates from the given CAs. Fails if it has none.
 pub fn certificates(
     member: &ManagedMember,
@@ -54,12 +66,6 @@ pub fn certificates(
 ) -> Result<Vec<InstalledCertificate>> {
     let mut installed = Vec::new();
     for path in paths(&member.conf, KEY_STORE) {
-        if paths(&member.conf, TRUST_STORE).contains(&path) {
-            return refuse(format!(
-                "{}: {path} is both a key store and a trust store; split it into two files",
-                member.name()
-            ));
-        }
         let script =
             command_line(&["sed", "-n", "--", "/BEGIN CERTIFICATE/,/END CERTIFICATE/p", &path]);
         if let Some(encoded) = decode_certificates(&member.remote().run(&script, b"")?).first()
