@@ -42,6 +42,11 @@ has_members() { # has_members HOSTS IDS
     done
 }
 
+wipe() { # wipe HOSTS: makes them new hosts with empty disks
+    reinstall "$1"
+    on "$1" 'rm -rf /mnt/{data,log}/* /etc/zk-agent/{users,*.pem,*.crl} /etc/systemd/system/zk-agent*.d && systemctl daemon-reload'
+}
+
 log_disk_on_a_new_host() {
     local init='zkctl cluster init zk4 zk5'
     on zk4 'zkctl create /precious'
@@ -54,6 +59,18 @@ log_disk_on_a_new_host() {
     refused 'create zk4 zk1 zk2' 'zk4.*Nothing was changed'
     on zk5 "$init"
     reinstall 'zk4 zk5'
+}
+
+unusual_directories() {
+    local create='create zk4 zk5 --data-dir /home/zk --log-dir /home/zk/log'
+    on 'zk4 zk5' 'mkdir -p /home/zk/log'
+    on zk4 'systemctl stop zk-agent && install -d -o zk-agent /mnt/log && echo dataLogDir=/mnt/log >> /etc/zk-agent/zoo.cfg'
+    refused "$create" 'set ProtectHome=no'
+    on 'zk4 zk5' 'cd /etc/systemd/system && mkdir -p zk-agent{,-backup,-verify}.service.d
+        printf "[Service]\nProtectHome=no\n" | tee zk-agent{,-backup,-verify}.service.d/home.conf && systemctl daemon-reload'
+    on admin "zkctl ensemble $create && rm -r zk-tls ~/.config/zkctl"
+    on zk4 'ls /home/zk/log/zk-agent/log-* && systemctl start zk-agent-backup'
+    wipe 'zk4 zk5'
 }
 
 creation_jobs() {
@@ -73,8 +90,7 @@ creation_jobs() {
     on admin "zkctl ensemble $create"
     unchanged host_states steps 'Create an ensemble'
 
-    reinstall "$three"
-    on "$three" 'rm -rf /mnt/{data,log}/* /etc/zk-agent/{users,*.pem}'
+    wipe "$three"
     on admin 'rm -r zk-tls ~/.config/zkctl'
     time job 'Create an ensemble'
     has_members "$three" '1 2 3'
@@ -126,11 +142,17 @@ check_writer() {
     on admin 'touch checked'
     wait_for try admin 'test acknowledged -nt checked' || fail 'the application no longer writes'
     prints admin 'zkctl lock /orders/lock --who | cut -f 2' "$holder"
+    check_acknowledged_writes
+}
+
+check_acknowledged_writes() {
     on admin 'tr -d / < acknowledged > expected && zkctl ls /orders > stored && ! grep -vxFf stored expected && wc -l expected'
 }
 
 restart_jobs() {
     dry_run 'Rolling restart'
+    # This name belongs to zk1, although it begins with the name of the administrator's host.
+    on admin 'zkctl -s admin.example.net:2281 ensemble renew --dry-run'
     unchanged host_states refused 'restart --set tickTime=soon' 'Nothing was changed'
     refused 'restart --set dataDir=/mnt' move-data
     on zk1 'zkctl cluster move-leader 1'
@@ -173,10 +195,15 @@ certificate_jobs() {
     on admin 'ssh zk2 cat /etc/zk-agent/zk2.pem | cmp - zk-tls/zk2.pem && cp -r zk-tls outdated'
     refused 'revoke zk2' 'zk2 uses a certificate'
     refused 'revoke admin' 'the administrator uses a certificate'
+    on zk1 'echo ssl.quorum.trustStore.location=/etc/zk-agent/zk1.pem >> /etc/zk-agent/zoo.cfg'
+    refused 'renew zk1' 'both a key store and a trust store'
+    refused 'rotate-ca start' 'both a key store and a trust store'
     dry_run 'Revoke a certificate'
+    on zk1 'sed -i /trustStore.*zk1.pem/d /etc/zk-agent/zoo.cfg'
     job 'Revoke a certificate' "$CHECK_FAILED"
     # An outdated copy of the list must not give a revoked client its access back.
     on admin 'cp outdated/revoked.crl zk-tls'
+    refused 'add-app billing' 'is revoked.*add --yes'
     on admin 'cp zk-tls/zk3.pem zk-tls/zk3-copy.pem'
     job "If a server's key has leaked"
     on admin 'rm zk-tls/zk3-copy.pem'
@@ -195,6 +222,8 @@ certificate_jobs() {
     steps 'Rotate the CA' /start/d
     verify 'Rotate the CA'
     on admin '! zkctl tls check --cert outdated/orders.pem zk3:2281'
+    refused 'add-app billing' 'is revoked.*add --yes'
+    on admin 'zkctl ensemble add-app billing --yes && zkctl --cert zk-tls/billing.pem ls /billing'
 }
 
 member_jobs() {
@@ -207,9 +236,41 @@ member_jobs() {
     steps 'Remove a server'
 }
 
+# These jobs log in as an ordinary user.
+replacement_with_the_same_name() {
+    local sudo="--ssh 'ssh -l deploy' --sudo"
+    on "$three" 'useradd -m -p "*" deploy && cp -r ~/.ssh ~deploy && chown -R deploy ~deploy
+        echo "deploy ALL=(ALL) NOPASSWD: ALL" > /etc/sudoers.d/deploy'
+    on admin 'cp zk-tls/zk2.pem failed.pem'
+    wipe zk2
+    refused "add-member zk2 --replace 2 --ssh 'ssh -l deploy'" 'add --sudo'
+    steps 'Replace a failed server' "s/zk4 --replace 3/zk2 --replace 2 $sudo/"
+    steps 'Revoke a certificate' "s/billing/zk2 --superseded $sudo/"
+    verify 'Replace a failed server'
+    has_members "$three" '1 2 3'
+    on admin '! zkctl tls check --cert failed.pem zk1:2281'
+}
+
+relocation_jobs() {
+    wipe zk4
+    on admin 'scp ~/.ssh/{id_ed25519,known_hosts} zk1:.ssh'
+    job 'Clone production into staging'
+    prints zk4 'zkctl ls /' 'billing orders zookeeper'
+
+    steps 'Move the transaction log' 's|echo \(dataLogDir.*\) >>|sed -i /^dataLogDir=/c\1|'
+    verify 'Move the transaction log'
+    on zk3 'ls /srv/zk-log/zk-agent/log-* && systemctl start zk-agent-backup'
+
+    job "Change a server's address"
+    # The others can follow server 3 only if they use its new address.
+    on zk1 'zkctl cluster move-leader 3'
+    verify "Change a server's address"
+    on 'zk1 zk2' "ss -Htn dst $net.23:2888 | grep ESTAB"
+    on admin 'zkctl ensemble renew zk3 | grep "zk3.example.net: install"'
+}
+
 replacement_jobs() {
-    reinstall zk4
-    on zk4 'rm -rf /mnt/{data,log}/*'
+    wipe zk4
     on zk3 'systemctl stop zk-agent ssh'
     job 'Replace a failed server'
     unchanged host_states steps 'Replace a failed server'
@@ -225,6 +286,49 @@ per_host_procedures() {
     admin_host=zk1 diagnostic_procedures
 }
 
+lost_quorum_jobs() {
+    # The lost members have a write that the survivor lacks, and zk2 returns with it after the recovery.
+    on zk1 'systemctl stop zk-agent'
+    on admin 'zkctl --timeout 60 create /lost'
+    on 'zk2 zk4' 'systemctl stop zk-agent'
+    on zk1 'systemctl start zk-agent'
+    wipe 'zk4 zk5'
+    job 'Recover from a lost quorum'
+    on admin 'zkctl ensemble revoke zk2 zk3'
+    has_members 'zk1 zk4 zk5' '1 2 3'
+    on zk5 'grep -x standaloneEnabled=false /etc/zk-agent/zoo.cfg'
+
+    # zk3 has moved its log away, and needs an empty directory at the members' path.
+    on zk3 'rm -rf /mnt/log/*'
+    on 'zk2 zk3' 'systemctl start zk-agent ssh'
+    job 'Bring back former members'
+    has_members "$three zk4 zk5" '1 2 3 4 5'
+    prints admin 'zkctl -s zk2:2281 --ca zk-tls/ca.pem --cert zk-tls/admin.pem ls /' 'billing orders zookeeper'
+    check_acknowledged_writes
+}
+
+reset_jobs() {
+    on 'zk4 zk5' 'systemctl stop zk-agent'
+    on admin 'zkctl context set default --servers zk1:2281,zk2:2281,zk3:2281'
+    steps 'Restore an ensemble'
+    has_members "$three" '1 2 3'
+    job 'Reset an ensemble'
+    on admin 'zkctl acl set -R / world:anyone:r'
+    job 'Add an application'
+    prints admin 'zkctl --cert zk-tls/orders.pem create /top; echo $?' "$ACCESS_DENIED"
+}
+
+jobs_with_reconfig() {
+    on "$three" 'chown zk-agent: /etc/zk-agent /etc/zk-agent/zoo.cfg'
+    on admin 'zkctl ensemble restart --set reconfigEnabled=true'
+    wipe zk4
+    steps 'Add a server' /zk5/d
+    job 'Rolling restart'
+    prints admin 'zkctl members | grep -c participant' 4
+    # shellcheck disable=SC2016 # The host's shell runs sed.
+    on "$three zk4" 'grep zk4.*participant "$(sed -n s/^dynamicConfigFile=//p /etc/zk-agent/zoo.cfg)"'
+}
+
 secrets_stay_private() {
     on admin "(cat bob.pw zk-tls/admin.pw; sed -n 3p zk-tls/ca.key) > secrets && ! grep -Ff secrets ssh-arguments"
     on admin '! ssh zk1 "journalctl; cat /etc/zk-agent/*.*" | grep -Ff secrets'
@@ -235,17 +339,20 @@ recommended_procedures() {
     HOSTS_OPTIONS+=(--volume /mnt/data --tmpfs /mnt/log)
     install_hosts
     host_copy "$top/tests/hosts/packages/jobs/interrupting-ssh.sh" admin:/srv
+    on admin 'echo StrictHostKeyChecking accept-new > ~/.ssh/config'
     log_disk_on_a_new_host
+    unusual_directories
     creation_jobs
     application_jobs
     start_writer
     for group in remote_diagnosis pasted_settings restart_jobs user_jobs certificate_jobs member_jobs \
-        per_host_procedures replacement_jobs; do
+        per_host_procedures replacement_with_the_same_name relocation_jobs replacement_jobs; do
         "$group"
         check_writer
     done
     secrets_stay_private
     on admin 'systemctl stop writer'
-    steps 'Restore an ensemble' s/zk3/zk4/g
-    has_members 'zk1 zk2 zk4' '1 2 3'
+    lost_quorum_jobs
+    reset_jobs
+    jobs_with_reconfig
 }

@@ -84,8 +84,11 @@ pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
     if args.hosts.len() < 2 {
         local.wait_until_serving(ctx)?;
-        let next = "to form an ensemble, run zkctl cluster init here first, and then on the other \
-                    hosts";
+        let next = if args.hosts.is_empty() {
+            "to form an ensemble, run zkctl cluster init here first, and then on the other hosts"
+        } else {
+            "add the other hosts with zkctl ensemble add-member or zkctl cluster join"
+        };
         print_progress(
             ctx,
             &format!("the server is serving on its own in epoch {epoch} or later; {next}"),
