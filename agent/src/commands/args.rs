@@ -465,7 +465,7 @@ fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
             Arg::Long("since") => query.since = Some(parse_moment("--since", parser)?),
             Arg::Long("before") => query.before = Some(parse_moment("--before", parser)?),
             Arg::Long("session") => {
-                query.session = Some(parser.value()?.parse_with(parse_session_id)?)
+                query.session = Some(parser.value()?.parse_with(history::parse_session_id)?)
             }
             Arg::Long("limit") | Arg::Short('n') => query.limit = parser.value()?.parse()?,
             Arg::Long("json") if *output == HistoryOutputFormat::Table => {
@@ -479,7 +479,7 @@ fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
             }
             Arg::Long("for-undelete") => *output = HistoryOutputFormat::Undelete,
             Arg::Value(path) if query.path.is_empty() => {
-                query.path = path.parse_with(parse_znode_path)?
+                query.path = path.parse_with(history::parse_znode_path)?
             }
             other => return Err(other.unexpected()),
         }
@@ -511,17 +511,6 @@ fn parse_moment(option: &str, parser: &mut Parser) -> Result<HistoryMoment, Erro
     let text = parser.value()?.string()?;
     HistoryMoment::parse(&text, clock::now().wall_ms)
         .map_err(|remedy| format!("{option} {text:?}: {remedy}").into())
-}
-
-fn parse_znode_path(text: &str) -> Result<String, String> {
-    let path = text.strip_suffix('/').filter(|path| path.len() > 1).unwrap_or(text);
-    zk_wire::path::check(path).map_err(|error| format!("{error}; a path looks like /a/b"))?;
-    Ok(path.to_owned())
-}
-
-fn parse_session_id(text: &str) -> Result<i64, &'static str> {
-    let id = u64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16);
-    id.map(|id| id as i64).map_err(|_| "expected a session ID such as 0x100000000000001")
 }
 
 /// Parses a command that modifies the data directories. These commands require an explicit
@@ -568,7 +557,7 @@ fn tool_command(tool: FileTool, parser: &mut Parser) -> Result<AgentCommand, Err
             Arg::Long("tree") => options.tree = true,
             Arg::Long("export") if tool == FileTool::Snapshot => options.export = true,
             Arg::Long("path") => {
-                options.filter.path = Some(parser.value()?.parse_with(parse_znode_path)?)
+                options.filter.path = Some(parser.value()?.parse_with(history::parse_znode_path)?)
             }
             Arg::Long("since") if tool == FileTool::Log => {
                 options.filter.since = Some(parse_moment("--since", parser)?)

@@ -326,3 +326,16 @@ fn flush_output(written: io::Result<()>, out: &mut dyn Write) -> Result<(), Tool
             .map_err(HistoryError::Disk)?),
     }
 }
+
+/// Parses the path argument, which may end with a slash.
+pub(super) fn parse_znode_path(text: &str) -> Result<String, String> {
+    let path = text.strip_suffix('/').filter(|path| path.len() > 1).unwrap_or(text);
+    zk_wire::path::check(path).map_err(|error| format!("{error}; a path looks like /a/b"))?;
+    Ok(path.to_owned())
+}
+
+/// Parses the hexadecimal value of `--session`.
+pub(super) fn parse_session_id(text: &str) -> Result<i64, &'static str> {
+    let id = u64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16);
+    id.map(|id| id as i64).map_err(|_| "expected a session ID such as 0x100000000000001")
+}
