@@ -62,14 +62,16 @@ log_disk_on_a_new_host() {
 }
 
 unusual_directories() {
-    local create='create zk4 zk5 --data-dir /home/zk --log-dir /home/zk/log'
-    on 'zk4 zk5' 'mkdir -p /home/zk/log'
+    local home create
+    on 'zk4 zk5' 'useradd zk && mkdir -p ~zk/log'
+    home=$(try zk4 'echo ~zk')
+    create="create zk4 zk5 --data-dir $home --log-dir $home/log"
     on zk4 'systemctl stop zk-agent && install -d -o zk-agent /mnt/log && echo dataLogDir=/mnt/log >> /etc/zk-agent/zoo.cfg'
     refused "$create" 'set ProtectHome=no'
     on 'zk4 zk5' 'cd /etc/systemd/system && mkdir -p zk-agent{,-backup,-verify}.service.d
         printf "[Service]\nProtectHome=no\n" | tee zk-agent{,-backup,-verify}.service.d/home.conf && systemctl daemon-reload'
     on admin "zkctl ensemble $create && rm -r zk-tls ~/.config/zkctl"
-    on zk4 'ls /home/zk/log/zk-agent/log-* && systemctl start zk-agent-backup'
+    on zk4 'ls ~zk/log/zk-agent/log-* && systemctl start zk-agent-backup'
     wipe 'zk4 zk5'
 }
 
