@@ -158,5 +158,7 @@ hosts_down() {
     local pid
     pid=$(cat "$HOSTS_DIR/pid")
     kill "$pid" 2> /dev/null
-    wait_for sh -c "! kill -0 $pid"
+    wait_for sh -c "! kill -0 $pid" || return 1
+    # dockerd leaves this mount behind if a container has used the host network, as in hosts_add.
+    if mountpoint -q "$HOSTS_DIR/exec/netns/default"; then umount "$HOSTS_DIR/exec/netns/default"; fi
 }
