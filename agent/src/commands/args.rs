@@ -222,7 +222,12 @@ pub enum AgentCommand {
     /// Run a tool that accepts the path of any data file or directory.
     Tool(FileTool, ToolArguments),
     /// Run a job on the directories that the given configuration file specifies.
-    Offline(Option<PathBuf>, DataDirCommand),
+    Offline {
+        config: Option<PathBuf>,
+        /// The settings from `-D`.
+        overrides: Vec<(String, String)>,
+        job: DataDirCommand,
+    },
     History(history::HistoryOptions),
     Help,
     Version,
@@ -444,7 +449,8 @@ fn backup_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
     if keep.is_some() && before.is_some() {
         return Err("--keep does not apply to backups made with --before; omit --keep".into());
     }
-    Ok(AgentCommand::Offline(config, DataDirCommand::Backup { to, keep, before }))
+    let job = DataDirCommand::Backup { to, keep, before };
+    Ok(AgentCommand::Offline { config, overrides: Vec::new(), job })
 }
 
 fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
@@ -459,7 +465,7 @@ fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
             Arg::Long("since") => query.since = Some(parse_moment("--since", parser)?),
             Arg::Long("before") => query.before = Some(parse_moment("--before", parser)?),
             Arg::Long("session") => {
-                query.session = Some(parser.value()?.parse_with(parse_session_id)?)
+                query.session = Some(parser.value()?.parse_with(history::parse_session_id)?)
             }
             Arg::Long("limit") | Arg::Short('n') => query.limit = parser.value()?.parse()?,
             Arg::Long("json") if *output == HistoryOutputFormat::Table => {
@@ -473,7 +479,7 @@ fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
             }
             Arg::Long("for-undelete") => *output = HistoryOutputFormat::Undelete,
             Arg::Value(path) if query.path.is_empty() => {
-                query.path = path.parse_with(parse_znode_path)?
+                query.path = path.parse_with(history::parse_znode_path)?
             }
             other => return Err(other.unexpected()),
         }
@@ -507,17 +513,6 @@ fn parse_moment(option: &str, parser: &mut Parser) -> Result<HistoryMoment, Erro
         .map_err(|remedy| format!("{option} {text:?}: {remedy}").into())
 }
 
-fn parse_znode_path(text: &str) -> Result<String, String> {
-    let path = text.strip_suffix('/').filter(|path| path.len() > 1).unwrap_or(text);
-    zk_wire::path::check(path).map_err(|error| format!("{error}; a path looks like /a/b"))?;
-    Ok(path.to_owned())
-}
-
-fn parse_session_id(text: &str) -> Result<i64, &'static str> {
-    let id = u64::from_str_radix(text.strip_prefix("0x").unwrap_or(text), 16);
-    id.map(|id| id as i64).map_err(|_| "expected a session ID such as 0x100000000000001")
-}
-
 /// Parses a command that modifies the data directories. These commands require an explicit
 /// `--config`.
 fn job_command(
@@ -526,8 +521,11 @@ fn job_command(
     parser: &mut Parser,
 ) -> Result<AgentCommand, Error> {
     let mut config = None;
+    let mut overrides = Vec::new();
     while let Some(argument) = parser.next()? {
         match (argument, &mut job) {
+            // `zkctl cluster` passes its `--data-dir` this way if the file has no `dataDir`.
+            (Arg::Short('D'), _) => overrides.push(parse_override(parser)?),
             (Arg::Long("config"), _) => config = Some(parser.value()?.into()),
             (
                 Arg::Long("from"),
@@ -546,7 +544,8 @@ fn job_command(
             (other, _) => return Err(other.unexpected()),
         }
     }
-    Ok(AgentCommand::Offline(Some(config.ok_or(format!("{name} needs --config FILE"))?), job))
+    let config = config.ok_or(format!("{name} needs --config FILE"))?;
+    Ok(AgentCommand::Offline { config: Some(config), overrides, job })
 }
 
 fn tool_command(tool: FileTool, parser: &mut Parser) -> Result<AgentCommand, Error> {
@@ -558,7 +557,7 @@ fn tool_command(tool: FileTool, parser: &mut Parser) -> Result<AgentCommand, Err
             Arg::Long("tree") => options.tree = true,
             Arg::Long("export") if tool == FileTool::Snapshot => options.export = true,
             Arg::Long("path") => {
-                options.filter.path = Some(parser.value()?.parse_with(parse_znode_path)?)
+                options.filter.path = Some(parser.value()?.parse_with(history::parse_znode_path)?)
             }
             Arg::Long("since") if tool == FileTool::Log => {
                 options.filter.since = Some(parse_moment("--since", parser)?)
@@ -647,10 +646,11 @@ mod tests {
             |overrides| AgentCommand::CheckConfig { file: "a".into(), scope: None, overrides };
         assert_eq!(parsed("check-config a"), Ok(check(vec![])));
         assert_eq!(parsed("check-config a -Db=c"), Ok(check(vec![("b".into(), "c".into())])));
-        let backup = AgentCommand::Offline(
-            None,
-            DataDirCommand::Backup { to: "/b".into(), keep: Some(3), before: None },
-        );
+        let backup = AgentCommand::Offline {
+            config: None,
+            overrides: Vec::new(),
+            job: DataDirCommand::Backup { to: "/b".into(), keep: Some(3), before: None },
+        };
         assert_eq!(parsed("backup --keep 3 --to /b"), Ok(backup));
         let rest =
             ToolArguments { json: true, path: Some("dir".into()), ..ToolArguments::default() };
