@@ -59,12 +59,20 @@ pub(super) struct WriteWindow {
     /// The cost of the unanswered bulk writes, including writes of clients that have disconnected.
     used: usize,
     base_latency_ms: usize,
+    /// The latency in the most recent unloaded round.
+    unloaded_latency_ms: usize,
     round: Option<WindowRound>,
 }
 
 impl WriteWindow {
     pub fn new() -> WriteWindow {
-        WriteWindow { size: SIZE_MIN, used: 0, base_latency_ms: usize::MAX, round: None }
+        WriteWindow {
+            size: SIZE_MIN,
+            used: 0,
+            base_latency_ms: usize::MAX,
+            unloaded_latency_ms: usize::MAX,
+            round: None,
+        }
     }
 
     #[inline]
@@ -111,9 +119,11 @@ impl WriteWindow {
         // If the disks or links become slower, the window shrinks until a round is unloaded. Even
         // the smallest window admits one write of any size, so a large write is not a queue.
         let load = self.used + round.applied_cost.min(round.applied * SIZE_MIN);
-        if load <= UNLOADED_COST_MAX || latency_ms < self.base_latency_ms {
-            self.base_latency_ms = latency_ms;
+        if load <= UNLOADED_COST_MAX {
+            // Raising the base takes two such rounds, because one slow sync is common.
+            self.base_latency_ms = std::mem::replace(&mut self.unloaded_latency_ms, latency_ms);
         }
+        self.base_latency_ms = self.base_latency_ms.min(latency_ms);
 
         let target_ms = TARGET_MS_MIN.max(TARGET_FACTOR * self.base_latency_ms);
         let used = round.used_max.min(self.size);
@@ -121,7 +131,7 @@ impl WriteWindow {
         // A minimum step keeps the window moving when the base latency has risen to the target.
         let step = used / 16;
         if latency_ms < target_ms {
-            self.size = self.size.max(ideal.clamp(used + step, TARGET_FACTOR * used));
+            self.size = self.size.max(ideal.clamp(used + step, 2 * used));
         } else {
             self.size -= step.max((used - ideal) / 2);
         }
@@ -210,7 +220,8 @@ mod tests {
             for _ in 0..3 {
                 let delay_ms = [1, 4, 12, 60][rng.below(4) as usize];
                 longest_delay_ms = longest_delay_ms.max(delay_ms);
-                ensemble.run(3000, delay_ms);
+                // Relearning the base latency and growing again takes a few dozen rounds.
+                ensemble.run(8000, delay_ms);
                 let latencies_ms = ensemble.run(1000, delay_ms);
                 let busy_percent = latencies_ms.len() as i64 * service_us / 10_000;
                 assert!(busy_percent >= 90, "seed {seed}: the bottleneck is {busy_percent}% busy");
