@@ -24,6 +24,9 @@ fn one_host_brings_its_data_and_all_start_over() {
         assert_eq!(hosts.znodes(n), "precious");
         has(hosts.job(n, &format!("init @1 @2 @3 --id {n} --set-aside"), 0), "nothing was changed");
     }
+    let mistyped =
+        "zkctl cluster reset --yes --conf typo --data-dir data --start false --stop false";
+    has(hosts.ends(1, mistyped, 1), "holds the data of server 1");
     hosts.job(1, "reset", 9);
     (1..=3).for_each(|n| drop(hosts.job(n, "reset --yes", 0)));
     hosts.init();
@@ -254,7 +257,8 @@ fn health_points_out_old_members_that_serve_beside_a_recovered_ensemble() {
     hosts.ends(1, "zkctl create /kept", 0);
     (2..=3).for_each(|n| hosts.stop(n));
     hosts.until(1, "zkctl health", 12);
-    hosts.job(1, "recover @1 @4 @5 --id 1 --yes", 0);
+    has(hosts.job(1, "recover @1 --id 1", 9), "until you run cluster reset");
+    has(hosts.job(1, "recover @1 @4 @5 --id 1 --yes", 0), "until you run cluster init");
     hosts.stop(1);
     (2..=3).for_each(|n| hosts.start(n));
     hosts.until(2, "zkctl health", 0);

@@ -180,6 +180,19 @@ impl ServerChange {
 
     /// Checks that the change can be completed, without modifying the server.
     pub fn check(&self, local: &LocalServerConfig<'_>) -> Result<()> {
+        // With a mistyped `--conf`, the default data directory may belong to a running member.
+        if self.data != DataDirAction::Keep
+            && !local.args.conf.exists()
+            && let Some(id) = zoo_cfg::stored_id(&local.data_dir)
+        {
+            let message = format!(
+                "{} does not exist, but {} holds the data of server {id}; specify that server's \
+                 configuration file with --conf, or recreate the file if it is lost",
+                local.args.conf.display(),
+                local.data_dir.display()
+            );
+            return Err(CommandFailure::new(exit::FAILED, message));
+        }
         if let (DataDirAction::Keep, Some(id), Some(other)) =
             (&self.data, self.id, zoo_cfg::stored_id(&local.data_dir))
             && id != other

@@ -69,11 +69,13 @@ pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
         date(time_ms)
     ));
     if local.membership.is_some() || new.is_some() {
-        print_notice(
-            "unreachable old members must stay shut down until you run cluster init on them, \
+        // After a recovery with one host, `cluster init` could restart the old quorum.
+        let command = if args.hosts.len() == 1 { "reset" } else { "init" };
+        print_notice(&format!(
+            "unreachable old members must stay shut down until you run cluster {command} on them, \
              because a quorum of them would serve the old data. Old ZooKeeper servers must never \
-             be restarted",
-        );
+             be restarted"
+        ));
     }
     if !args.yes && !args.local.dry_run {
         confirm(false)?;
