@@ -251,7 +251,7 @@ set_up_contexts() {
     on zk1 'zkctl --context all top hosts 2>&1 | grep -e "use --admin /run/zk-agent/admin.sock"'
 
     # The remaining procedures begin with empty standalone servers.
-    steps 'Reset an ensemble' '/cluster init/d'
+    steps 'Reset an ensemble' '/cluster reset/!d'
     # A reset restricts the TLS port to loopback, where the reader's context cannot reach it.
     on zk1 'sed -i /^secureClientPortAddress/d /etc/zk-agent/zoo.cfg && systemctl restart zk-agent'
     stays_secured zk1
@@ -371,7 +371,8 @@ lost_quorum_procedures() {
 
 reset_procedure() {
     on 'zk4 zk5' 'systemctl stop zk-agent'
-    job 'Reset an ensemble'
+    steps 'Reset an ensemble' '/acl set/d'
+    verify 'Reset an ensemble'
     holds "$three" '1 2 3' ''
 }
 

@@ -296,7 +296,6 @@ lost_quorum_jobs() {
     on zk1 'systemctl start zk-agent'
     wipe 'zk4 zk5'
     job 'Recover from a lost quorum'
-    on admin 'zkctl ensemble revoke zk2 zk3'
     has_members 'zk1 zk4 zk5' '1 2 3'
     on zk5 'grep -x standaloneEnabled=false /etc/zk-agent/zoo.cfg'
 
@@ -310,14 +309,17 @@ lost_quorum_jobs() {
 }
 
 reset_jobs() {
+    local path
     on 'zk4 zk5' 'systemctl stop zk-agent'
     on admin 'zkctl context set default --servers zk1:2281,zk2:2281,zk3:2281'
     steps 'Restore an ensemble'
     has_members "$three" '1 2 3'
-    job 'Reset an ensemble'
-    on admin 'zkctl acl set -R / world:anyone:r'
+    steps 'Reset an ensemble' s/NAME/default/
+    verify 'Reset an ensemble'
     job 'Add an application'
-    prints admin 'zkctl --cert zk-tls/orders.pem create /top; echo $?' "$ACCESS_DENIED"
+    for path in /top /zookeeper/top /zookeeper/quota/top; do
+        prints admin "zkctl --cert zk-tls/orders.pem create $path; echo \$?" "$ACCESS_DENIED"
+    done
 }
 
 jobs_with_reconfig() {
