@@ -91,7 +91,12 @@ impl RunningServer {
         } else {
             is_full || table.has_waiting_writers()
         };
-        is_behind && !batch.has_hung_up && !table.is_input_memory_low()
+        is_behind && self.may_pause(batch)
+    }
+
+    /// Returns whether a client can wait without risking its requests or anyone's connection.
+    fn may_pause(&self, batch: &ReadBatch) -> bool {
+        !batch.has_hung_up && !self.clients.table.is_input_memory_low()
     }
 
     /// Returns the cost of a request, or `None` if it has to wait for a later visit.
@@ -110,7 +115,7 @@ impl RunningServer {
 
         let replica = &self.core.replica;
         if !is_write(op) {
-            if replica.would_queue_large_read(ConnId(slot), frame) && !batch.has_hung_up {
+            if replica.would_queue_large_read(ConnId(slot), frame) && self.may_pause(batch) {
                 self.clients.table.wait_for_reply(slot);
                 return None;
             }

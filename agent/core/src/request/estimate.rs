@@ -31,6 +31,8 @@ pub struct ReplySizeEstimator<'a> {
     pub write_bytes: usize,
     /// Whether the connection is a Keeper connection.
     pub is_keeper: bool,
+    /// An estimate may stop once it exceeds this size.
+    pub bytes_max: usize,
 }
 
 impl ReplySizeEstimator<'_> {
@@ -89,6 +91,9 @@ impl ReplySizeEstimator<'_> {
         let current = ReplySizeEstimator { write_bytes: 0, ..*self };
         let mut visits_left = VISITED_CHILDREN_MAX;
         for read in reads {
+            if bytes > self.bytes_max {
+                break;
+            }
             let path = read.target.path.as_deref();
             bytes += KEEPER_RESULT_BYTES;
             if read.inspects_children() {
@@ -96,6 +101,9 @@ impl ReplySizeEstimator<'_> {
                 for child in self.tree.children(parent).take(visits_left) {
                     visits_left -= 1;
                     bytes += child_bytes(self.tree, &read, child);
+                    if bytes > self.bytes_max {
+                        return bytes;
+                    }
                 }
             } else if read.op != Op::EXISTS {
                 bytes += current.znode_reply_bytes(read.op, path);

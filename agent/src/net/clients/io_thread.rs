@@ -279,6 +279,8 @@ impl IoThread {
                     }
                 }
                 IoThreadCommand::Drop(seat) => {
+                    // A client that has only closed its own side can still read a postponed reply.
+                    self.send(seat, &[]);
                     self.remove(seat);
                 }
                 IoThreadCommand::CatchUp => self.catch_up = Some(ThreadCatchUpStage::Polling),
@@ -333,11 +335,12 @@ impl IoThread {
         }
     }
 
-    /// Sends at least one postponed output, and more if the round's limit allows it.
+    /// Sends postponed outputs. They have their own limit, so other outputs cannot starve them.
     fn flush_large_outputs(&mut self) {
+        let released_max = self.released + SENT_PER_ROUND_BYTES_MAX;
         while let Some(seat) = self.unflushed.pop_front() {
             self.send(seat, &[]);
-            if self.released >= SENT_PER_ROUND_BYTES_MAX && !self.has_ended {
+            if self.released >= released_max && !self.has_ended {
                 break;
             }
         }

@@ -66,10 +66,7 @@ impl ClientTable {
 
     /// Pauses a client until it gets more output.
     pub fn wait_for_reply(&mut self, slot: u32) {
-        if let Some(conn) = self.get_mut(slot) {
-            conn.pause.insert(ReadPauseReason::EarlierReply);
-            self.monitor_liveness(slot);
-        }
+        self.pause_before_request(slot, ReadPauseReason::EarlierReply);
     }
 
     /// Ends the pause of [`ClientTable::wait_for_reply`].
@@ -86,11 +83,16 @@ impl ClientTable {
     /// Pauses a client until [`ClientTable::pop_writer`] returns it. `cost` is the expected cost of
     /// the writes that it has sent.
     pub fn wait_for_window(&mut self, slot: u32, cost: usize, now_ms: i64) {
+        let Some(generation) = self.get(slot).map(|conn| conn.generation) else { return };
+        self.writers.queue.push((now_ms, (slot, generation)), cost);
+        self.pause_before_request(slot, ReadPauseReason::WriteWindow);
+    }
+
+    fn pause_before_request(&mut self, slot: u32, reason: ReadPauseReason) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
-        conn.pause.insert(ReadPauseReason::WriteWindow);
+        conn.pause.insert(reason);
         // The request has been received, so it must not keep other large requests out.
         self.large_bytes -= std::mem::take(&mut conn.large_bytes);
-        self.writers.queue.push((now_ms, (slot, conn.generation)), cost);
         self.monitor_liveness(slot);
     }
 

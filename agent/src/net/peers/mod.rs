@@ -60,6 +60,9 @@ const BUFFER_BYTES: usize = 64 << 10;
 const LOGGED_LINES_MAX: usize = 64;
 /// The number of reads allowed in one turn for each ready connection.
 const READS_PER_TURN: usize = 2;
+/// The number that applies after a turn has left input unread, so that a learner with busy clients
+/// does not fall behind.
+const READS_PER_TURN_BEHIND: usize = 8;
 
 /// An event for the core.
 #[derive(Debug, PartialEq, Eq)]
@@ -100,6 +103,8 @@ pub struct PeerConnections {
     drained: Vec<PeerId>,
     buffer: Vec<u8>,
     reads_left: usize,
+    /// Whether the last turn left input unread.
+    is_behind: bool,
     /// The earliest deadline of any connection or listener, in monotonic time.
     due_ms: i64,
     /// The addresses whose last dial failed, and why.
@@ -169,6 +174,7 @@ impl PeerConnections {
             drained: Vec::new(),
             buffer: vec![0; BUFFER_BYTES],
             reads_left: 0,
+            is_behind: false,
             due_ms: i64::MAX,
             unreachable: UnreachablePeers::default(),
             reachability: ReachabilityChecks::new(wake),
@@ -332,7 +338,9 @@ impl PeerConnections {
         if now_ms >= self.due_ms {
             self.expire(now_ms);
         }
-        self.reads_left = self.ready.len() * READS_PER_TURN;
+        let reads = if self.is_behind { READS_PER_TURN_BEHIND } else { READS_PER_TURN };
+        self.reads_left = self.ready.len() * reads;
+        self.is_behind = false;
     }
 
     fn accept(&mut self, index: usize, now_ms: i64) {
@@ -446,6 +454,7 @@ impl PeerConnections {
                 return Some(PeerEvent::Bytes(peer, &self.buffer[..count]));
             }
         }
+        self.is_behind = !self.ready.is_empty();
         None
     }
 

@@ -48,6 +48,7 @@ fn is_large_read(pipeline: &CommitPipeline, conn: &ClientConn, frame: &[u8]) -> 
         session: conn.session,
         write_bytes: 0,
         is_keeper: conn.is_keeper,
+        bytes_max: QUEUED_REPLY_BYTES_MAX,
     };
     estimator.reply_bytes(header.op, body) > QUEUED_REPLY_BYTES_MAX
 }

@@ -112,6 +112,7 @@ pub(super) fn estimate_reply_bytes(
         session: conn.session,
         write_bytes,
         is_keeper: conn.is_keeper,
+        bytes_max: usize::MAX,
     };
     estimate.reply_bytes(frame.header.op, frame.body.clone())
 }
