@@ -26,7 +26,7 @@ fn one_host_brings_its_data_and_all_start_over() {
     }
     let mistyped =
         "zkctl cluster reset --yes --conf typo --data-dir data --start false --stop false";
-    has(hosts.ends(1, mistyped, 1), "holds the data of server 1");
+    has(hosts.ends(1, mistyped, 1), "holds a server's data");
     hosts.job(1, "reset", 9);
     (1..=3).for_each(|n| drop(hosts.job(n, "reset --yes", 0)));
     hosts.init();

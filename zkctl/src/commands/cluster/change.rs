@@ -180,13 +180,13 @@ impl ServerChange {
 
     /// Checks that the change can be completed, without modifying the server.
     pub fn check(&self, local: &LocalServerConfig<'_>) -> Result<()> {
-        // With a mistyped `--conf`, the default data directory may belong to a running member.
+        // With a mistyped `--conf`, the default data directory may belong to a running server.
         if self.data != DataDirAction::Keep
             && !local.args.conf.exists()
-            && let Some(id) = zoo_cfg::stored_id(&local.data_dir)
+            && local.data_dir.read_dir().is_ok_and(|mut entries| entries.next().is_some())
         {
             let message = format!(
-                "{} does not exist, but {} holds the data of server {id}; specify that server's \
+                "{} does not exist, but {} holds a server's data; specify that server's \
                  configuration file with --conf, or recreate the file if it is lost",
                 local.args.conf.display(),
                 local.data_dir.display()
