@@ -30,6 +30,8 @@ suites cloud --suites cloud
 suites jobs --suites 'jobs tls kafka' --job-rounds 3
 # Each of the two runs draws only its own panel, so draw the chart again from both results.
 tests/bench/run.sh --report "$target"/bench/{cloud,jobs}.txt > /dev/null || failed+=(chart)
+suites neighbors --suites neighbors --job-rounds 3
+part clickhouse tests/bench/clickhouse/run.py
 suites full-load --rounds 3 --configs 'ours zk39 nullsync' \
     --rows 'get 100 1|get 1 100|get 100 10|set 100 10|multi 10 10|create 100 10'
 suites resources --suites 'disk memory sessions library'
