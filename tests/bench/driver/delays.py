@@ -33,7 +33,9 @@ NAMESPACE_FLAGS = {"mnt": 0x20000, "net": 0x40000000}
 class DelayedDevices:
     """Keeps the driver in new network and mount namespaces until the stack is closed."""
 
-    def __init__(self, stack: contextlib.ExitStack, round_trip_us: int = ROUND_TRIP_US, write_us: int = WRITE_US) -> None:
+    def __init__(
+        self, stack: contextlib.ExitStack, round_trip_us: int = ROUND_TRIP_US, write_us: int = WRITE_US
+    ) -> None:
         self._write_us = write_us
         self.processes: list[subprocess.Popen[bytes]] = []
         self._stack = stack

@@ -131,7 +131,11 @@ def new_home(stack: contextlib.ExitStack) -> Path:
 
 
 def start(
-    stack: contextlib.ExitStack, config: Config, certificates: Path | None = None, devices: DelayedDevices | None = None, setting: str = ""
+    stack: contextlib.ExitStack,
+    config: Config,
+    certificates: Path | None = None,
+    devices: DelayedDevices | None = None,
+    setting: str = "",
 ) -> Servers:
     kind = Etcd if config.server == "etcd" else Servers
     servers = kind(config, new_home(stack), certificates, devices.take_ports if devices else zk.free_ports)

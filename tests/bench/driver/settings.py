@@ -171,7 +171,12 @@ def parse() -> Settings:
     add("--seconds", type=parse_seconds, default=2, help="seconds of each row, except in cloud")
     add("--cloud-seconds", type=parse_seconds, default=1, help="the same for cloud")
     add("--systems", type=parse_systems, default=SYSTEMS, help="servers of the suites with ensembles")
-    add("--workloads", type=partial(parse_names, ALL_WORKLOADS), default="", help="workloads of cloud, jobs and tls, as in 'single|500 KB'")
+    add(
+        "--workloads",
+        type=partial(parse_names, ALL_WORKLOADS),
+        default="",
+        help="workloads of cloud, jobs and tls, as in 'single|500 KB'",
+    )
     add("--floods", type=partial(parse_names, FLOODS), default="", help="floods of neighbors, as in 'small|multis'")
     add("--setups", type=partial(parse_names, SETUPS), default="cloud", help=f"some of '{'|'.join(SETUPS)}'")
     add("--previous", type=Path, metavar="BINARY", help="a second zk-agent to measure in the same run")
@@ -185,7 +190,12 @@ def parse() -> Settings:
     add("--check", action="store_true", help="only check the options")
     settings = Settings(**vars(parser.parse_args()))
     given = {word.partition("=")[0] for word in sys.argv}
-    for option, suites in (("--systems", "cloud jobs tls kafka neighbors burst slowdisk"), ("--workloads", "cloud jobs tls"), ("--floods", "neighbors"), ("--setups", "neighbors")):
+    for option, suites in (
+        ("--systems", "cloud jobs tls kafka neighbors burst slowdisk"),
+        ("--workloads", "cloud jobs tls"),
+        ("--floods", "neighbors"),
+        ("--setups", "neighbors"),
+    ):
         if option in given and set(settings.suites).isdisjoint(suites.split()):
             parser.error(f"{option} has no effect; add some of '{suites}' to --suites")
     unused = {"--rounds", "--configs", "--rows"} & given
