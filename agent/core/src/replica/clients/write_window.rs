@@ -14,10 +14,9 @@ use crate::conn::ClientConn;
 use crate::pending::UnappliedWrite;
 use crate::request::cost::write_cost;
 
-/// A write is a bulk write if it costs more than this, which is about 15 KiB of data.
+/// The work that a connection may have in progress without using the window. It corresponds to
+/// about 14 small writes, or 15 KiB of data.
 const INTERACTIVE_COST_MAX: usize = 64 << 10;
-/// A write is also a bulk write if its connection has this many unanswered requests.
-const PIPELINED_MIN: usize = 4;
 /// The smallest window, which fits about 50 small writes.
 const SIZE_MIN: usize = 256 << 10;
 /// A round with at most this much work measures the base latency. It leaves space for several
@@ -35,8 +34,8 @@ const SHARE_DIVISOR: usize = 12;
 #[inline]
 pub(super) fn bulk_cost(conn: &ClientConn, op: Op, bytes: usize) -> u32 {
     let cost = write_cost(op, bytes);
-    let is_bulk =
-        cost > INTERACTIVE_COST_MAX || conn.waiting.len() + conn.throttled >= PIPELINED_MIN;
+    // Assume that the connection's unanswered requests are similar.
+    let is_bulk = (conn.waiting.len() + conn.throttled + 1) * cost > INTERACTIVE_COST_MAX;
     if is_bulk && op != Op::CLOSE_SESSION { u32::try_from(cost).unwrap_or(u32::MAX) } else { 0 }
 }
 

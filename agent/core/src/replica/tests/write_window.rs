@@ -3,7 +3,7 @@
 use zk_wire::Op;
 use zk_wire::request::encode_set_data;
 
-use super::testbed::TestEnsemble;
+use super::testbed::{CONN, TestEnsemble};
 use crate::members::Sid;
 
 const FOLLOWER: Sid = 1;
@@ -46,4 +46,18 @@ fn a_full_window_opens_when_the_leader_is_lost() {
     bed.crash(LEADER);
     bed.advance_time(100);
     assert!(!bed.replica(FOLLOWER).is_write_window_full());
+}
+
+/// Goal: a quiet client whose writes pile up behind a flood does not have to wait for the window.
+#[test]
+fn ten_small_writes_in_progress_are_not_bulk_writes() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.create(FOLLOWER, "/a");
+    bed.slow.extend([1, 2, 3]);
+    for is_bulk in [false, true] {
+        for _ in 0..10 {
+            bed.request(FOLLOWER, Op::SET_DATA, |out| encode_set_data(out, "/a", None, -1));
+        }
+        assert_eq!(bed.replica(FOLLOWER).is_bulk_write(CONN, Op::SET_DATA, 100), is_bulk);
+    }
 }
