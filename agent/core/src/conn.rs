@@ -8,7 +8,9 @@ use zk_wire::{Code, Id, Op, Zxid, keeper};
 
 use crate::ids::ClientHandle;
 use crate::pending::UnappliedWrite;
+use crate::request::estimate::ReplySizeEstimator;
 use crate::time::Now;
+use crate::tree::DataTree;
 
 /// The server stops reading from a connection that has more than this many waiting requests.
 pub const WAITING_MAX: usize = 4096;
@@ -288,6 +290,18 @@ impl ClientConn {
     pub fn park(&mut self, frame: &[u8], reply_bytes: usize) {
         self.waiting_bytes += frame.len() + reply_bytes;
         self.waiting.push_back(QueuedRequest::Frame(frame.into(), reply_bytes));
+    }
+
+    /// Returns an estimator for this connection's reads, which assumes that `tree` does not change.
+    #[inline]
+    pub fn reply_estimator<'a>(&self, tree: &'a DataTree) -> ReplySizeEstimator<'a> {
+        ReplySizeEstimator {
+            tree,
+            session: self.session,
+            write_bytes: 0,
+            is_keeper: self.is_keeper,
+            bytes_max: usize::MAX,
+        }
     }
 
     /// Records the size of a write that is about to be queued.

@@ -43,12 +43,7 @@ fn is_large_read(pipeline: &CommitPipeline, conn: &ClientConn, frame: &[u8]) -> 
     if !ReplySizeEstimator::has_variable_size(header.op) {
         return header.op == Op::GET_ALL_CHILDREN_NUMBER;
     }
-    let estimator = ReplySizeEstimator {
-        tree: pipeline.tree(),
-        session: conn.session,
-        write_bytes: 0,
-        is_keeper: conn.is_keeper,
-        bytes_max: QUEUED_REPLY_BYTES_MAX,
-    };
+    let mut estimator = conn.reply_estimator(pipeline.tree());
+    estimator.bytes_max = QUEUED_REPLY_BYTES_MAX;
     estimator.reply_bytes(header.op, body) > QUEUED_REPLY_BYTES_MAX
 }

@@ -106,15 +106,9 @@ pub(super) fn estimate_reply_bytes(
     if !ReplySizeEstimator::has_variable_size(frame.header.op) {
         return 0;
     }
-    let write_bytes = conn.write_bytes.max(pipeline.pending().largest_bytes());
-    let estimate = ReplySizeEstimator {
-        tree: pipeline.tree(),
-        session: conn.session,
-        write_bytes,
-        is_keeper: conn.is_keeper,
-        bytes_max: usize::MAX,
-    };
-    estimate.reply_bytes(frame.header.op, frame.body.clone())
+    let mut estimator = conn.reply_estimator(pipeline.tree());
+    estimator.write_bytes = conn.write_bytes.max(pipeline.pending().largest_bytes());
+    estimator.reply_bytes(frame.header.op, frame.body.clone())
 }
 
 /// A request frame with its header decoded.
