@@ -192,6 +192,17 @@ fn many_bytes_leave_in_parts_and_are_drained_once() {
 }
 
 #[test]
+fn a_turn_reads_more_after_input_was_left_unread() {
+    let (mut local, mut remote, peer, _) = pair();
+    remote.peers.buffer.truncate(10);
+    local.peers.send(peer, &[0; 1000]);
+    until(&mut local, &mut remote, |_, remote| !remote.bytes.is_empty());
+    assert_eq!(remote.bytes.len(), 10 * READS_PER_TURN);
+    remote.turn();
+    assert_eq!(remote.bytes.len(), 10 * (READS_PER_TURN + READS_PER_TURN_BEHIND));
+}
+
+#[test]
 fn while_held_nobody_is_read_and_nothing_is_lost() {
     let (mut local, mut remote, peer, accepted) = pair();
     remote.is_paused = true;
