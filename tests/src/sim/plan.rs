@@ -336,8 +336,11 @@ impl SimPlan {
 
     fn with_keeper(self, seed: u64) -> SimPlan {
         let mut rng = Rng::new(seed ^ 0xc11d);
-        let is_mixed = rng.one_in(3);
-        let without_keeper = (0..self.servers()).filter(|_| is_mixed && rng.one_in(3)).collect();
+        let without_keeper = if rng.one_in(3) {
+            (0..self.servers()).filter(|_| rng.one_in(3)).collect()
+        } else {
+            Vec::new()
+        };
         SimPlan { keeper_features: true, without_keeper, ..self }
     }
 

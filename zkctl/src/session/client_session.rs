@@ -261,7 +261,10 @@ impl ClientSession {
 
     /// Returns the options for a session that sees the real root, or `None` if this session does.
     pub fn options_without_chroot(&self) -> Option<ConnectOptions> {
-        let (servers, _) = self.servers().split_once('/').filter(|_| !self.chroot().is_empty())?;
+        if self.chroot().is_empty() {
+            return None;
+        }
+        let (servers, _) = self.servers().split_once('/')?;
         let auth = self.identities.borrow().clone();
         Some(ConnectOptions { servers: servers.to_owned(), auth, ..self.target.clone() })
     }

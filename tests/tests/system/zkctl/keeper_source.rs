@@ -1,7 +1,7 @@
 //! Copying from ClickHouse Keeper.
 //!
 //! Goal: `export`, `cp` and `mv` warn once if their source is Keeper, and still do their work.
-//! Method: an ordinary server stands in for Keeper by having the znode `/keeper/api_version`.
+//! Method: create `/keeper/api_version` on an ordinary server, so that it looks like Keeper.
 
 use zk_tests::server::{ServerKind, TestServer};
 
