@@ -105,6 +105,9 @@ tls: {secret: zk-tls, plain: false}|
 {tls: {secret: zk-tls, plain: false}, networkPolicy: {enabled: false}}|port 2181 stays open
 terminationGracePeriod: 30|raise terminationGracePeriod
 handOver: 2m|raise terminationGracePeriod
+handOver: 1000000|raise terminationGracePeriod
+image: {tag: 1.10}|read as the number 1.1;
+image: {tag: "1.10"}|
 maxUnavailable: 2|give 1 at most
 {maxUnavailable: 50%, replicas: 5}|give 2 at most
 metrics: {serviceMonitor: true}|metrics.enabled

@@ -48,10 +48,10 @@ class ChartTests(unittest.TestCase):
         self.root = self.chart
         shutil.copytree(CHART, self.chart)
 
-    def render(self, values: str = "replicas=3") -> Objects:
+    def render(self, values: str = "replicas=3", values_file: str = "{}") -> Objects:
         """Returns the objects by kind and name."""
-        command = [os.environ["HELM"], "template", "zk", str(self.root), "--set", values]
-        result = subprocess.run(command, capture_output=True, text=True)
+        command = [os.environ["HELM"], "template", "zk", str(self.root), "--set", values, "--values", "-"]
+        result = subprocess.run(command, input=values_file, capture_output=True, text=True)
         if result.returncode:
             raise RenderError(result.stderr)
         objects: Objects = {}
@@ -183,6 +183,23 @@ class ChartTests(unittest.TestCase):
             self.render(f"data.size={size}")
         for key, value in {"data.size": "20Gi", "data.storageClass": "fast", "log.enabled": "true"}.items():
             self.assertRaisesRegex(RenderError, f"keep {key}=", self.render, f"data.size=1536Mi,{key}={value}")
+
+    def test_unquoted_numbers_keep_their_digits(self) -> None:
+        values = """
+            image: {tag: 20270101}
+            tls: {secret: 20270102}
+            data: {size: 8000000000, storageClass: 20270103}
+            backup: {schedule: "@daily", claim: c, keep: 1000000}
+            handOver: 2000000
+            terminationGracePeriod: 3000000
+        """
+        objects = self.render(values_file=values)
+        manifests = json.dumps(objects)
+        self.assertNotRegex(manifests, r"\de\+\d")
+        for text in (':20270101"', '"20270102"', '"20270103"', '"1000000"', '"2000000"'):
+            self.assertIn(text, manifests)
+        self.pretend_installed(objects)
+        self.render(values_file=values)
 
     def test_list_is_replaced_only_if_changed_and_after_a_trial(self) -> None:
         self.pretend_installed(self.render())

@@ -20,6 +20,10 @@ labels: {{ merge (include "zk-agent.jobLabels" . | fromYaml) (.Values.jobPodLabe
 annotations: {{ toJson . }}
 {{- end }}
 {{- end }}
+{{- /* A value as text. Helm reads every number in a values file as a float, and would print 1000000 as 1e+06. */ -}}
+{{- define "zk-agent.text" -}}
+{{- if kindIs "float64" . }}{{ toJson . }}{{ else }}{{ . }}{{ end -}}
+{{- end }}
 {{- /* The running StatefulSet, as YAML. */ -}}
 {{- define "zk-agent.statefulSet" -}}
 {{- toYaml (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "zk-agent.name" .)) -}}
@@ -57,8 +61,7 @@ annotations: {{ toJson . }}
 {{- define "zk-agent.extra" -}}
 {{- $lines := list -}}
 {{- range $key, $value := .Values.config -}}
-{{- $text := printf "%v" $value -}}
-{{- if kindIs "float64" $value -}}{{- $text = toJson $value -}}{{- end -}}
+{{- $text := include "zk-agent.text" $value -}}
 {{- /* White space separates the lines, so within a value it is escaped as in a properties file. */ -}}
 {{- $text = trim $text | replace " " "\\u0020" | replace "\t" "\\t" | replace "\r" "\\r" | replace "\n" "\\n" -}}
 {{- if not (kindIs "invalid" $value) -}}{{- $lines = append $lines (printf "%s=%s" $key $text) -}}{{- end -}}

@@ -17,7 +17,7 @@ securityContext: {{ include "zk-agent.replaced" (list $context .Values.podSecuri
 {{- define "zk-agent.container" -}}
 {{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
 name: zk-agent
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion | include "zk-agent.text" }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext: {{ include "zk-agent.replaced" (list $context .Values.securityContext) }}
 {{- end }}
@@ -54,11 +54,11 @@ resources: {requests: {cpu: 10m, memory: 16Mi}, limits: {cpu: 500m, memory: 64Mi
 {{- define "zk-agent.claim" -}}
 accessModes: [ReadWriteOnce]
 {{- with .storageClass }}
-storageClassName: {{ . }}
+storageClassName: {{ if kindIs "string" . }}{{ . }}{{ else }}{{ include "zk-agent.text" . | quote }}{{ end }}
 {{- end }}
 resources:
   requests:
-    storage: {{ .size }}
+    storage: {{ include "zk-agent.text" .size }}
 {{- end }}
 
 {{- /* A Kubernetes quantity in thousandths. The API server rewrites quantities, for example 1024Mi as 1Gi. */ -}}

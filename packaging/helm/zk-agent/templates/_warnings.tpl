@@ -42,6 +42,10 @@ WARNING: {{ list $section . | compact | join "." }} has no effect, because the c
 WARNING: ensembleName has no effect, because it only names a new ensemble that is a dependency of another chart.
 {{- end }}
 
+{{- if kindIs "float64" .Values.image.tag }}
+WARNING: image.tag was read as the number {{ include "zk-agent.text" .Values.image.tag }}; quote it to keep leading and trailing zeros.
+{{- end }}
+
 {{- range $section := list "log" "metrics" "networkPolicy" }}
 {{- $enabled := (get $.Values $section).enabled }}
 {{- if and $enabled (kindIs "string" $enabled) (ne (toString $enabled) "true") }}
@@ -57,7 +61,7 @@ WARNING: metrics.serviceMonitor and metrics.rules have no effect without metrics
 WARNING: tls.plain=false: port 2181 stays open on every pod without networkPolicy.enabled=true or a policy of your own.
 {{- end }}
 
-{{- $handOver := toString .Values.handOver }}
+{{- $handOver := include "zk-agent.text" .Values.handOver }}
 {{- $unit := get (dict "ms" 0.001 "m" 60 "h" 3600) (regexFind "[a-z]+$" $handOver) | default 1 }}
 {{- if ge (mulf (regexFind "^[0-9.]+" $handOver) $unit) (float64 .Values.terminationGracePeriod) }}
 WARNING: handOver={{ $handOver }}: a server that waits this long is killed before it stops; raise terminationGracePeriod.

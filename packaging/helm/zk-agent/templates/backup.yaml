@@ -35,7 +35,7 @@ spec:
           containers:
             - {{ include "zk-agent.container" . | indent 14 | trim }}
               resources: {{ toJson .Values.resources }}
-              command: [zk-agent, backup, --config, /dev/null, --to, /backups, --keep, "{{ .Values.backup.keep | default 7 }}"]
+              command: [zk-agent, backup, --config, /dev/null, --to, /backups, --keep, "{{ .Values.backup.keep | default 7 | include "zk-agent.text" }}"]
               env:
                 - name: JVMFLAGS
                   value: {{ include "zk-agent.folders" . }} -DclientPort=2181 -DclientPortAddress={{ include "zk-agent.host" (list . 0) }}

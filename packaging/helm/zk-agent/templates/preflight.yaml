@@ -45,7 +45,7 @@
 {{- end -}}
 {{- /* An admission webhook may fill in a missing class, so that is refused only if the membership would change. */ -}}
 {{- $class := $claim.storageClassName | default "" -}}
-{{- if and (or $wanted.storageClass $isResized) (ne ($wanted.storageClass | default "" | toString) $class) -}}
+{{- if and (or $wanted.storageClass $isResized) (ne ($wanted.storageClass | default "" | include "zk-agent.text") $class) -}}
 {{- fail (printf "%s %s.storageClass=%q" $remedy $volume $class) -}}
 {{- end -}}
 {{- end -}}

@@ -27,7 +27,7 @@ spec:
       {{- end }}
     spec:
       {{- include "zk-agent.pod" . | nindent 6 }}
-      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriod }}
+      terminationGracePeriodSeconds: {{ include "zk-agent.text" .Values.terminationGracePeriod }}
       topologySpreadConstraints:
         {{- range $key, $when := dict "kubernetes.io/hostname" .Values.spread "topology.kubernetes.io/zone" .Values.zoneSpread }}
         {{- if $when }}
@@ -99,7 +99,7 @@ spec:
             failureThreshold: 2
           lifecycle:
             preStop:
-              exec: {command: [zkctl, safe-to-stop, --wait, "{{ .Values.handOver }}"]}
+              exec: {command: [zkctl, safe-to-stop, --wait, "{{ include "zk-agent.text" .Values.handOver }}"]}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
@@ -124,7 +124,7 @@ spec:
         {{- if $secret }}
         - name: {{ $name }}
           # Readable only by the server's group.
-          secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
+          secret: {secretName: {{ include "zk-agent.text" $secret | quote }}, defaultMode: 0440}
         {{- end }}
         {{- end }}
         {{- if $hasRunVolume }}
