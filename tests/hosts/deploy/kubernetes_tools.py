@@ -201,6 +201,19 @@ class ChartTests(unittest.TestCase):
         self.pretend_installed(objects)
         self.render(values_file=values)
 
+    def test_placeholders_reach_the_manifests(self) -> None:
+        self.pretend_installed(self.render("data.storageClass=fast"))
+        for placeholder in ("${VALUE}", "$VALUE", "1${VALUE}", "<path:a#b>", "__VALUE__", "VALUE"):
+            values = {
+                "podLabels": {"version": placeholder, placeholder: "a"},
+                "jobPodLabels": {"version": placeholder},
+                "resources": {"limits": {"memory": placeholder, "cpu": 1}, "requests": {"cpu": placeholder}},
+                "data": {"size": placeholder, "storageClass": placeholder},
+            }
+            objects = self.render(values_file=json.dumps(values))
+            self.assertEqual(json.dumps(objects["StatefulSet"]).count(placeholder), 6)
+        self.assertRaisesRegex(RenderError, "not a valid label", self.render, "podLabels.owner=ann@example.com")
+
     def test_list_is_replaced_only_if_changed_and_after_a_trial(self) -> None:
         self.pretend_installed(self.render())
         for replicas in (3, 5):

@@ -61,10 +61,20 @@ resources:
     storage: {{ include "zk-agent.text" .size }}
 {{- end }}
 
-{{- /* A Kubernetes quantity in thousandths. The API server rewrites quantities, for example 1024Mi as 1Gi. */ -}}
+{{- /* Whether a value has a placeholder for a later step, such as ${A}, <a>, __A__, @A@ or %A%; empty for no. */ -}}
+{{- define "zk-agent.hasPlaceholder" -}}
+{{- if and (kindIs "string" .) (regexMatch `[$<{]|_.+_$|^_.+_|@.+@|%.+%|\(\(|\[\[` (toString .)) }}yes{{ end -}}
+{{- end }}
+
+{{- /*
+A Kubernetes quantity in thousandths; empty if the value is not a number with an optional unit.
+The API server rewrites quantities, for example 1024Mi as 1Gi.
+*/ -}}
 {{- define "zk-agent.quantity" -}}
+{{- if regexMatch "^[-+.0-9]+([eE][-+0-9]+|[A-Za-z]*)$" (toString .) -}}
 {{- $units := dict "n" 1e-9 "u" 1e-6 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18
   "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 "Ei" 0x1p60 -}}
 {{- $unit := regexFind "[A-Za-z]+$" (toString .) -}}
 {{- mulf (trimSuffix $unit (toString .)) (get $units $unit | default 1) 1000 | ceil -}}
+{{- end -}}
 {{- end }}

@@ -1,4 +1,7 @@
-{{- /* Refuses what Kubernetes would reject only after the hooks have changed the membership. */ -}}
+{{- /*
+Refuses what Kubernetes would reject only after the hooks have changed the membership. Placeholders are not checked,
+because envsubst or a post-renderer replaces them before Kubernetes sees them.
+*/ -}}
 {{- $name := include "zk-agent.name" . -}}
 
 {{- /* If one ensemble appears while another disappears, a dependency has probably changed both its alias and its name. */ -}}
@@ -15,8 +18,9 @@
 {{- range $section := list "podLabels" "jobPodLabels" -}}
 {{- range $label, $value := omit (get $.Values $section | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" -}}
 {{- $word := `[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?` -}}
-{{- $isKeyValid := regexMatch (printf `^([-a-z0-9.]+/)?%s$` $word) $label -}}
-{{- if not (and $isKeyValid (regexMatch (printf `^(null|"(%s)?")$` $word) (toJson $value))) -}}
+{{- $isKeyValid := or (include "zk-agent.hasPlaceholder" $label) (regexMatch (printf `^([-a-z0-9.]+/)?%s$` $word) $label) -}}
+{{- $isValueValid := or (include "zk-agent.hasPlaceholder" $value) (regexMatch (printf `^(null|"(%s)?")$` $word) (toJson $value)) -}}
+{{- if not (and $isKeyValid $isValueValid) -}}
 {{- fail (printf "%s.%s: not a valid label; use a quoted string of at most 63 letters, digits, '-', '_' and '.'" $section $label) -}}
 {{- end -}}
 {{- end -}}
@@ -24,7 +28,8 @@
 
 {{- range $resource, $request := (.Values.resources).requests -}}
 {{- with get ($.Values.resources.limits | default dict) $resource -}}
-{{- if gt (include "zk-agent.quantity" $request | float64) (include "zk-agent.quantity" . | float64) -}}
+{{- $limit := include "zk-agent.quantity" . -}}
+{{- if and $limit (gt (include "zk-agent.quantity" $request | float64) (float64 $limit)) -}}
 {{- fail (printf "resources.requests.%s=%v exceeds the limit of %v; lower the request or raise the limit" $resource $request .) -}}
 {{- end -}}
 {{- end -}}
@@ -40,12 +45,16 @@
 {{- end -}}
 {{- range $volume, $claim := pick $claims "data" "log" -}}
 {{- $wanted := get $.Values $volume -}}
-{{- if ne (include "zk-agent.quantity" $wanted.size) (include "zk-agent.quantity" $claim.resources.requests.storage) -}}
+{{- $size := include "zk-agent.quantity" $wanted.size -}}
+{{- if and $size (ne $size (include "zk-agent.quantity" $claim.resources.requests.storage)) -}}
 {{- fail (printf "%s %s.size=%v (to expand the volumes, see docs/guides/grow-a-kubernetes-volume.md)" $remedy $volume $claim.resources.requests.storage) -}}
 {{- end -}}
 {{- /* An admission webhook may fill in a missing class, so that is refused only if the membership would change. */ -}}
 {{- $class := $claim.storageClassName | default "" -}}
-{{- if and (or $wanted.storageClass $isResized) (ne ($wanted.storageClass | default "" | include "zk-agent.text") $class) -}}
+{{- $wantedClass := $wanted.storageClass | default "" | include "zk-agent.text" -}}
+{{- /* The name of a class cannot contain uppercase letters, so a word such as CLASS is a placeholder too. */ -}}
+{{- $isPlaceholder := or (include "zk-agent.hasPlaceholder" $wantedClass) (regexMatch "^[A-Z_]+$" $wantedClass) -}}
+{{- if and (or $wantedClass $isResized) (ne $wantedClass $class) (not $isPlaceholder) -}}
 {{- fail (printf "%s %s.storageClass=%q" $remedy $volume $class) -}}
 {{- end -}}
 {{- end -}}
