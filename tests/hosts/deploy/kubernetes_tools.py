@@ -183,6 +183,7 @@ class ChartTests(unittest.TestCase):
             self.render(f"data.size={size}")
         for key, value in {"data.size": "20Gi", "data.storageClass": "fast", "log.enabled": "true"}.items():
             self.assertRaisesRegex(RenderError, f"keep {key}=", self.render, f"data.size=1536Mi,{key}={value}")
+        self.assertRaisesRegex(RenderError, "expand them .*grow-a-kubernetes-volume", self.render, "data.size=20Gi")
 
     def test_unquoted_numbers_keep_their_digits(self) -> None:
         values = """

@@ -47,7 +47,7 @@ because envsubst or a post-renderer replaces them before Kubernetes sees them.
 {{- $wanted := get $.Values $volume -}}
 {{- $size := include "zk-agent.quantity" $wanted.size -}}
 {{- if and $size (ne $size (include "zk-agent.quantity" $claim.resources.requests.storage)) -}}
-{{- fail (printf "%s %s.size=%v (to expand the volumes, see docs/guides/grow-a-kubernetes-volume.md)" $remedy $volume $claim.resources.requests.storage) -}}
+{{- fail (printf "an upgrade cannot resize volumes; expand them as described in docs/guides/grow-a-kubernetes-volume.md, or keep %s.size=%v" $volume $claim.resources.requests.storage) -}}
 {{- end -}}
 {{- /* An admission webhook may fill in a missing class, so that is refused only if the membership would change. */ -}}
 {{- $class := $claim.storageClassName | default "" -}}
