@@ -53,6 +53,7 @@ auth:
   quorumSecret: ""
 
 # A CronJob that writes checked backups of the first pod's data. It runs on that pod's node.
+# On nodes that enforce SELinux, first set podSecurityContext.seLinuxOptions.level, unless OpenShift assigns it.
 backup:
   # Such as "17 * * * *"; without it there is no CronJob.
   schedule: ""

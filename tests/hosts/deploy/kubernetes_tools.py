@@ -215,6 +215,19 @@ class ChartTests(unittest.TestCase):
             self.assertEqual(json.dumps(objects["StatefulSet"]).count(placeholder), 6)
         self.assertRaisesRegex(RenderError, "not a valid label", self.render, "podLabels.owner=ann@example.com")
 
+    def test_backups_share_the_selinux_level_or_ask_for_one(self) -> None:
+        (self.chart / "templates/notes.yaml").write_text(
+            'kind: Notes\nmetadata: {name: notes}\ntext: {{ include "zk-agent/templates/NOTES.txt" . | toJson }}'
+        )
+        backup = "backup.schedule=@daily,backup.claim=c"
+        self.assertIn("SELinux", str(self.render(backup)["Notes"]))
+        shared = self.render(backup, 'podSecurityContext: {seLinuxOptions: {level: "s0:c1,c2"}}')
+        for owner in (shared["StatefulSet"]["zk"], shared["CronJob"]["zk-backup"]["spec"]["jobTemplate"]):
+            context = owner["spec"]["template"]["spec"]["securityContext"]
+            self.assertEqual(context["seLinuxOptions"], {"level": "s0:c1,c2"})
+        for objects in (shared, self.render(), self.render(f"{backup},assignedUser=true")):
+            self.assertNotIn("SELinux", str(objects["Notes"]))
+
     def test_list_is_replaced_only_if_changed_and_after_a_trial(self) -> None:
         self.pretend_installed(self.render())
         for replicas in (3, 5):
