@@ -23,6 +23,13 @@ UPGRADE = "dpkg --install /srv/debs/*.deb"
 RESTART = "systemctl restart zk-agent"
 OUTSIDER = "127.0.0.2"
 ALLOW_LIST = "IPAddressDeny=any\nIPAddressAllow=127.0.0.1 127.0.0.7 127.0.0.9 ::1"
+# Imitates how RHEL 8 prints an environment in which one variable contains a space.
+SYSTEMCTL_239 = """#!/bin/sh
+case "$*" in
+    *'--property=Environment '*) echo 'ZKCTL_ADMIN=/run/zk-agent/admin.sock [unprintable]' ;;
+    *) exec /bin/systemctl "$@" ;;
+esac
+"""
 
 
 def setUpModule() -> None:
@@ -143,6 +150,20 @@ class Upgrade(HostTest):
 
         set_drop_in("WorkingDirectory=/missing")
         self.assertIn("status 200", shell("! /usr/lib/zk-agent/check-unit-config zk-agent.service"))
+
+    def test_the_configuration_check_reads_variables_that_systemctl_hides(self) -> None:
+        self.addCleanup(set_drop_in, "")
+        systemctl = Path("/srv/systemd-239/systemctl")
+        systemctl.parent.mkdir(exist_ok=True)
+        systemctl.write_text(SYSTEMCTL_239)
+        systemctl.chmod(0o755)
+        check = f"PATH={systemctl.parent}:$PATH /usr/lib/zk-agent/check-unit-config zk-agent.service"
+
+        set_drop_in(r'Environment="JVMFLAGS=-Xmx1g -DmaxCnxns=100" "B=a\"b \\$c"')
+        shell(check)
+        set_drop_in('Environment="JVMFLAGS=-Xmx1g -DmaxCnxns=many"')
+        self.assertIn("maxCnxns", shell(f"{check}; test $? = 78"))
+        self.assertIn("EnvironmentFile=", shell(f"DBUS_SYSTEM_BUS_ADDRESS=unix:path=/missing {check}; test $? = 1"))
 
     def test_checks_pass_no_pipes_through_dbus(self) -> None:
         """With SELinux, D-Bus would reject them and every upgrade would leave the old server running."""
