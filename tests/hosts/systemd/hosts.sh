@@ -103,13 +103,14 @@ hosts_having() { ip -o -4 address | grep -cF " $1" || true; }
 
 # The argument after systemd is for 256 and newer, which boot with version 1 of control groups only on request;
 # older ones know it not and do not mind.
+# The cgroup namespace must match the mounted /sys/fs/cgroup. Docker defaults to the host's only under cgroup v1.
 host_start() { # host_start NAME [NETWORK [ADDRESS]]
     local name=$1 network=${2:-none} address=${3:-}
     docker run -d --name "$name" --hostname "$name" --network "$network" ${address:+--ip "$address"} \
         --cap-add ALL --cap-drop SYS_RESOURCE --cap-drop SYS_MODULE \
         --security-opt seccomp=unconfined --security-opt apparmor=unconfined \
         --tmpfs /run --tmpfs /run/lock --tmpfs /tmp \
-        -v /sys/fs/cgroup:/sys/fs/cgroup:rw --stop-signal SIGRTMIN+3 "${HOSTS_OPTIONS[@]}" \
+        --cgroupns=host -v /sys/fs/cgroup:/sys/fs/cgroup:rw --stop-signal SIGRTMIN+3 "${HOSTS_OPTIONS[@]}" \
         "$HOSTS_IMAGE" /lib/systemd/systemd SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 > /dev/null || return 1
     local state
     DEADLINE_S=180 wait_for host_is_up "$name"
