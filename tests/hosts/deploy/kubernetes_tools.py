@@ -48,10 +48,10 @@ class ChartTests(unittest.TestCase):
         self.root = self.chart
         shutil.copytree(CHART, self.chart)
 
-    def render(self, values: str = "replicas=3") -> Objects:
+    def render(self, values: str = "replicas=3", values_file: str = "{}") -> Objects:
         """Returns the objects by kind and name."""
-        command = [os.environ["HELM"], "template", "zk", str(self.root), "--set", values]
-        result = subprocess.run(command, capture_output=True, text=True)
+        command = [os.environ["HELM"], "template", "zk", str(self.root), "--set", values, "--values", "-"]
+        result = subprocess.run(command, input=values_file, capture_output=True, text=True)
         if result.returncode:
             raise RenderError(result.stderr)
         objects: Objects = {}
@@ -183,6 +183,50 @@ class ChartTests(unittest.TestCase):
             self.render(f"data.size={size}")
         for key, value in {"data.size": "20Gi", "data.storageClass": "fast", "log.enabled": "true"}.items():
             self.assertRaisesRegex(RenderError, f"keep {key}=", self.render, f"data.size=1536Mi,{key}={value}")
+        self.assertRaisesRegex(RenderError, "expand them .*grow-a-kubernetes-volume", self.render, "data.size=20Gi")
+
+    def test_unquoted_numbers_keep_their_digits(self) -> None:
+        values = """
+            image: {tag: 20270101}
+            tls: {secret: 20270102}
+            data: {size: 8000000000, storageClass: 20270103}
+            backup: {schedule: "@daily", claim: c, keep: 1000000}
+            handOver: 2000000
+            terminationGracePeriod: 3000000
+        """
+        objects = self.render(values_file=values)
+        manifests = json.dumps(objects)
+        self.assertNotRegex(manifests, r"\de\+\d")
+        for text in (':20270101"', '"20270102"', '"20270103"', '"1000000"', '"2000000"'):
+            self.assertIn(text, manifests)
+        self.pretend_installed(objects)
+        self.render(values_file=values)
+
+    def test_placeholders_reach_the_manifests(self) -> None:
+        self.pretend_installed(self.render("data.storageClass=fast"))
+        for placeholder in ("${VALUE}", "$VALUE", "1${VALUE}", "<path:a#b>", "__VALUE__", "VALUE"):
+            values = {
+                "podLabels": {"version": placeholder, placeholder: "a"},
+                "jobPodLabels": {"version": placeholder},
+                "resources": {"limits": {"memory": placeholder, "cpu": 1}, "requests": {"cpu": placeholder}},
+                "data": {"size": placeholder, "storageClass": placeholder},
+            }
+            objects = self.render(values_file=json.dumps(values))
+            self.assertEqual(json.dumps(objects["StatefulSet"]).count(placeholder), 6)
+        self.assertRaisesRegex(RenderError, "not a valid label", self.render, "podLabels.owner=ann@example.com")
+
+    def test_backups_share_the_selinux_level_or_ask_for_one(self) -> None:
+        (self.chart / "templates/notes.yaml").write_text(
+            'kind: Notes\nmetadata: {name: notes}\ntext: {{ include "zk-agent/templates/NOTES.txt" . | toJson }}'
+        )
+        backup = "backup.schedule=@daily,backup.claim=c"
+        self.assertIn("SELinux", str(self.render(backup)["Notes"]))
+        shared = self.render(backup, 'podSecurityContext: {seLinuxOptions: {level: "s0:c1,c2"}}')
+        for owner in (shared["StatefulSet"]["zk"], shared["CronJob"]["zk-backup"]["spec"]["jobTemplate"]):
+            context = owner["spec"]["template"]["spec"]["securityContext"]
+            self.assertEqual(context["seLinuxOptions"], {"level": "s0:c1,c2"})
+        for objects in (shared, self.render(), self.render(f"{backup},assignedUser=true")):
+            self.assertNotIn("SELinux", str(objects["Notes"]))
 
     def test_list_is_replaced_only_if_changed_and_after_a_trial(self) -> None:
         self.pretend_installed(self.render())
