@@ -29,6 +29,11 @@ const TARGET_MS_MIN: usize = 12;
 /// The window is at least the ensemble's work per round divided by this number. Otherwise, writes
 /// that no window limits, such as writes through a ZooKeeper member, would crowd it out.
 const SHARE_DIVISOR: usize = 12;
+/// The work that an idle window accepts until its first reply. ZooKeeper's C client closes its
+/// socket at the first reply after `zookeeper_close`, which discards the requests that are unread.
+const BURST_COST_MAX: usize = 8 << 20;
+/// The window is idle after it has been empty for this long.
+const IDLE_AFTER_MS: i64 = 50;
 
 /// Returns how much of the window a write takes, which is 0 unless it is a bulk write.
 #[inline]
@@ -57,6 +62,10 @@ pub(super) struct WriteWindow {
     size: usize,
     /// The cost of the unanswered bulk writes, including writes of clients that have disconnected.
     used: usize,
+    /// The time from which an empty window is idle.
+    idle_from_ms: i64,
+    /// Whether no bulk write has been answered since the window was idle.
+    is_burst: bool,
     base_latency_ms: usize,
     /// The latency in the most recent unloaded round.
     unloaded_latency_ms: usize,
@@ -68,6 +77,8 @@ impl WriteWindow {
         WriteWindow {
             size: SIZE_MIN,
             used: 0,
+            idle_from_ms: i64::MIN,
+            is_burst: false,
             base_latency_ms: usize::MAX,
             unloaded_latency_ms: usize::MAX,
             round: None,
@@ -76,11 +87,12 @@ impl WriteWindow {
 
     #[inline]
     pub fn is_full(&self) -> bool {
-        self.used >= self.size
+        self.used >= self.size && (!self.is_burst || self.used >= BURST_COST_MAX)
     }
 
     #[inline]
     pub fn on_submitted(&mut self, bulk_cost: u32, now_ms: i64) {
+        self.is_burst |= self.used == 0 && now_ms >= self.idle_from_ms;
         self.used += bulk_cost as usize;
         let round = self
             .round
@@ -99,8 +111,12 @@ impl WriteWindow {
 
     #[inline]
     pub fn on_answered(&mut self, write: &UnappliedWrite, now_ms: i64) {
-        // A write may have been submitted under an earlier leader, before this window existed.
-        self.used = self.used.saturating_sub(write.bulk_cost as usize);
+        if write.bulk_cost > 0 {
+            // The write may be from an earlier leader's time, before this window existed.
+            self.used = self.used.saturating_sub(write.bulk_cost as usize);
+            self.is_burst = false;
+            self.idle_from_ms = now_ms + IDLE_AFTER_MS;
+        }
         if let Some(round) = &mut self.round
             && write.client.is_some()
         {
@@ -229,6 +245,19 @@ mod tests {
                 let limit_ms = 50 + 6 * (longest_delay_ms + servers * service_us / 1000);
                 assert!(worst_ms <= limit_ms, "seed {seed}: {worst_ms} ms exceed {limit_ms} ms");
             }
+        }
+    }
+
+    #[test]
+    fn only_an_idle_window_accepts_a_burst() {
+        let header = RequestHeader { xid: 1, op: Op::SET_DATA };
+        let mut write = UnappliedWrite::new(None, header, Now::default());
+        write.bulk_cost = 4 << 20;
+        let mut window = WriteWindow::new();
+        for (now_ms, is_full) in [(0, false), (1, true), (1 + IDLE_AFTER_MS, false)] {
+            window.on_submitted(write.bulk_cost, now_ms);
+            assert_eq!(window.is_full(), is_full, "at {now_ms} ms");
+            window.on_answered(&write, now_ms);
         }
     }
 }

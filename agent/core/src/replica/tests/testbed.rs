@@ -22,7 +22,7 @@ use crate::replica::ensemble::peers::PeerState;
 use crate::txn_cache::LogChunk;
 use crate::{Now, Replica};
 
-const CONN: ConnId = ConnId(0);
+pub const CONN: ConnId = ConnId(0);
 /// The handshake of a client that requests a new session.
 pub(super) const NEW_SESSION: ConnectRequest<'static> = ConnectRequest {
     protocol_version: 0,
