@@ -54,7 +54,7 @@ impl RunningServer {
             self.core.replica.warm(batches.iter().filter_map(|(_, batch)| batch.requests()));
             let mut cost = 0;
             for (slot, batch) in batches.drain(..) {
-                if cost < TURN_COST_MAX || batch.ended || batch.has_hung_up {
+                if cost < TURN_COST_MAX || batch.ended || batch.is_urgent() {
                     cost += self.serve_client(slot, batch, false);
                 } else {
                     // The earlier clients cost far more than expected.
@@ -96,7 +96,7 @@ impl RunningServer {
 
     /// Returns whether a client can wait without risking its requests or anyone's connection.
     fn may_pause(&self, batch: &ReadBatch) -> bool {
-        !batch.has_hung_up && !self.clients.table.is_input_memory_low()
+        !batch.is_urgent() && !self.clients.table.is_input_memory_low()
     }
 
     /// Returns the cost of a request, or `None` if it has to wait for a later visit.
@@ -129,7 +129,7 @@ impl RunningServer {
             // Assume that the client's other requests are similar.
             let backlog_cost = cost * (batch.unparsed_bytes() / frame.len());
             let visit_cost = backlog_cost.min(TURN_COST_MAX).max(cost);
-            self.clients.table.wait_for_window(slot, visit_cost, self.now.mono_ms);
+            self.clients.table.wait_for_window(slot, visit_cost);
             return None;
         }
         Some(cost)

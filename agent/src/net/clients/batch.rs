@@ -29,6 +29,8 @@ pub struct ReadBatch {
     pub ended: bool,
     /// Whether the client has closed its side, although more bytes may remain to be read.
     pub has_hung_up: bool,
+    /// Whether the first request has already waited as long as it may.
+    pub is_overdue: bool,
     /// The cost of reading the bytes and handling the requests so far.
     pub cost: usize,
     /// The cost of the connection's recent batches.
@@ -49,6 +51,11 @@ impl ReadBatch {
         let FrameStatus::Frame { length } = peek(bytes, length_max) else { return None };
         let frame = &bytes[4..4 + length];
         Some((RequestHeader::decode(&mut Reader::new(frame)).ok()?.op, frame))
+    }
+
+    /// Returns whether waiting could cost the client its requests or its connection.
+    pub fn is_urgent(&self) -> bool {
+        self.has_hung_up || self.is_overdue
     }
 
     /// Returns the number of bytes that have not been parsed yet.

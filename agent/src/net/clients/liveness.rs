@@ -74,8 +74,8 @@ impl ClientTable {
         }
 
         monitor.next_check_ms = now_ms + CHECK_INTERVAL_MS;
-        self.writers.find_overdue(now_ms);
         let mut alive = self.check_monitored();
+        self.remove_resumed_writers();
         if let Some(since_ms) = self.liveness.reading_stopped_ms {
             let is_unknown = now_ms - since_ms >= UNKNOWN_AFTER_MS;
             let waiting = self.iter().filter(|(_, conn)| {

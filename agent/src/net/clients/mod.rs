@@ -73,7 +73,8 @@ pub struct ClientTable {
     generation: u32,
     per_ip: HashMap<IpAddr, u32>,
     ready: fair_queue::FairQueue<ClientSlotId>,
-    writers: schedule::WaitingWriters,
+    /// The clients that are waiting for space in the write window.
+    writers: fair_queue::FairQueue<ClientSlotId>,
     /// Clients that have hung up and are waiting to be moved to `ready`.
     hung_up: VecDeque<ClientSlotId>,
     /// Clients that are waiting for a queued reply. They are flushed first.
@@ -120,7 +121,7 @@ impl ClientTable {
             generation: 0,
             per_ip: HashMap::new(),
             ready: fair_queue::FairQueue::default(),
-            writers: schedule::WaitingWriters::default(),
+            writers: fair_queue::FairQueue::default(),
             hung_up: VecDeque::new(),
             dirty: Vec::new(),
             deferred: VecDeque::new(),
@@ -342,6 +343,7 @@ impl ClientTable {
             missing: 0,
             ended,
             has_hung_up: conn.io.hung_up,
+            is_overdue: conn.pause.take_overdue(),
             cost: visit_cost + (end - start),
             expected_cost: conn.expected_cost as usize,
         })

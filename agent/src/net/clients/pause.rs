@@ -2,6 +2,9 @@
 
 /// The number of liveness checks for which a client is paused if it repeats an oversized request.
 const PENALTY_CHECKS: u8 = 5;
+/// The number of liveness checks, about a second, after which a request no longer waits for the
+/// sake of other clients. It must get a reply before the client abandons the connection.
+const WAITED_CHECKS_MAX: u8 = 10;
 
 /// A reason not to read from a client. Each value is a separate bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +31,8 @@ pub struct ReadPauseReasons {
     has_sent_oversized: bool,
     /// The number of liveness checks until [`ReadPauseReason::Oversized`] is removed.
     penalty_checks: u8,
+    /// The number of liveness checks for which the next request has been waiting.
+    waited_checks: u8,
 }
 
 impl ReadPauseReasons {
@@ -65,8 +70,23 @@ impl ReadPauseReasons {
         self.has_sent_oversized = true;
     }
 
-    /// Counts down the pause that follows a repeated oversized request.
+    /// Returns whether the next request has waited too long, and resets the waiting time.
+    #[inline]
+    pub fn take_overdue(&mut self) -> bool {
+        std::mem::take(&mut self.waited_checks) >= WAITED_CHECKS_MAX
+    }
+
+    /// Ends the pauses that have reached their time limit.
     pub fn on_liveness_check(&mut self) {
+        for reason in [ReadPauseReason::WriteWindow, ReadPauseReason::EarlierReply] {
+            if self.contains(reason) {
+                self.waited_checks += 1;
+                if self.waited_checks >= WAITED_CHECKS_MAX {
+                    self.remove(reason);
+                }
+            }
+        }
+
         self.penalty_checks = self.penalty_checks.saturating_sub(1);
         if self.penalty_checks == 0 {
             self.remove(ReadPauseReason::Oversized);
@@ -94,5 +114,20 @@ mod tests {
 
         reasons.remove(ReadPauseReason::OutputFull);
         assert!(reasons.is_empty());
+    }
+
+    #[test]
+    fn a_long_wait_ends_and_makes_one_visit_overdue() {
+        for reason in [ReadPauseReason::WriteWindow, ReadPauseReason::EarlierReply] {
+            let mut reasons = ReadPauseReasons::default();
+            reasons.insert(reason);
+            for _ in 0..WAITED_CHECKS_MAX {
+                assert!(reasons.contains(reason));
+                reasons.on_liveness_check();
+            }
+            assert!(reasons.is_empty());
+            assert!(reasons.take_overdue());
+            assert!(!reasons.take_overdue());
+        }
     }
 }

@@ -4,37 +4,9 @@
 //! cheap go first. A client whose next request has to wait for the core's write window is paused
 //! and joins a second queue, so the rest of its backlog stays in its socket.
 
-use std::collections::VecDeque;
-
 use super::ClientTable;
-use super::fair_queue::FairQueue;
-use super::io_thread::ClientSlotId;
 use super::pause::ReadPauseReason;
 use super::threads::find_connection;
-
-/// A client that has waited this long may write even though the window is full. It must get a reply
-/// before its library abandons the connection.
-const WINDOW_WAIT_MS_MAX: i64 = 1000;
-
-/// The clients that are waiting for space in the write window.
-#[derive(Debug, Default)]
-pub(super) struct WaitingWriters {
-    /// The clients, each with the time at which it began to wait.
-    queue: FairQueue<(i64, ClientSlotId)>,
-    overdue: VecDeque<ClientSlotId>,
-}
-
-impl WaitingWriters {
-    pub fn find_overdue(&mut self, now_ms: i64) {
-        self.queue.retain(|&(since_ms, client)| {
-            let is_overdue = now_ms - since_ms >= WINDOW_WAIT_MS_MAX;
-            if is_overdue {
-                self.overdue.push_back(client);
-            }
-            !is_overdue
-        });
-    }
-}
 
 impl ClientTable {
     pub(super) fn schedule_read(&mut self, slot: u32) {
@@ -82,9 +54,9 @@ impl ClientTable {
 
     /// Pauses a client until [`ClientTable::pop_writer`] returns it. `cost` is the expected cost of
     /// the writes that it has sent.
-    pub fn wait_for_window(&mut self, slot: u32, cost: usize, now_ms: i64) {
+    pub fn wait_for_window(&mut self, slot: u32, cost: usize) {
         let Some(generation) = self.get(slot).map(|conn| conn.generation) else { return };
-        self.writers.queue.push((now_ms, (slot, generation)), cost);
+        self.writers.push((slot, generation), cost);
         self.pause_before_request(slot, ReadPauseReason::WriteWindow);
     }
 
@@ -98,7 +70,7 @@ impl ClientTable {
 
     #[inline]
     pub fn has_waiting_writers(&self) -> bool {
-        !self.writers.queue.is_empty()
+        !self.writers.is_empty()
     }
 
     /// Returns whether a client that is waiting for the write window may continue.
@@ -106,19 +78,23 @@ impl ClientTable {
     /// The window is ignored when memory for input runs low, because clients would otherwise be
     /// disconnected for requests that the server has chosen not to handle.
     pub fn has_due_writer(&self, is_window_full: bool) -> bool {
-        !self.writers.overdue.is_empty()
-            || self.has_waiting_writers() && (!is_window_full || self.is_input_memory_low())
+        self.has_waiting_writers() && (!is_window_full || self.is_input_memory_low())
     }
 
     /// Resumes the next client that is waiting for the write window, unless it has disconnected.
     /// The caller must serve it immediately.
     pub fn pop_writer(&mut self) -> Option<u32> {
-        let client = match self.writers.overdue.pop_front() {
-            Some(client) => client,
-            None => self.writers.queue.pop()?.1,
-        };
+        let client = self.writers.pop()?;
         find_connection(&mut self.slots, client)?.pause.remove(ReadPauseReason::WriteWindow);
         Some(client.0)
+    }
+
+    /// Removes the clients that are no longer waiting from the queue for the write window.
+    pub(super) fn remove_resumed_writers(&mut self) {
+        self.writers.retain(|&client| {
+            find_connection(&mut self.slots, client)
+                .is_some_and(|conn| conn.pause.contains(ReadPauseReason::WriteWindow))
+        });
     }
 
     pub fn is_input_memory_low(&self) -> bool {
