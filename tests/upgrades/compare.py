@@ -17,8 +17,11 @@ from pathlib import Path
 import exceptions
 from charts import ChartValues
 from model import CURRENT, RELEASES, Case, Outcome, Subject
-from servers import DATA_KEYS, ConfigurationFiles, Environments, ServerRoot
+from servers import DATA_KEYS, ConfigurationFiles, Environments, JavaOptions, ServerRoot
 from zk import SEED
+
+# The first release that understood a kind of input, unless all of them did.
+FIRST_RELEASES = {"options": "ea414aaa"}
 
 
 @functools.cache
@@ -91,6 +94,7 @@ def main() -> int:
     subjects: dict[str, Subject] = {
         "files": ConfigurationFiles(root),
         "environments": Environments(root),
+        "options": JavaOptions(root),
         "charts": ChartValues(work / "charts"),
     }
     has_failed = False
@@ -98,7 +102,7 @@ def main() -> int:
         counts: Counter[str] = Counter()
         for seed in range(SEED, SEED + count):
             case = subjects[kind].generate(random.Random(seed))
-            for release in RELEASES:
+            for release in RELEASES[RELEASES.index(FIRST_RELEASES.get(kind, RELEASES[0])) :]:
                 for difference in differences(subjects[kind], case, release, counts):
                     print(f"FAILED: CI_SEED={seed} run.sh 1 {kind}: from {release}, {case.additions}: {difference}")
                     counts["failures"] += 1

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # run.sh [COUNT [KIND..]] - compares this build with the earlier releases on COUNT generated inputs of each kind:
-# files, environments and charts. compare.py describes the rules. CI_SEED selects the inputs.
+# files, environments, options and charts. compare.py describes the rules. CI_SEED selects the inputs.
 # Needs root, tests/setup.sh gate and .ci/run build-earlier-servers.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

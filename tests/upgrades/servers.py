@@ -41,6 +41,9 @@ VARIABLES = """ZOO_TICK_TIME=500 ZOO_INIT_LIMIT=20 ZOO_SYNC_LIMIT=4 ZOO_MAX_CLIE
     KAFKA_OPTS=-Dzookeeper.4lw.commands.whitelist=* KAFKA_OPTS=-Djava.security.auth.login.config=/missing
     KAFKA_OPTS=-Dzookeeper.enforce.auth.enabled=true KAFKA_OPTS=-Dzookeeper.dataDir=/other"""
 
+# Each of these is also in an option file, /conf/INDEX.options.
+QUOTABLE_OPTIONS = (*JAVA_OPTIONS.split(), "-Dzookeeper.snapCount=7000", "-Dzookeeper.superUser='a b'")
+
 
 def offered_keys(release: str) -> list[str]:
     return (TOP / "tests/fixtures/offers" / release / "keys.txt").read_text().split()
@@ -81,6 +84,8 @@ class ServerRoot:
         for directory in ("conf", "data", "datalog"):
             (self.path / directory).mkdir()
         (self.path / "conf/java.env").write_text("export JVMFLAGS=-Xmx1g\n")
+        for index, option in enumerate(QUOTABLE_OPTIONS):
+            (self.path / f"conf/{index}.options").write_text(f"{option}\n")
         if lines := [entry for entry in case.base + case.additions if not entry.startswith("$")]:
             (self.path / "conf/zoo.cfg").write_text("\n".join(lines) + "\n")
             (self.path / "data/myid").write_text("1\n")
@@ -173,3 +178,24 @@ class Environments(ServerSubject):
         # The official variables come first, because they take precedence, and Java's own come last.
         names = sorted(variables, key=lambda name: (name in JAVA_VARIABLES, VARIABLES.find(f"{name}=")))
         return Case(base, tuple(f"${name}={variables[name]}" for name in names))
+
+
+class JavaOptions(ServerSubject):
+    """Quoted options and option files. A case repeats a few options, so that they meet in several variables."""
+
+    arguments = ["container"]
+
+    def generate(self, rng: random.Random) -> Case:
+        base = rng.choice([(), ("$ZOOKEEPER_CLIENT_PORT=2181",), STANDALONE])
+        options = rng.sample(QUOTABLE_OPTIONS, 3)
+        additions = []
+        for name in rng.sample((*JAVA_VARIABLES, "KAFKA_OPTS", "KAFKA_HEAP_OPTS"), rng.randint(1, 3)):
+            words = [self.spell(rng, option) for option in rng.sample(options, rng.randint(1, 2))]
+            additions.append(f"${name}={' '.join(words)}")
+        return Case(base, tuple(additions))
+
+    def spell(self, rng: random.Random, option: str) -> str:
+        file = f"/conf/{QUOTABLE_OPTIONS.index(option)}.options"
+        quoted = [f'"{option}"', f"'-Xms1g {option} -Xmx1g'", f"-Dchild='-Xms1g {option} -Xmx1g'"]
+        in_file = [f"@{file}", f"'@{file}'", f"-XX:VMOptionsFile={file}", "@/missing"]
+        return rng.choice([option, option, *quoted, *in_file])
