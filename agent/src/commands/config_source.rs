@@ -13,10 +13,8 @@ pub fn settings_source(
     config: Option<PathBuf>,
     command_line: Vec<(String, String)>,
 ) -> SettingsSource {
-    let mut source =
-        SettingsSource::of_java_options(|name| std::env::var(name).unwrap_or_default());
-    source.shared_options.retain(|option| !command_line.contains(option));
-    source.overrides.extend(command_line);
+    let source = SettingsSource::of_java_options(|name| std::env::var(name).unwrap_or_default())
+        .with_command_line(command_line);
 
     SettingsSource {
         file: config,

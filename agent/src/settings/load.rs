@@ -27,8 +27,8 @@ const READ_ONLY_AFTER_MS: i64 = 2000;
 /// Loads and validates all settings.
 pub fn load(source: &SettingsSource) -> Result<ServerSettings, SettingError> {
     let (mut settings, skipped) = skip_unusable(source, &|reduced| {
-        let mut skipped_options = source.shared_options.clone();
-        skipped_options.retain(|option| !reduced.overrides.contains(option));
+        let mut skipped_options = source.options.properties.clone();
+        skipped_options.retain(|option| !reduced.options.properties.contains(option));
         Ok(ServerSettings { skipped_options, ..assemble(&read(reduced)?)? })
     })?;
     settings.warnings.extend(skipped);
@@ -121,7 +121,7 @@ fn assemble(config: &ServerConfig) -> Result<ServerSettings, SettingError> {
 
 /// Warns about each ignored Java option, or defers an error if it may be a protection.
 fn report_ignored_options(source: &SettingsSource, values: &SettingValues) {
-    for option in &source.ignored_options {
+    for option in &source.options.ignored {
         let origin = SettingOrigin::Environment(option.variable.clone());
         if option.may_drop_protection(|key| values.configured(key)) {
             let refusal = SettingError {
@@ -588,8 +588,8 @@ mod tests {
         let overrides = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         let state_dir = Some("/x".into());
         let check_scope = Some(ErrorScope::Anywhere);
-        let source =
-            SettingsSource { overrides, state_dir, check_scope, ..SettingsSource::default() };
+        let source = SettingsSource { state_dir, check_scope, ..SettingsSource::default() }
+            .with_command_line(overrides);
         let config = read(&source).unwrap();
         assemble(&config).unwrap();
         // The store type settings are never read, because the format is detected from the file.

@@ -87,7 +87,7 @@ pub struct ServerSettings {
     /// The effective value of each key, for printing and for comparison during reloads.
     pub effective: EffectiveSettings,
     /// The shared Java options that were skipped because they are unusable.
-    pub skipped_options: Vec<(String, String)>,
+    pub skipped_options: Vec<keys::JavaOption>,
     pub warnings: Vec<SettingWarning>,
 }
 
@@ -196,10 +196,13 @@ impl ServerSettings {
     pub fn source_for_reloads(&self, mut source: SettingsSource) -> SettingsSource {
         // Essential options stay marked as shared. They are never skipped anyway, and a shared
         // `dataDir` must still be ignored if the data is elsewhere.
-        source.shared_options.retain(|option| {
-            self.skipped_options.contains(option)
-                || keys::is_essential(keys::key_from_option(&option.0), &option.1)
-        });
+        for option in &mut source.options.properties {
+            if !self.skipped_options.contains(option)
+                && !keys::is_essential(option.key(), &option.value)
+            {
+                option.origin = keys::OptionOrigin::CommandLine;
+            }
+        }
         source
     }
 

@@ -302,11 +302,11 @@ pub fn parse(
     text: &str,
 ) -> Result<jaas::JaasFile, SettingError> {
     let property = |name: &str| {
-        let given = source.overrides.iter().rfind(|(key, _)| key == name);
+        let given = source.options.properties.iter().rfind(|option| option.name == name);
         match given {
             None if name == "user.home" => std::env::var("HOME").ok(),
             None if name == "user.name" => Some(User::from_uid(geteuid()).ok()??.name),
-            given => given.map(|(_, value)| value.clone()),
+            given => given.map(|option| option.value.clone()),
         }
     };
     jaas::parse(text, &property).map_err(|error| {

@@ -42,7 +42,7 @@ fn run(overrides: &[(&str, &str)]) -> Running {
     ];
     // The last value of a key counts.
     let overrides = all.iter().chain(overrides).map(|&(k, v)| (k.into(), v.into())).collect();
-    let source = SettingsSource { overrides, ..SettingsSource::default() };
+    let source = SettingsSource::default().with_command_line(overrides);
     let (visits, visitors) = channel::<Visit>();
     let (bell, rung) = UnixStream::pair().unwrap();
     let thread = std::thread::spawn(move || {

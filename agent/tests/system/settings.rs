@@ -271,7 +271,9 @@ fn protection_that_cannot_work_is_named() {
     let dir = ConfigDir::new();
     let file = Some(dir.file(format!("{BASE}enforce.auth.enabled=false\n").as_bytes()));
     let overrides = vec![("zookeeper.enforce.auth.enabled".to_owned(), "true".to_owned())];
-    let settings = load(&SettingsSource { file, overrides, ..SettingsSource::default() }).unwrap();
+    let settings =
+        load(&SettingsSource { file, ..SettingsSource::default() }.with_command_line(overrides))
+            .unwrap();
     assert!(warnings(&settings).concat().contains("overrides a -D option"));
 }
 
@@ -281,17 +283,14 @@ fn the_file_wins_over_the_last_of_the_command_line() {
     let file = dir.file(format!("{BASE}snapCount=10\n").as_bytes());
     let overrides =
         [("zookeeper.snapCount", "20"), ("jute.maxbuffer", "99"), ("jute.maxbuffer", "4096")];
-    let source = SettingsSource {
-        file: Some(file.clone()),
-        overrides: overrides.iter().map(|&(k, v)| (k.to_owned(), v.to_owned())).collect(),
-        ..SettingsSource::default()
-    };
+    let source = SettingsSource { file: Some(file.clone()), ..SettingsSource::default() }
+        .with_command_line(overrides.iter().map(|&(k, v)| (k.to_owned(), v.to_owned())).collect());
     let settings = load(&source).unwrap();
     assert_eq!(settings.core.snapshot_txns, 10);
     assert_eq!(settings.limits.request_bytes_max, 4096);
     let overrides = vec![("tickTime".to_owned(), "x".to_owned())];
-    let source =
-        SettingsSource { overrides, state_dir: Some("/x".into()), ..SettingsSource::default() };
+    let source = SettingsSource { state_dir: Some("/x".into()), ..SettingsSource::default() }
+        .with_command_line(overrides);
     let refusal = load(&source).unwrap_err().to_string();
     assert_eq!(refusal, "command line: tickTime=x: not a whole number; use digits only");
 }
@@ -481,7 +480,8 @@ fn java_options_survive_every_form_of_quoting() {
         };
 
         let source = source_with_flags(variable, &format!("-Djute.a=1 {flag} -Djute.a=2"));
-        let values: Vec<_> = source.overrides.iter().map(|(_, value)| value.as_str()).collect();
+        let values: Vec<_> =
+            source.options.properties.iter().map(|option| option.value.as_str()).collect();
         assert_eq!(values, ["1", value.as_str(), "2"], "seed {seed}: {variable}: {text}");
     }
 }
@@ -533,12 +533,10 @@ fn an_empty_metrics_address_causes_a_warning() {
 fn a_reload_skips_only_the_options_that_startup_skipped() {
     let state = tempfile::tempdir().unwrap();
     let jaas = state.path().join("jaas");
-    let options = vec![("java.security.auth.login.config".to_owned(), jaas.display().to_string())];
+    let option = format!("-Djava.security.auth.login.config={}", jaas.display());
     let source = SettingsSource {
-        overrides: options.clone(),
-        shared_options: options,
         state_dir: Some(state.path().to_owned()),
-        ..SettingsSource::default()
+        ..source_with_flags("JAVA_TOOL_OPTIONS", &option)
     };
     let start = || load(&source).unwrap().source_for_reloads(source.clone());
     load(&start()).unwrap();

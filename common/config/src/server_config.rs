@@ -14,7 +14,7 @@ use crate::servers::ConfiguredMembership;
 use crate::source::SettingsSource;
 use crate::stored_data::DirectoryRole;
 use crate::values::{SettingError, SettingOrigin, SettingValues};
-use crate::{files, keys, names, paths, shared_options};
+use crate::{files, names, paths, shared_options};
 
 /// The name that error messages use for the configuration file.
 const FILE_LABEL: &str = "config file";
@@ -62,12 +62,8 @@ impl ServerConfig {
             let file = source.file.clone().unwrap_or_default();
             values.set(&key, &value, SettingOrigin::File(file, line));
         }
-        for (name, value) in source.overrides.iter().rev() {
-            values.set_default(
-                keys::key_from_option(name),
-                value.trim(),
-                SettingOrigin::CommandLine,
-            );
+        for option in source.options.properties.iter().rev() {
+            values.set_default(option.key(), option.value.trim(), SettingOrigin::CommandLine);
         }
         ServerConfig { source, values }
     }

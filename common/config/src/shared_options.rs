@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::tool_output::NO_EFFECT;
 
-use crate::keys;
+use crate::keys::{self, JavaOption};
 use crate::source::SettingsSource;
 use crate::stored_data::{DirectoryRole, StoredDataFormat};
 use crate::values::{SettingError, SettingOrigin, SettingValues, SettingWarning};
@@ -28,17 +28,16 @@ pub fn skip_unusable<T>(
     };
     let key = refusal.key().to_owned();
     let meant = if keys::find(&key).is_some() { None } else { keys::nearest(&key) };
-    let applied = source.overrides.iter().rfind(|(name, _)| keys::key_from_option(name) == key);
+    let applied = source.options.properties.iter().rfind(|option| option.key() == key);
     let Some(option) = applied.filter(|option| {
         // A name such as `data.dir` belongs to another program, and is not a typo.
-        let intended = if option.0.starts_with("zookeeper.") { meant.as_ref() } else { None };
-        source.shared_options.contains(option)
-            && !keys::is_essential(intended.unwrap_or(&key), &option.1)
+        let intended = if option.name.starts_with("zookeeper.") { meant.as_ref() } else { None };
+        option.is_shared() && !keys::is_essential(intended.unwrap_or(&key), &option.value)
     }) else {
         return Err(refusal);
     };
     let mut reduced = source.clone();
-    reduced.overrides.retain(|other| other != option);
+    reduced.options.properties.retain(|other| other != option);
     match skip_unusable(&reduced, load) {
         Ok((loaded, mut warnings)) => {
             let text = format!(
@@ -72,21 +71,19 @@ pub fn hidden_directory(
     default: Option<PathBuf>,
 ) -> Option<PathBuf> {
     let key = role.key();
-    let sets_key = |(name, _): &&(String, String)| keys::key_from_option(name) == key;
-    let applied = source.overrides.iter().rfind(sets_key)?;
-    if values.origin(key) != SettingOrigin::CommandLine || !source.shared_options.contains(applied)
-    {
+    let sets_key = |option: &&JavaOption| option.key() == key;
+    let applied = source.options.properties.iter().rfind(sets_key)?;
+    if values.origin(key) != SettingOrigin::CommandLine || !applied.is_shared() {
         return None;
     }
 
-    let literal = source.literal_options.iter().rfind(sets_key);
-    let dedicated = source
-        .overrides
-        .iter()
-        .filter(sets_key)
-        .rfind(|option| !source.shared_options.contains(option));
-    let earlier =
-        literal.into_iter().chain(dedicated).filter_map(|(_, path)| std::path::absolute(path).ok());
+    let literal = source.options.literal.iter().rfind(sets_key);
+    let dedicated =
+        source.options.properties.iter().filter(sets_key).rfind(|option| !option.is_shared());
+    let earlier = literal
+        .into_iter()
+        .chain(dedicated)
+        .filter_map(|option| std::path::absolute(&option.value).ok());
     let mut hidden = None;
     let mut best_format = StoredDataFormat::of(role, named);
     for candidate in earlier.chain(default) {

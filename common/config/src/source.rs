@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use crate::keys::{IgnoredJavaOption, JavaOptions};
+use crate::keys::{JavaOption, JavaOptions, OptionOrigin};
 use crate::values::ErrorScope;
 
 /// The configuration file, options and environment that determine a server's settings.
@@ -11,15 +11,9 @@ use crate::values::ErrorScope;
 pub struct SettingsSource {
     /// The configuration file. Without one, the server defaults to running standalone on loopback.
     pub file: Option<PathBuf>,
-    /// The names and values of the `-Dname=value` options. As in ZooKeeper, the last option with a
-    /// given name wins, and the configuration file takes precedence over all options.
-    pub overrides: Vec<(String, String)>,
-    /// The `overrides` that may be meant for other programs, as in `JAVA_TOOL_OPTIONS`.
-    pub shared_options: Vec<(String, String)>,
-    /// The options that appear in an environment variable as unquoted words.
-    pub literal_options: Vec<(String, String)>,
-    /// The Java options in the environment that could not be added to `overrides`.
-    pub ignored_options: Vec<IgnoredJavaOption>,
+    /// The `-Dname=value` options. As in ZooKeeper, the last option with a given name wins, and the
+    /// configuration file takes precedence over all options.
+    pub options: JavaOptions,
     /// The data directory to use if there is neither a configuration file nor a `dataDir` option.
     pub state_dir: Option<PathBuf>,
     /// The directory in which the service manager provides credentials, if any.
@@ -36,12 +30,14 @@ impl SettingsSource {
     /// Reads the Java options and their option files. `variable` looks up an environment variable.
     pub fn of_java_options(variable: impl Fn(&str) -> String) -> SettingsSource {
         let options = JavaOptions::of_server(variable, Path::to_path_buf);
-        SettingsSource {
-            overrides: options.properties,
-            shared_options: options.shared,
-            literal_options: options.literal,
-            ignored_options: options.ignored,
-            ..SettingsSource::default()
+        SettingsSource { options, ..SettingsSource::default() }
+    }
+
+    /// Adds the names and values of the command line's options, which override all other options.
+    pub fn with_command_line(mut self, options: Vec<(String, String)>) -> SettingsSource {
+        for (name, value) in options {
+            self.options.push(JavaOption { name, value, origin: OptionOrigin::CommandLine });
         }
+        self
     }
 }

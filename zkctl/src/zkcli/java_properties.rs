@@ -32,8 +32,8 @@ pub fn security(file: Option<&Path>) -> Result<(Option<Tls>, Option<Sasl>)> {
     for name in JVM_FLAG_VARIABLES {
         let options =
             keys::JavaOptions::of_variable(name, &std::env::var(name).unwrap_or_default());
-        for (key, value) in &options.properties {
-            properties.set(key, value);
+        for option in &options.properties {
+            properties.set(&option.name, &option.value);
         }
         for option in &options.ignored {
             print_notice(&format!("${name}: {}: {}", option.subject, option.reason));

@@ -448,7 +448,7 @@ mod tests {
         let overrides = [("dataDir", "/tmp/d"), ("tickTime", "2000"), ("maxClientCnxns", "0")];
         let overrides = overrides.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
         let settings =
-            settings::load(&SettingsSource { overrides, ..SettingsSource::default() }).unwrap();
+            settings::load(&SettingsSource::default().with_command_line(overrides)).unwrap();
         let now = Now { mono_ms: 0, wall_ms: 1_795_418_330_000 };
         let mut info = ServerInfo::new(&settings, "127.0.0.1:23811".parse().unwrap(), 0, now);
         let mut clients = ClientTable::new(settings.limits.clone(), 10);
@@ -551,7 +551,7 @@ mod tests {
         const BYTES_MAX: usize = 4 << 10;
         let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];
         let settings =
-            settings::load(&SettingsSource { overrides, ..SettingsSource::default() }).unwrap();
+            settings::load(&SettingsSource::default().with_command_line(overrides)).unwrap();
         let now = Now::default();
         let core = sample(&settings.core, now);
         let mut clients = ClientTable::new(settings.limits.clone(), 100);

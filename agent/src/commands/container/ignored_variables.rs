@@ -96,16 +96,19 @@ pub fn check_mounted(
 
     let requested = EnvironmentSettings::from_variables(variables, &[])?;
     unknown_variables::check(&requested, applied, true)?;
-    let get = |name: &str| requested.variables.get(name).map_or("", |value| value.trim());
-    let extra = get("ZOO_CFG_EXTRA").split_whitespace().filter_map(|entry| entry.split_once('='));
-    let extra: Vec<_> =
-        extra.map(|(key, value)| EnvVarSetting::new(key, value, "ZOO_CFG_EXTRA")).collect();
+    let extra: Vec<_> = requested
+        .extra
+        .iter()
+        .filter_map(|entry| {
+            Some(EnvVarSetting::new(&entry.key, entry.value.as_ref()?, "ZOO_CFG_EXTRA"))
+        })
+        .collect();
     let mut all = requested.settings.iter().chain(&requested.unused).chain(&extra);
     if let Some(ignored) = all.find(|setting| applied.lacks(&setting.key, &setting.value)) {
         return refusal(&ignored.variable, &ignored.key);
     }
 
-    let list = get("ZOO_SERVERS");
+    let list = requested.variables.get("ZOO_SERVERS").map_or("", |list| list.trim());
     let has_several = membership_file::file(list).is_some()
         || servers::lines(list).is_ok_and(|lines| lines.len() > 1);
     if has_several && !applied.has_members() {

@@ -85,12 +85,34 @@ const DEFAULTS: [(&str, &str, &str); 5] = [
     ("standaloneEnabled", "true", "true"),
 ];
 
+/// A word of `ZOO_CFG_EXTRA`, which becomes a line of the generated file.
+#[derive(Debug)]
+pub struct ExtraEntry {
+    pub line: String,
+    pub key: String,
+    /// The text after the first equals sign, if there is one.
+    pub value: Option<String>,
+}
+
+impl ExtraEntry {
+    fn parse(line: &str) -> ExtraEntry {
+        let (key, value) = line.split_once('=').unzip();
+        ExtraEntry {
+            line: line.to_owned(),
+            key: key.unwrap_or(line).to_owned(),
+            value: value.map(str::to_owned),
+        }
+    }
+}
+
 /// The settings that the environment variables request.
 #[derive(Debug, Default)]
 pub struct EnvironmentSettings {
     /// All variables, with the members and the server ID under their `ZOO_` names.
     pub variables: EnvVariables,
     pub settings: Vec<EnvVarSetting>,
+    /// The entries of `ZOO_CFG_EXTRA`, which take precedence over `settings`.
+    pub extra: Vec<ExtraEntry>,
     /// The Confluent Java options that are ignored because no other Confluent variable is set.
     pub unused: Vec<EnvVarSetting>,
     /// The names and values of the variables that have a known prefix but are not recognized.
@@ -117,7 +139,9 @@ impl EnvironmentSettings {
     ) -> Result<EnvironmentSettings, String> {
         let mut variables = given.clone();
         variables.retain(|name, value| !value.trim().is_empty() && !is_service_link(name, value));
+        let extra = variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
         let mut requested = EnvironmentSettings {
+            extra: extra.split_whitespace().map(ExtraEntry::parse).collect(),
             variables: variables.clone(),
             rejected: rejected.to_vec(),
             ..EnvironmentSettings::default()
@@ -170,8 +194,8 @@ impl EnvironmentSettings {
                 requested
                     .warnings
                     .push(format!("${name} has no effect without ${CONFLUENT_PREFIX}*"));
-                for (option, value) in &keys::JavaOptions::of_variable(name, options).properties {
-                    requested.unused.push(EnvVarSetting::new(key_from_option(option), value, name));
+                for option in &keys::JavaOptions::of_variable(name, options).properties {
+                    requested.unused.push(EnvVarSetting::new(option.key(), &option.value, name));
                 }
             }
         }
@@ -184,6 +208,26 @@ impl EnvironmentSettings {
             .iter()
             .find(|setting| setting.key == key)
             .map(|setting| setting.value.as_str())
+    }
+
+    /// Returns the last value that `ZOO_CFG_EXTRA` assigns to `key`.
+    pub fn extra_value(&self, key: &str) -> Option<&str> {
+        self.extra
+            .iter()
+            .rev()
+            .filter(|entry| entry.key == key)
+            .find_map(|entry| entry.value.as_deref())
+    }
+
+    /// Returns the `server.N` lines in `ZOO_CFG_EXTRA`.
+    pub fn extra_members(&self) -> Vec<&str> {
+        let lines = self.extra.iter().map(|entry| entry.line.as_str());
+        lines.filter(|line| line.starts_with("server.")).collect()
+    }
+
+    /// Returns whether the variables list at least one server.
+    pub fn has_members(&self) -> bool {
+        self.variables.contains_key("ZOO_SERVERS") || !self.extra_members().is_empty()
     }
 
     /// Returns the defaults of the image whose variables are in use.
@@ -351,7 +395,7 @@ impl EnvironmentSettings {
 
     /// Reads `-Dname=value` options. As in ZooKeeper, ordinary settings take precedence over them.
     fn take_options(&mut self, variable: &str, options: &str) {
-        for (name, value) in
+        for keys::JavaOption { name, value, .. } in
             keys::JavaOptions::of_variable(variable, options).properties.iter().rev()
         {
             let key = key_from_option(name);

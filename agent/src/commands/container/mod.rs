@@ -301,7 +301,7 @@ fn generate(
         return generate(&reduced, host, rejected).map(|prepared| prepared.with_warning(warning));
     }
 
-    let extra = extra_members(&requested);
+    let extra = requested.extra_members();
     let list = match get("ZOO_SERVERS") {
         Some(list) => list.to_owned(),
         None if extra.is_empty() && !has_plain_port(&requested) => "localhost".to_owned(),
@@ -370,12 +370,6 @@ fn generate(
 fn has_plain_port(requested: &EnvironmentSettings) -> bool {
     let is_named = |key| requested.value_of(key).is_some();
     !requested.is_confluent || is_named("clientPort") || !is_named("secureClientPort")
-}
-
-/// Returns the `server.N` lines in `ZOO_CFG_EXTRA`.
-fn extra_members(requested: &EnvironmentSettings) -> Vec<&str> {
-    let extra = requested.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
-    extra.split_whitespace().filter(|entry| entry.starts_with("server.")).collect()
 }
 
 /// Returns the reason for ignoring Confluent's server ID, or `None` if the ID applies.
@@ -519,10 +513,7 @@ fn config_lines(
     lines.set("dataLogDir", &log.to_string_lossy(), "ZOO_DATA_LOG_DIR");
 
     // Keys in `ZOO_CFG_EXTRA` take precedence. Omit other lines for them to avoid a warning.
-    let extra: Vec<&str> = get("ZOO_CFG_EXTRA").unwrap_or("").split_whitespace().collect();
-    let in_extra =
-        |key: &str| extra.iter().rev().find_map(|entry| entry.strip_prefix(key)?.strip_prefix('='));
-    let value_of = |key: &str| in_extra(key).or(requested.value_of(key));
+    let value_of = |key: &str| requested.extra_value(key).or(requested.value_of(key));
     let stays_member = get("ZOO_SERVERS").and_then(membership_file::file).is_some()
         && previous.is_some_and(membership_file::is_member);
     for (key, value) in requested.defaults().filter(|(key, _)| value_of(key).is_none()) {
@@ -534,7 +525,9 @@ fn config_lines(
         value_of("reconfigEnabled").is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let reconfigured = if is_dynamic { kept_members(previous) } else { None };
     for EnvVarSetting { key, value, variable } in &requested.settings {
-        if in_extra(key).is_none() && !(reconfigured.is_some() && keys::is_membership_key(key)) {
+        if requested.extra_value(key).is_none()
+            && !(reconfigured.is_some() && keys::is_membership_key(key))
+        {
             lines.set(key, value, variable);
         }
     }
@@ -555,14 +548,14 @@ fn config_lines(
                 lines.set("clientPort", &CLIENT_PORT.to_string(), "ZOO_PORT");
             }
             for line in servers {
-                if !extra.contains(&line.as_str()) {
+                if requested.extra.iter().all(|entry| entry.line != *line) {
                     lines.add(line, "ZOO_SERVERS");
                 }
             }
         }
     }
-    for entry in &extra {
-        lines.add(entry, "ZOO_CFG_EXTRA");
+    for entry in &requested.extra {
+        lines.add(&entry.line, "ZOO_CFG_EXTRA");
     }
     lines
 }

@@ -35,12 +35,7 @@ pub fn check(
 ) -> Result<(), String> {
     let data_dir = Path::new(applied.value("dataDir").unwrap_or_default());
     let is_new = StoredDataFormat::of(DirectoryRole::Data, data_dir) == StoredDataFormat::None;
-    let has_members = if is_mounted {
-        applied.has_members()
-    } else {
-        requested.variables.contains_key("ZOO_SERVERS")
-            || !super::extra_members(requested).is_empty()
-    };
+    let has_members = if is_mounted { applied.has_members() } else { requested.has_members() };
 
     for (name, value) in &requested.unknown {
         // An environment file passes quotes on as part of the value.

@@ -195,10 +195,9 @@ fn has_variable(requested: &EnvironmentSettings, role: DirectoryRole) -> bool {
 
 fn is_named(requested: &EnvironmentSettings, role: DirectoryRole) -> bool {
     let key = role.key();
-    let extra = requested.variables.get("ZOO_CFG_EXTRA").map_or("", String::as_str);
     has_variable(requested, role)
         || requested.value_of(key).is_some()
-        || extra.split_whitespace().any(|entry| entry.split('=').next() == Some(key))
+        || requested.extra.iter().any(|entry| entry.key == key)
 }
 
 #[cfg(test)]

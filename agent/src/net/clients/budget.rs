@@ -335,8 +335,7 @@ mod tests {
     /// Returns a table of 24 clients, and their ends of the connections.
     fn connect(bounds: Option<SocketMemoryLimits>) -> (ClientTable, Vec<TcpStream>) {
         let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];
-        let limits =
-            load(&SettingsSource { overrides, ..SettingsSource::default() }).unwrap().limits;
+        let limits = load(&SettingsSource::default().with_command_line(overrides)).unwrap().limits;
         let mut clients = ClientTable::new(limits, 100);
         clients.bound_sockets(bounds);
         let poll = mio::Poll::new().unwrap();

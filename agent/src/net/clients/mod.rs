@@ -546,8 +546,7 @@ mod tests {
     #[test]
     fn a_client_in_a_used_slot_has_one_turn() {
         let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];
-        let limits =
-            load(&SettingsSource { overrides, ..SettingsSource::default() }).unwrap().limits;
+        let limits = load(&SettingsSource::default().with_command_line(overrides)).unwrap().limits;
         let mut clients = ClientTable::new(limits, 9);
         let poll = mio::Poll::new().unwrap();
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

@@ -23,7 +23,8 @@ pub use key::{
     ZooKeeperSettingSource,
 };
 pub use options::{
-    IgnoredJavaOption, JavaOptions, OPTION_VARIABLES, defined_property, key_from_option,
+    IgnoredJavaOption, JavaOption, JavaOptions, OPTION_VARIABLES, OptionOrigin,
+    SERVER_PROPERTY_PREFIXES, defined_property, key_from_option,
 };
 
 /// The supported settings, grouped by their heading in the manual.

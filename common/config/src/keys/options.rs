@@ -25,7 +25,7 @@ pub const OPTION_VARIABLES: [(&str, bool); 5] = [
 ];
 
 /// The prefixes of the Java properties that a ZooKeeper server reads.
-const SERVER_PROPERTY_PREFIXES: [&str; 6] = [
+pub const SERVER_PROPERTY_PREFIXES: [&str; 6] = [
     "zookeeper.",
     "java.security.auth.",
     "java.security.krb5.",
@@ -47,19 +47,56 @@ pub fn defined_property(option: &str) -> Option<(&str, &str)> {
     option.strip_prefix("-D")?.split_once('=')
 }
 
-/// The `-Dname=value` options in environment variables and in the option files that they name.
-#[derive(Debug, Default)]
+/// Where a Java option was given, ordered from the most to the least specific to this server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum OptionOrigin {
+    CommandLine,
+    ServerVariable,
+    SharedVariable,
+    OptionFile,
+}
+
+/// A `-Dname=value` option.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JavaOption {
+    pub name: String,
+    pub value: String,
+    /// The most specific of the places that give this name the same value.
+    pub origin: OptionOrigin,
+}
+
+impl JavaOption {
+    /// Returns the key that the option sets.
+    pub fn key(&self) -> &str {
+        key_from_option(&self.name)
+    }
+
+    /// Returns whether the option may be meant for another program.
+    pub fn is_shared(&self) -> bool {
+        match self.origin {
+            OptionOrigin::CommandLine => false,
+            OptionOrigin::ServerVariable => self.is_connection_string(),
+            OptionOrigin::SharedVariable | OptionOrigin::OptionFile => true,
+        }
+    }
+
+    /// Returns whether the option is an application's list of `host:port` pairs. A list of ensemble
+    /// members would have two ports for each host.
+    fn is_connection_string(&self) -> bool {
+        self.name == "zookeeper.servers"
+            && self.value.split(',').all(|server| server.matches(':').count() == 1)
+    }
+}
+
+/// The `-Dname=value` options on the command line, in environment variables and in option files.
+#[derive(Clone, Debug, Default)]
 pub struct JavaOptions {
-    /// The names and values, in the order in which Java receives them.
-    pub properties: Vec<(String, String)>,
-    /// The `properties` that may be meant for other programs: a client's connection string, and the
-    /// options that appear only in shared variables or option files.
-    pub shared: Vec<(String, String)>,
-    /// The options that appear in a variable as unquoted words.
-    pub literal: Vec<(String, String)>,
+    /// The options in the order in which Java receives them.
+    pub properties: Vec<JavaOption>,
+    /// The words of the variables that look like options if quotes are disregarded. Release 36ea124
+    /// applied all of them, so they can locate its data even if they are not among `properties`.
+    pub literal: Vec<JavaOption>,
     pub ignored: Vec<IgnoredJavaOption>,
-    /// The `properties` that appear directly in a variable that is not shared.
-    dedicated: Vec<(String, String)>,
 }
 
 impl JavaOptions {
@@ -73,37 +110,52 @@ impl JavaOptions {
         for (name, _) in OPTION_VARIABLES {
             options.add(name, &variable(name), &resolve);
         }
-        options.properties.retain(|(name, _)| !CLIENT_PROPERTIES.contains(&name.as_str()));
-        for option in &options.properties {
-            if !options.dedicated.contains(option) || is_connection_string(option) {
-                options.shared.push(option.clone());
-            }
-        }
+        options.properties.retain(|option| !CLIENT_PROPERTIES.contains(&option.name.as_str()));
         options
     }
 
-    /// Reads the options in a single variable, without marking any of them as shared.
+    /// Reads the options in a single variable.
     pub fn of_variable(variable: &str, flags: &str) -> JavaOptions {
         let mut options = JavaOptions::default();
         options.add(variable, flags, &Path::to_path_buf);
         options
     }
 
+    /// Appends an option. Repeated options all get the most specific of their origins.
+    pub fn push(&mut self, mut option: JavaOption) {
+        for earlier in &mut self.properties {
+            if earlier.name == option.name && earlier.value == option.value {
+                option.origin = option.origin.min(earlier.origin);
+                earlier.origin = option.origin;
+            }
+        }
+        self.properties.push(option);
+    }
+
     fn add(&mut self, variable: &str, flags: &str, resolve: &impl Fn(&Path) -> PathBuf) {
         let is_shared = OPTION_VARIABLES.contains(&(variable, true));
+        let origin =
+            if is_shared { OptionOrigin::SharedVariable } else { OptionOrigin::ServerVariable };
         let property = |argument: &str| {
             let (name, value) = defined_property(argument)?;
-            (!is_shared || has_server_prefix(name)).then(|| (name.to_owned(), value.to_owned()))
+            (!is_shared || has_server_prefix(name)).then(|| JavaOption {
+                name: name.to_owned(),
+                value: value.to_owned(),
+                origin,
+            })
         };
         let arguments =
             if is_shared { split_shared_flags(flags) } else { split_script_flags(flags) };
         self.literal.extend(flags.split_whitespace().filter_map(property));
-        if !is_shared {
-            self.dedicated.extend(arguments.iter().map(String::as_str).filter_map(property));
-        }
 
         let (expanded, unreadable) = expand_option_files(&arguments, resolve);
-        self.properties.extend(expanded.iter().map(String::as_str).filter_map(property));
+        for argument in &expanded {
+            let Some(mut option) = property(argument) else { continue };
+            if !arguments.contains(argument) {
+                option.origin = OptionOrigin::OptionFile;
+            }
+            self.push(option);
+        }
         for (path, error) in unreadable {
             let is_missing = matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory);
             self.ignored.push(IgnoredJavaOption {
@@ -119,10 +171,10 @@ impl JavaOptions {
 
         let intended =
             flags.split_whitespace().filter_map(|word| property(word.trim_matches(QUOTES)));
-        for (name, value) in intended {
+        for JavaOption { name, value, .. } in intended {
             let key = key_from_option(&name);
             let Some(row) = super::find(key) else { continue };
-            if self.properties.iter().all(|(applied, _)| *applied != name) {
+            if self.properties.iter().all(|applied| applied.name != name) {
                 self.ignored.push(IgnoredJavaOption {
                     variable: variable.to_owned(),
                     subject: key.to_owned(),
@@ -224,29 +276,20 @@ fn split_script_flags(flags: &str) -> Vec<String> {
     flags.split_whitespace().map(argument).collect()
 }
 
-/// Returns whether an option is an application's list of `host:port` pairs. A list of ensemble
-/// members would have two ports for each host.
-fn is_connection_string((name, value): &(String, String)) -> bool {
-    name == "zookeeper.servers" && value.split(',').all(|server| server.matches(':').count() == 1)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn options(variable: impl Fn(&str) -> String) -> Vec<(String, String)> {
+    fn options(variable: impl Fn(&str) -> String) -> Vec<JavaOption> {
         JavaOptions::of_server(variable, Path::to_path_buf).properties
     }
 
     #[test]
     fn a_connection_string_is_shared_in_any_variable() {
         for (servers, is_shared) in [("a:2181,b:2181", true), ("a:2888:3888,b:2888:3888", false)] {
-            let shared = JavaOptions::of_server(
-                |_| format!("-Dzookeeper.servers={servers}"),
-                Path::to_path_buf,
-            )
-            .shared;
-            assert_eq!(!shared.is_empty(), is_shared, "{servers}");
+            let all = options(|_| format!("-Dzookeeper.servers={servers}"));
+            let shared: Vec<_> = all.iter().map(JavaOption::is_shared).collect();
+            assert_eq!(shared, [is_shared; OPTION_VARIABLES.len()], "{servers}");
         }
     }
 
@@ -257,7 +300,7 @@ mod tests {
             "_JAVA_OPTIONS" => "-Djute.c=it's -Djute.d=4".to_owned(),
             _ => String::new(),
         });
-        let values: Vec<_> = all.iter().map(|(_, value)| value.as_str()).collect();
+        let values: Vec<_> = all.iter().map(|option| option.value.as_str()).collect();
         assert_eq!(values, ["1", "2", "it's", "4"]);
     }
 
@@ -274,7 +317,7 @@ mod tests {
             ("-Dchild='-Xms1g -Dzookeeper.sessionRequireClientSASLAuth=false -Xmx1g'", vec![]),
         ] {
             let all = JavaOptions::of_variable("JAVA_TOOL_OPTIONS", flags).properties;
-            let values: Vec<_> = all.iter().map(|(_, value)| value.as_str()).collect();
+            let values: Vec<_> = all.iter().map(|option| option.value.as_str()).collect();
             assert_eq!(values, expected, "{flags}");
         }
     }
@@ -310,7 +353,8 @@ mod tests {
             "JVMFLAGS" => "-DskipACL=no -Dzookeeper.server.principal=zk".to_owned(),
             _ => String::new(),
         });
-        let all: Vec<_> = all.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let all: Vec<_> =
+            all.iter().map(|JavaOption { name, value, .. }| format!("{name}={value}")).collect();
         assert_eq!(all, ["zookeeper.skipACL=yes", "skipACL=no"]);
     }
 }

@@ -59,9 +59,7 @@ fn cve_2016_5017_a_long_command_is_only_long() {
 #[test]
 fn cve_2017_5637_costly_words_are_off_by_default() {
     let overrides = [("dataDir", "/nowhere")].map(|(key, value)| (key.into(), value.into()));
-    let settings =
-        load(&SettingsSource { overrides: overrides.to_vec(), ..SettingsSource::default() })
-            .unwrap();
+    let settings = load(&SettingsSource::default().with_command_line(overrides.to_vec())).unwrap();
     let answered = Word::ALL.iter().filter(|word| settings.whitelist.allows(**word));
     assert_eq!(answered.collect::<Vec<_>>(), [&Word::Srvr]);
 }

@@ -240,7 +240,7 @@ pub fn agent_options(
     resolve: impl Fn(&Path) -> PathBuf,
 ) -> Vec<String> {
     let options = keys::JavaOptions::of_server(variable, resolve);
-    options.properties.iter().map(|(name, value)| format!("-D{name}={value}")).collect()
+    options.properties.iter().map(|option| format!("-D{}={}", option.name, option.value)).collect()
 }
 
 /// Returns the `-D` options and the configuration file from zk-agent's command line.

@@ -9,6 +9,8 @@ use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
 
+use zk_config::keys::SERVER_PROPERTY_PREFIXES;
+
 /// The variables that contain JVM options, in order of increasing precedence.
 ///
 /// `zkServer.sh` puts `SERVER_JVMFLAGS` before `JVMFLAGS`. The other variables are read by the JVM
@@ -27,16 +29,6 @@ const OPTION_VARIABLES: &[&str] = &[
 
 /// A pseudo-variable for the options on a systemd unit's command line.
 const UNIT_COMMAND: &str = "ExecStart";
-
-/// The prefixes of the Java options that configure ZooKeeper.
-const SERVER_OPTIONS: [&str; 6] = [
-    "-Dzookeeper.",
-    "-Djute.",
-    "-Dreadonlymode.",
-    "-Dznode.",
-    "-Djava.security.auth.",
-    "-Djava.security.krb5.",
-];
 
 /// The delimiters of a placeholder, which embeds the index of an unresolved part in a value.
 /// Scripts do not contain these control characters.
@@ -186,7 +178,7 @@ impl ScriptEnvironment {
 
         let others = self.variables.iter().filter(|(name, _)| *name != "CLIENT_JVMFLAGS");
         let is_server_option =
-            |word: &String| SERVER_OPTIONS.iter().any(|prefix| word.starts_with(prefix));
+            |word: &String| server_option_prefixes().any(|prefix| word.starts_with(&prefix));
         let others = others.flat_map(|(_, text)| words(text)).filter(is_server_option);
         unresolved_words.extend(others.filter(|word| !options.contains(word)));
         for word in unresolved_words {
@@ -373,7 +365,8 @@ impl ScriptEnvironment {
             self.assigned.push((location.to_owned(), value.to_owned()));
             if is_conditional || *depth > 0 {
                 let unresolved = self.record_unresolved(location, name.to_owned(), CONDITION);
-                let is_server_option = SERVER_OPTIONS.iter().any(|prefix| value.contains(prefix));
+                let is_server_option =
+                    server_option_prefixes().any(|prefix| value.contains(&prefix));
                 let variable =
                     if is_server_option && name != "CLIENT_JVMFLAGS" { "JVMFLAGS" } else { name };
                 self.add(variable, &unresolved);
@@ -390,6 +383,11 @@ impl ScriptEnvironment {
         value.push(' ');
         value.push_str(word);
     }
+}
+
+/// Returns the prefixes of the Java options that configure ZooKeeper.
+fn server_option_prefixes() -> impl Iterator<Item = String> {
+    SERVER_PROPERTY_PREFIXES.iter().map(|prefix| format!("-D{prefix}"))
 }
 
 #[cfg(test)]
