@@ -501,6 +501,7 @@ fn an_unusable_java_option_stops_the_server_only_if_it_may_protect() {
 
     for (variable, flags) in [
         ("JVMFLAGS", file("missing")),
+        ("JVMFLAGS", "-javaagent:/exporter.jar=7070".to_owned()),
         ("JVMFLAGS", file("invalid")),
         ("JVMFLAGS", file("foreign")),
         ("JVMFLAGS", "'-Djute.maxbuffer=4096'".to_owned()),

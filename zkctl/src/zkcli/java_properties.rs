@@ -35,7 +35,7 @@ pub fn security(file: Option<&Path>) -> Result<(Option<Tls>, Option<Sasl>)> {
         for option in &options.properties {
             properties.set(&option.name, &option.value);
         }
-        for option in &options.ignored {
+        for option in options.ignored.iter().filter(|option| !option.is_for_monitoring()) {
             print_notice(&format!("${name}: {}: {}", option.subject, option.reason));
         }
     }

@@ -23,8 +23,8 @@ pub use key::{
     ZooKeeperSettingSource,
 };
 pub use options::{
-    IgnoredJavaOption, JavaOption, JavaOptions, OPTION_VARIABLES, OptionOrigin,
-    SERVER_PROPERTY_PREFIXES, defined_property, key_from_option,
+    IgnoredJavaOption, JavaOption, JavaOptions, NO_JMX, NO_JMX_REMEDY, OPTION_VARIABLES,
+    OptionOrigin, SERVER_PROPERTY_PREFIXES, defined_property, key_from_option, monitoring_option,
 };
 
 /// The supported settings, grouped by their heading in the manual.

@@ -3,6 +3,7 @@
 //! Java interprets the quotes in the variables that it reads itself. The start scripts only split
 //! the other variables at whitespace, so a quote in them is an ordinary character.
 
+use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -36,6 +37,23 @@ pub const SERVER_PROPERTY_PREFIXES: [&str; 6] = [
 
 /// Properties of ZooKeeper's client whose names look like `server.N` lines.
 const CLIENT_PROPERTIES: [&str; 2] = ["zookeeper.server.principal", "zookeeper.server.realm"];
+
+/// The options with which a ZooKeeper server exports its metrics through the JVM.
+const MONITORING_OPTIONS: [&str; 2] = ["-javaagent", "-Dcom.sun.management.jmxremote.port"];
+
+/// The reason why monitoring through the JVM has no effect.
+pub const NO_JMX: &str = "zk-agent has no JMX and loads no Java agents";
+/// The replacement for monitoring through the JVM.
+pub const NO_JMX_REMEDY: &str = "for Prometheus metrics, set \
+    metricsProvider.className=PrometheusMetricsProvider and metricsProvider.httpPort";
+
+/// Returns the name of an option that loads a Java agent or opens a JMX port. Its value is left
+/// out, because it may contain a password.
+pub fn monitoring_option(arguments: &[String]) -> Option<&'static str> {
+    MONITORING_OPTIONS.into_iter().find(|name| {
+        arguments.iter().any(|argument| argument.trim_start_matches(QUOTES).starts_with(name))
+    })
+}
 
 /// Returns the key that a Java option sets.
 pub fn key_from_option(option: &str) -> &str {
@@ -156,6 +174,15 @@ impl JavaOptions {
             }
             self.push(option);
         }
+        if let Some(name) = monitoring_option(&expanded) {
+            self.ignored.push(IgnoredJavaOption {
+                variable: variable.to_owned(),
+                subject: name.to_owned(),
+                reason: NO_JMX.to_owned(),
+                remedy: NO_JMX_REMEDY,
+                may_protect: false,
+            });
+        }
         for (path, error) in unreadable {
             let is_missing = matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory);
             self.ignored.push(IgnoredJavaOption {
@@ -188,18 +215,29 @@ impl JavaOptions {
     }
 }
 
-/// An option file that cannot be read, or a setting that misplaced quotes hide.
+/// An option file that cannot be read, a setting that misplaced quotes hide, or JMX monitoring.
 #[derive(Clone, Debug)]
 pub struct IgnoredJavaOption {
     pub variable: String,
-    /// The path of the file, or the key of the setting.
+    /// The path of the file, the key of the setting, or the name of the option.
     pub subject: String,
     pub reason: String,
     pub remedy: &'static str,
     may_protect: bool,
 }
 
+impl fmt::Display for IgnoredJavaOption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "${}: {}: {}; {}", self.variable, self.subject, self.reason, self.remedy)
+    }
+}
+
 impl IgnoredJavaOption {
+    /// Returns whether the option loads a Java agent or opens a JMX port.
+    pub fn is_for_monitoring(&self) -> bool {
+        MONITORING_OPTIONS.contains(&self.subject.as_str())
+    }
+
     /// Returns whether the server could lack a protection without this option. `value_of` returns
     /// the configured value of a key.
     pub fn may_drop_protection<'a>(&self, value_of: impl Fn(&str) -> Option<&'a str>) -> bool {
