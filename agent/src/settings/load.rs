@@ -26,6 +26,21 @@ const READ_ONLY_AFTER_MS: i64 = 2000;
 
 /// Loads and validates all settings.
 pub fn load(source: &SettingsSource) -> Result<ServerSettings, SettingError> {
+    load_with(source, read)
+}
+
+/// Like [`load`], but with `bytes` in place of the configuration file's contents.
+pub fn load_contents(
+    source: &SettingsSource,
+    bytes: &[u8],
+) -> Result<ServerSettings, SettingError> {
+    load_with(source, |reduced| with_checked_names(ServerConfig::parse(reduced, bytes)?))
+}
+
+fn load_with(
+    source: &SettingsSource,
+    read: impl Fn(&SettingsSource) -> Result<ServerConfig, SettingError>,
+) -> Result<ServerSettings, SettingError> {
     let (mut settings, skipped) = skip_unusable(source, &|reduced| {
         let mut skipped_options = source.options.properties.clone();
         skipped_options.retain(|option| !reduced.options.properties.contains(option));
@@ -38,7 +53,7 @@ pub fn load(source: &SettingsSource) -> Result<ServerSettings, SettingError> {
 /// Loads the settings from `bytes` as if they were the contents of `file`.
 pub fn load_bytes(file: &Path, bytes: &[u8]) -> Result<ServerSettings, SettingError> {
     let source = SettingsSource { file: Some(file.to_owned()), ..SettingsSource::default() };
-    assemble(&with_checked_names(ServerConfig::parse(&source, bytes)?)?)
+    load_contents(&source, bytes)
 }
 
 pub(super) fn read(source: &SettingsSource) -> Result<ServerConfig, SettingError> {

@@ -4,11 +4,15 @@ use std::path::{Path, PathBuf};
 
 use zk_config::client::ClientEndpoints;
 use zk_config::membership::{DynamicFileLookup, stored_id};
+use zk_config::packaged_unit::CREDENTIALS_VARIABLE;
 use zk_config::source::SettingsSource;
 use zk_config::{ServerConfig, names};
 
 use super::EnvVariables;
 use crate::settings::keys::{self, SettingRiskArea};
+use crate::settings::load::load_contents;
+use crate::settings::own_id::own_addresses;
+use crate::settings::values::{ErrorScope, SettingError};
 
 /// A configuration file, and the Java options that the server itself reads.
 pub struct ConfigWithJavaOptions {
@@ -64,6 +68,23 @@ impl ConfigWithJavaOptions {
             && self.value(key).is_none()
     }
 
+    /// Returns the key of the members or of a security feature that only `other` has.
+    pub fn missing_essential_key(&self, other: &ConfigWithJavaOptions) -> Option<&'static str> {
+        if other.is_ensemble() && !self.is_ensemble() {
+            return Some("server.N");
+        }
+        keys::all()
+            .map(|key| key.name)
+            .find(|key| other.value(key).is_some_and(|value| self.lacks(key, value)))
+    }
+
+    /// Returns each member's line without its default role and client address, if they are valid.
+    pub fn peer_addresses(&self) -> Option<Vec<String>> {
+        let members = self.config.members(DynamicFileLookup::Server).ok()?;
+        let lines = members.servers.values().filter_map(|line| line.text.split(';').next());
+        Some(lines.map(|line| line.trim_end_matches(":participant").to_owned()).collect())
+    }
+
     /// Returns whether the admin port opens only because another `admin.*` key is set.
     pub fn implies_admin_port(&self) -> bool {
         self.value("admin.enableServer").is_none()
@@ -80,6 +101,29 @@ impl ConfigWithJavaOptions {
     pub fn has_members(&self) -> bool {
         let values = self.config.values();
         values.has(names::DYNAMIC_CONFIG_FILE) || !values.with_prefix("server.").is_empty()
+    }
+}
+
+/// Validates `text` as the contents of `file`, together with the Java options.
+///
+/// # Errors
+/// Fails if the server would refuse to start. It waits for a name that does not resolve yet.
+pub fn validate(file: &Path, text: &[u8], variables: &EnvVariables) -> Result<(), SettingError> {
+    let mut source = SettingsSource {
+        file: Some(file.to_owned()),
+        credentials: variables.get(CREDENTIALS_VARIABLE).map(PathBuf::from),
+        // This keeps a transient error from hiding a permanent one.
+        check_scope: Some(ErrorScope::Process),
+        ..java_options(variables)
+    };
+    // Resolving the members' names can be slow, so it is done only to identify this server.
+    let data = ServerConfig::parse(&source, text)?.data_dir().ok().flatten();
+    if data.is_some_and(|data| stored_id(&data).is_none()) {
+        source.own_addresses = Some(own_addresses);
+    }
+    match load_contents(&source, text) {
+        Err(refusal) if !refusal.is_transient => Err(refusal),
+        _ => Ok(()),
     }
 }
 

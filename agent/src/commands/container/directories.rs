@@ -9,8 +9,8 @@ use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
 
 use super::image_variables::EnvironmentSettings;
 use super::secure::value;
-use super::variable_error;
 use super::volumes::{LAYOUTS, MountedVolumes, variable_suffix};
+use super::{EnvVariables, GENERATED_FILE, variable_error};
 use crate::settings::paths;
 
 /// Returns the data directory and the log directory.
@@ -28,6 +28,12 @@ pub fn choose(requested: &mut EnvironmentSettings) -> Result<[PathBuf; 2], Strin
         check_other_volumes(&data, &LAYOUTS.map(|[_, other, _]| Path::new(other)))?;
     }
     Ok([data, log])
+}
+
+/// Returns the path of the generated configuration file, if the variables are valid.
+pub fn generated_file(variables: &EnvVariables) -> Option<PathBuf> {
+    let [data, _] = choose(&mut EnvironmentSettings::from_variables(variables, &[]).ok()?).ok()?;
+    Some(data.join(GENERATED_FILE))
 }
 
 /// Returns whether the operator has chosen the data directory over other images' volumes.

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::applied_settings::ConfigWithJavaOptions;
-use super::image_variables::EnvironmentSettings;
-use super::{EnvVariables, GENERATED_FILE, conf_dir, directories, preserved_variables};
+use super::selected_file::ConfigSelection;
+use super::{EnvVariables, directories, preserved_variables};
 
 const SOCKET: &str = "health.sock";
 
@@ -55,13 +55,7 @@ pub fn target_options(variables: &EnvVariables) -> Option<[String; 2]> {
 }
 
 fn config_file(variables: &EnvVariables) -> Option<PathBuf> {
-    let mounted = conf_dir(variables).join("zoo.cfg");
-    if mounted.is_file() {
-        return Some(mounted);
-    }
-    let [data, _] =
-        directories::choose(&mut EnvironmentSettings::from_variables(variables, &[]).ok()?).ok()?;
-    Some(data.join(GENERATED_FILE))
+    ConfigSelection::find(variables).ok()?.file.or_else(|| directories::generated_file(variables))
 }
 
 /// Returns a directory for the sockets of a TLS-only server that has no runtime directory.

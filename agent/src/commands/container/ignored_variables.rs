@@ -3,6 +3,7 @@
 //! This can happen when `zoo.cfg` is mounted, or when Confluent's Java options are set without any
 //! other Confluent variable.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use zk_config::names;
@@ -11,9 +12,31 @@ use super::applied_settings::ConfigWithJavaOptions;
 use super::image_variables::{EnvironmentSettings, JAVA_OPTIONS};
 use super::{
     EnvVarSetting, EnvVariables, membership_file, mounted_file, secure, servers, unknown_variables,
-    variable_error,
+    variable_error, variables,
 };
 use crate::settings::keys;
+
+/// The other variables whose words `kafka-run-class`, `zkServer.sh` or an image's script passes to
+/// Java. They are meant for tuning the JVM, so their options are checked but not applied.
+const JVM_VARIABLES: [&str; 14] = [
+    "KAFKA_HEAP_OPTS",
+    "KAFKA_JVM_PERFORMANCE_OPTS",
+    "KAFKA_GC_LOG_OPTS",
+    "KAFKA_JMX_OPTS",
+    "KAFKA_JMX_HOSTNAME",
+    "KAFKA_LOG4J_OPTS",
+    "JAVA_DEBUG_OPTS",
+    "ZK_SERVER_HEAP",
+    "ZOO_HEAP_SIZE",
+    "JMXAUTH",
+    "JMXHOSTNAME",
+    "JMXLOCALONLY",
+    "JMXLOG4J",
+    "JMXSSL",
+];
+
+/// The variables that open a JMX port. The scripts pass them to Java in the same way.
+const JMX_PORT_VARIABLES: [&str; 3] = ["JMXPORT", "JMX_PORT", "KAFKA_JMX_PORT"];
 
 /// Checks the configuration that was generated from the variables.
 ///
@@ -118,8 +141,8 @@ pub fn check_mounted(
     Ok(())
 }
 
-/// Returns a warning for each ignored Java option in Confluent's variables. The server itself
-/// checks the other variables.
+/// Returns a warning for each ignored Java option in the variables that the server itself does not
+/// read.
 ///
 /// # Errors
 /// Fails if the server could lack a protection without the option.
@@ -128,14 +151,46 @@ pub fn check_java_options(
     variables: &EnvVariables,
 ) -> Result<Vec<String>, String> {
     let mut warnings = Vec::new();
-    for name in JAVA_OPTIONS {
-        let Some(flags) = variables.get(name) else { continue };
-        for option in keys::JavaOptions::of_variable(name, flags).ignored {
-            let reason = format!("{}: {}", option.subject, option.reason);
-            let message = variable_error(name, "", &reason, option.remedy);
+    for name in JAVA_OPTIONS.into_iter().chain(JVM_VARIABLES).chain(JMX_PORT_VARIABLES) {
+        let Some(flags) = variables::get(variables, name) else { continue };
+        if JMX_PORT_VARIABLES.contains(&name) {
+            warnings.push(variable_error(name, "", keys::NO_JMX, keys::NO_JMX_REMEDY));
+        }
+        let options = keys::JavaOptions::of_variable(name, flags);
+        if !JAVA_OPTIONS.contains(&name) {
+            warnings.extend(check_unapplied_options(name, &options.properties, applied)?);
+        }
+        for option in options.ignored {
+            let message = option.to_string();
             if option.may_drop_protection(|key| applied.value(key)) {
                 return Err(message);
             }
+            warnings.push(message);
+        }
+    }
+    Ok(warnings)
+}
+
+/// Returns a warning for each setting in a variable that the server does not apply.
+///
+/// # Errors
+/// Fails if the server lacks a security feature that one of the options enables.
+pub fn check_unapplied_options(
+    variable: &str,
+    options: &[keys::JavaOption],
+    applied: &ConfigWithJavaOptions,
+) -> Result<Vec<String>, String> {
+    let mut warnings = Vec::new();
+    // Java uses the last occurrence of an option.
+    let settings: BTreeMap<_, _> =
+        options.iter().map(|option| (option.key(), option.value.as_str())).collect();
+    for (key, value) in settings {
+        let reason = format!("this variable sets {key}, but the container does not apply it");
+        let message = variable_error(variable, "", &reason, "copy that option to $SERVER_JVMFLAGS");
+        if applied.lacks(key, value) {
+            return Err(message);
+        }
+        if keys::find(key).is_some() && applied.value(key) != Some(value) {
             warnings.push(message);
         }
     }
@@ -169,14 +224,8 @@ pub fn check_unused_file(
     }
     let name = file.display();
     let remedy = format!("to use it, set ZOO_CONF_DIR={}", directory.display());
-    let ignored = ConfigWithJavaOptions::read(&file, &EnvVariables::new()).and_then(|unused| {
-        if unused.is_ensemble() && !applied.is_ensemble() {
-            return Some("server.N");
-        }
-        keys::all()
-            .map(|key| key.name)
-            .find(|key| unused.value(key).is_some_and(|value| applied.lacks(key, value)))
-    });
+    let ignored = ConfigWithJavaOptions::read(&file, &EnvVariables::new())
+        .and_then(|unused| applied.missing_essential_key(&unused));
     match ignored {
         Some(key) => {
             Err(format!("{name} sets {key}, but the server does not read this file; {remedy}"))

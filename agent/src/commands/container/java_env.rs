@@ -1,7 +1,8 @@
 //! Checks the shell scripts that `zkServer.sh` would run from the configuration directory.
 //!
 //! The container does not run these scripts, so it refuses to start if it would lack a security
-//! feature that they enable. The same applies to the Java option files that they name.
+//! feature that they enable. The same applies to the Java option files and the environment
+//! variables that they name. The only option that takes effect is the path of a JAAS file.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -11,21 +12,56 @@ use zk_config::names;
 use super::applied_settings::ConfigWithJavaOptions;
 use super::script_includes::{self, FileUse, is_resolved};
 use super::shell_syntax::{self, ShellCommand};
-use super::{EnvVariables, mounted_file};
+use super::{EnvVariables, ignored_variables, mounted_file};
 use crate::settings::keys::{self, key_from_option};
-use crate::settings::sasl::BETWEEN_SERVERS;
-use crate::settings::values::SettingError;
+
+/// The variable for the options that only the server gets.
+pub const SERVER_FLAGS: &str = "SERVER_JVMFLAGS";
 
 const SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 const REMEDY: &str = "copy its -D options to the environment variable SERVER_JVMFLAGS";
-const JAAS_REMEDY: &str =
-    "add java.security.auth.login.config=/path to $ZOO_CFG_EXTRA, or to zoo.cfg if it is mounted";
+const JAAS_REMEDY: &str = "add -Djava.security.auth.login.config=/path to $SERVER_JVMFLAGS";
 
 /// A larger file that a script only reads as data, such as a log, is skipped with a warning.
 const DATA_FILE_BYTES_MAX: u64 = 256 << 10;
 
-/// The keys that the server can refuse because it has no JAAS file.
-const KEYS_NEEDING_JAAS: [&str; 3] = [names::REQUIRE_SASL, "enforce.auth.schemes", BETWEEN_SERVERS];
+/// The commands that only print or compare a variable.
+const INSPECTING_COMMANDS: [&str; 4] = ["echo", "test", "[", "[["];
+
+/// Returns the script in `directory` that gives the server a JAAS file, and the path of that file.
+///
+/// The path must be literal, apart from `$ZOOCFGDIR`. If the scripts name several files, only
+/// running them could tell which one applies.
+pub fn jaas_file(directory: &Path) -> Option<(PathBuf, String)> {
+    let mut named = Vec::new();
+    for script in SCRIPTS.map(|name| directory.join(name)) {
+        // An unreadable script is reported by `check`.
+        let Ok(Some(text)) = mounted_file::read(&script) else { continue };
+        let commands = shell_syntax::commands(&text);
+        for (variable, value) in commands.iter().flat_map(ShellCommand::assigned_words) {
+            for (name, path) in value.split_whitespace().filter_map(keys::defined_property) {
+                if name == names::JAAS_FILE
+                    && (is_read_by_server(variable)
+                        || script_includes::feeds_server(variable, &commands))
+                {
+                    named.push((script.clone(), expand_conf_dir(path, directory)));
+                }
+            }
+        }
+    }
+    let (script, path) = named.pop()?;
+    let is_literal = !path.is_empty() && !path.contains(['$', '}', ' ']);
+    (is_literal && named.iter().all(|(_, other)| *other == path)).then_some((script, path))
+}
+
+fn expand_conf_dir(value: &str, directory: &Path) -> String {
+    let directory = directory.to_string_lossy();
+    value.replace("${ZOOCFGDIR}", &directory).replace("$ZOOCFGDIR", &directory)
+}
+
+fn is_read_by_server(variable: &str) -> bool {
+    keys::OPTION_VARIABLES.iter().any(|(name, _)| *name == variable)
+}
 
 /// Compares the scripts in `directory`, and the files that they include, with the settings. Returns
 /// a warning for each.
@@ -101,6 +137,10 @@ pub fn check(
             protections.push((name.to_string(), key.to_owned(), value.to_owned()));
         }
         warnings.extend(describe_ignored_options(&script, usage, &words, applied));
+        if usage == FileUse::Script {
+            let forwarded = check_forwarded_variables(&commands, applied, environment);
+            warnings.extend(forwarded.map_err(|refusal| format!("{name} uses {refusal}"))?);
+        }
         all_commands.extend(commands);
     }
 
@@ -130,12 +170,17 @@ fn describe_ignored_options(
 ) -> Vec<String> {
     let mut ignored = Vec::new();
     for (key, value) in properties(words) {
-        if keys::find(key).is_some() && applied.value(key) != Some(value) && !ignored.contains(&key)
+        let value = expand_conf_dir(value, file.parent().unwrap_or(file));
+        if keys::find(key).is_some()
+            && applied.value(key) != Some(&value)
+            && !ignored.contains(&key)
         {
             ignored.push(key);
         }
     }
 
+    let has_loaded_jaas_file = properties(words).any(|(key, _)| key == names::JAAS_FILE)
+        && !ignored.contains(&names::JAAS_FILE);
     let name = file.display();
     let mut warnings = Vec::new();
     if ignored.contains(&names::JAAS_FILE) && applied.value(names::JAAS_FILE).is_none() {
@@ -144,11 +189,16 @@ fn describe_ignored_options(
             "{name} names a JAAS file that the server does not load, so the logins defined \
              there will not work; {JAAS_REMEDY}"
         ));
-    } else if ignored.is_empty() && usage == FileUse::Script {
+    } else if ignored.is_empty() && usage == FileUse::Script && !has_loaded_jaas_file {
         warnings.push(format!("{name} has no effect: the container does not apply this file"));
     }
     if !ignored.is_empty() {
-        warnings.push(format!("{name} has no effect; to set {}, {REMEDY}", ignored.join(", ")));
+        let effect =
+            if has_loaded_jaas_file { "supplies only the JAAS file" } else { "has no effect" };
+        warnings.push(format!("{name} {effect}; to set {}, {REMEDY}", ignored.join(", ")));
+    }
+    if let Some(option) = keys::monitoring_option(words) {
+        warnings.push(format!("{name}: {option}: {}; {}", keys::NO_JMX, keys::NO_JMX_REMEDY));
     }
     warnings
 }
@@ -180,18 +230,51 @@ fn environment_value<'a>(
     (!resolved.is_empty() && !may_change).then_some(resolved)
 }
 
-/// Describes why the generated configuration `text` was refused. It is validated on its own, so the
-/// cause may be a JAAS file that only a script or a Java option names.
-pub fn describe_refusal(refusal: &SettingError, text: &str) -> String {
-    let lacks_jaas = ConfigWithJavaOptions::of(text.as_bytes(), &EnvVariables::new())
-        .is_some_and(|generated| generated.value(names::JAAS_FILE).is_none());
-    if lacks_jaas && KEYS_NEEDING_JAAS.contains(&refusal.key()) {
-        return format!(
-            "{refusal} (if you use a JAAS file, name it in $ZOO_CFG_EXTRA; naming it only in \
-             java.env or $SERVER_JVMFLAGS is not enough for this setting)"
-        );
+/// Checks the options in each environment variable that a script could pass on to the server.
+fn check_forwarded_variables(
+    script: &[ShellCommand],
+    applied: &ConfigWithJavaOptions,
+    environment: &EnvVariables,
+) -> Result<Vec<String>, String> {
+    let client_only = script_includes::client_only_variable(script);
+    let only_inspects = |command: &ShellCommand| {
+        command.target.is_empty()
+            && command.words.iter().any(|word| INSPECTING_COMMANDS.contains(&word.as_str()))
+    };
+    let referenced: BTreeSet<&str> = script
+        .iter()
+        .filter(|command| !only_inspects(command))
+        .flat_map(ShellCommand::assigned_words)
+        .filter(|(variable, _)| client_only != Some(*variable))
+        .flat_map(|(_, value)| value.split('$').skip(1))
+        .filter_map(|reference| {
+            reference
+                .trim_start_matches('{')
+                .split(|character| !shell_syntax::is_name_character(character))
+                .next()
+        })
+        .collect();
+
+    let mut warnings = Vec::new();
+    for name in referenced.into_iter().filter(|name| !is_read_by_server(name)) {
+        let Some(flags) = environment.get(name) else { continue };
+        let options = keys::JavaOptions::of_variable(name, flags);
+        warnings.extend(ignored_variables::check_unapplied_options(
+            name,
+            &options.properties,
+            applied,
+        )?);
+        // A missing option file is not reported, because it may be a password that starts with `@`.
+        for option in &options.ignored {
+            if option.may_drop_protection(|key| applied.value(key)) {
+                return Err(option.to_string());
+            }
+            if option.is_for_monitoring() {
+                warnings.push(option.to_string());
+            }
+        }
     }
-    refusal.to_string()
+    Ok(warnings)
 }
 
 /// Expands the wildcards `*` and `?` in a path.

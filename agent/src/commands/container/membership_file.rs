@@ -17,8 +17,9 @@ use nix::unistd::Pid;
 use super::{
     ContainerHost, HEADING, parse_member, read_text_file, servers, variable_error, write_settings,
 };
+use crate::commands::config_source::settings_source;
 use crate::disk::directory::provenance::MEMBERS;
-use crate::settings::load::load_bytes;
+use crate::settings::load::load_contents;
 
 /// The setting that keeps a lone member in ensemble mode, so that other servers can join it.
 const ENSEMBLE_MODE: &str = "standaloneEnabled=false";
@@ -110,7 +111,9 @@ fn update_config(file: &Path, config: &Path) -> Result<Option<Signal>, String> {
         let lines = previous.lines().filter(is_kept).chain([ENSEMBLE_MODE]);
         lines.chain(list.iter().map(String::as_str)).flat_map(|line| [line, "\n"]).collect()
     };
-    load_bytes(config, config_with(&new).as_bytes()).map_err(|refusal| refusal.to_string())?;
+    let mut source = settings_source(Some(config.to_owned()), Vec::new());
+    source.own_addresses = None;
+    load_contents(&source, config_with(&new).as_bytes()).map_err(|refusal| refusal.to_string())?;
 
     // A standalone server first becomes a single-member ensemble, so that it can serve clients
     // while the other servers start.

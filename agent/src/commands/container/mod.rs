@@ -2,9 +2,9 @@
 //! official, Bitnami and Confluent ZooKeeper images.
 //!
 //! It reads the environment, the files named there, and the host's name and addresses. It writes
-//! only `conf/zoo.cfg`, password files, `myid` and `run/`, all inside the data directory. A mounted
-//! `zoo.cfg` overrides every variable except the server ID. An error about a value always names the
-//! variable that supplied it.
+//! only configuration and password files, `myid` and `run/`, all inside the data directory.
+//! A mounted `zoo.cfg` overrides every variable except the server ID. An error about a value always
+//! names the variable that supplied it.
 //!
 //! The file is regenerated on every startup, so that changed variables apply to an existing volume.
 //! Only a membership that resulted from a reconfig is preserved.
@@ -12,6 +12,7 @@
 mod variables;
 mod preserved_variables;
 mod mounted_file;
+mod applied_settings;
 mod servers;
 pub mod shell_syntax;
 mod script_includes;
@@ -20,16 +21,19 @@ mod membership_file;
 mod image_variables;
 mod ownership;
 mod volumes;
+mod unused_data;
 mod directories;
-mod applied_settings;
 mod unknown_variables;
 mod ignored_variables;
 mod java_env;
+mod single_server;
+mod selected_file;
 mod health;
+mod startup;
 mod reexec;
 mod await_membership;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -43,7 +47,6 @@ use zk_wire::properties::PropertiesDocument;
 use crate::disk::files::{self, create_dirs, io_error};
 use crate::settings::files::strip_byte_order_mark;
 use crate::settings::keys;
-use crate::settings::load::load_bytes;
 use crate::settings::values::{SettingError, SettingOrigin};
 use applied_settings::ConfigWithJavaOptions;
 pub use await_membership::await_membership;
@@ -51,6 +54,7 @@ pub use health::execute_health_check;
 use image_variables::EnvironmentSettings;
 pub use membership_file::{is_restart_requested, watch_membership_file};
 pub use reexec::{adjust_environment, execute_again};
+pub use startup::prepare;
 
 /// Environment variable values, keyed by name.
 pub type EnvVariables = BTreeMap<String, String>;
@@ -85,11 +89,13 @@ pub struct PreparedConfig {
     pub warnings: Vec<String>,
     /// The directory for the server's sockets, if it must be added to the environment.
     runtime_directory: Option<PathBuf>,
+    /// The new value of `SERVER_JVMFLAGS`, if it must name the JAAS file of `java.env`.
+    server_flags: Option<String>,
 }
 
 impl PreparedConfig {
     fn new(config: PathBuf, warnings: Vec<String>) -> PreparedConfig {
-        PreparedConfig { config, warnings, runtime_directory: None }
+        PreparedConfig { config, warnings, runtime_directory: None, server_flags: None }
     }
 
     fn with_warning(mut self, warning: String) -> PreparedConfig {
@@ -227,63 +233,6 @@ fn read_text_file(path: &Path) -> Option<String> {
     String::from_utf8(strip_byte_order_mark(&bytes).ok()?.to_owned()).ok()
 }
 
-/// Writes the configuration file and `myid`, and checks that no essential variable is ignored.
-pub fn prepare(variables: &EnvVariables, host: &ContainerHost) -> Result<PreparedConfig, String> {
-    let variables = &preserved_variables::restore(variables);
-    let directory = conf_dir(variables);
-    let mounted = directory.join("zoo.cfg");
-    let is_mounted = mounted_file::exists(&mounted)?;
-    let mut prepared = if is_mounted {
-        let warnings = image_variables::overridden_variable_warnings(variables, &mounted);
-        PreparedConfig::new(mounted, warnings)
-    } else {
-        generate(variables, host, &[])?
-    };
-
-    // The server itself reports an invalid file, invalid directories and a missing ID.
-    let Some(applied) = ConfigWithJavaOptions::read(&prepared.config, variables) else {
-        return Ok(prepared);
-    };
-    if is_mounted {
-        ignored_variables::check_mounted(&applied, variables)?;
-        prepared.warnings.extend(ignored_variables::fragment_warning(&prepared.config, &applied));
-    } else {
-        prepared
-            .warnings
-            .extend(ignored_variables::check_unused_file(Path::new(BITNAMI_CONF_DIR), &applied)?);
-    }
-    prepared.warnings.extend(ignored_variables::check_java_options(&applied, variables)?);
-    for scripts in BTreeSet::from([directory, Path::new(BITNAMI_CONF_DIR)]) {
-        prepared.warnings.extend(java_env::check(scripts, &applied, variables)?);
-    }
-
-    let Some([data, log]) = applied.directories() else { return Ok(prepared) };
-    prepared.warnings.extend(volumes::parent_mount_warning(&data));
-    for used in BTreeSet::from([&data, &log]) {
-        ownership::check(used)?;
-        prepared.warnings.extend(volumes::missing_volume_warning(used));
-    }
-    if is_mounted {
-        prepared.warnings.extend(write_first_id(&data, variables).err());
-    }
-
-    if let Some(runtime) = health::fallback_runtime_directory(&applied, variables) {
-        match create_dirs(&runtime) {
-            Ok(()) => prepared.runtime_directory = Some(runtime),
-            Err(error) => {
-                prepared.warnings.push(path_error(&runtime, health::RUNTIME_DIRECTORY, &error))
-            }
-        }
-    }
-    Ok(prepared)
-}
-
-fn conf_dir(variables: &EnvVariables) -> &Path {
-    let named =
-        variables.get("ZOO_CONF_DIR").map(|value| value.trim()).filter(|value| !value.is_empty());
-    Path::new(named.unwrap_or(CONF_DIR))
-}
-
 /// Generates the configuration file from the variables, without the `rejected` settings.
 fn generate(
     given: &EnvVariables,
@@ -326,8 +275,8 @@ fn generate(
 
     let id = determine_id(given_id, &servers, &data, host)?;
     let previous = read_text_file(&config);
-    let lines = config_lines(&requested, &servers, [&data, &log], id, previous.as_deref());
-    let text = lines.text();
+    let mut lines = config_lines(&requested, &servers, [&data, &log], id, previous.as_deref());
+    let mut text = lines.text();
     ignored_variables::check_generated(&text, &mut requested)?;
 
     // Loading the settings needs these files. They are removed again if the settings are refused.
@@ -339,10 +288,27 @@ fn generate(
             .map_err(|error| path_error(&path, "ZOO_DATA_DIR", &error))?;
     }
 
-    // The server itself waits for a name that does not resolve yet.
-    if let Err(refusal) = load_bytes(&config, text.as_bytes())
-        && !refusal.is_transient
+    let mut validation = applied_settings::validate(&config, text.as_bytes(), given);
+    // The default server list contains only server 1.
+    if let Err(refusal) = &mut validation
+        && refusal.key() == "myid"
+        && !requested.has_members()
+        && let Some(applied) = ConfigWithJavaOptions::of(text.as_bytes(), given)
     {
+        if let Some(indication) = single_server::ensemble_indication(&requested, &applied) {
+            refusal.reason += &format!(", and {indication} indicates an ensemble");
+            refusal.remedy = "list all members in $ZOO_SERVERS, or correct the ID".to_owned();
+        } else {
+            lines = config_lines(&requested, &[], [&data, &log], id, None);
+            text = lines.text();
+            validation = applied_settings::validate(&config, text.as_bytes(), given);
+            requested.warnings.push(format!(
+                "server {id} runs standalone, because there is no server list; if it belongs to an \
+                 ensemble, list the members in $ZOO_SERVERS"
+            ));
+        }
+    }
+    if let Err(refusal) = validation {
         secure::remove_password_files(&conf)?;
         if is_new_id {
             fs::remove_file(&path).map_err(|error| path_error(&path, "ZOO_DATA_DIR", &error))?;
@@ -356,7 +322,7 @@ fn generate(
                 Err(next) => Err(format!("{refusal}; ignoring that setting also fails: {next}")),
             };
         }
-        return Err(java_env::describe_refusal(&refusal, &text));
+        return Err(refusal.to_string());
     }
 
     if previous.as_deref() != Some(&text) {
@@ -399,9 +365,7 @@ fn write_first_id(data: &Path, variables: &EnvVariables) -> Result<(), String> {
     if path.exists() || data.join(AGENT_SUBDIRECTORY).exists() {
         return Ok(());
     }
-    let get = |name: &str| {
-        variables.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
-    };
+    let get = |name| variables::get(variables, name);
     let other = get("ZOO_SERVER_ID").or(get(CONFLUENT_ID));
     let Some(id) = variables::id(get("ZOO_MY_ID"), other)? else { return Ok(()) };
     let written = create_dirs(data).and_then(|()| write_text(&path, &format!("{id}\n")));

@@ -30,7 +30,7 @@ pub fn read(path: &Path) -> Result<Option<String>, String> {
         return Ok(None);
     }
     let bytes = fs::read(path).map_err(|error| read_error(path, &error))?;
-    Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
+    Ok(Some(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned()))
 }
 
 /// Returns the file size in bytes, or `None` if `path` is missing or is not a regular file.

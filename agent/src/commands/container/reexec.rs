@@ -2,7 +2,7 @@
 //!
 //! Other processes of the same user can read a process's initial environment, so variables that
 //! contain passwords are removed once the configuration is written. A TLS-only server also gets its
-//! runtime directory this way.
+//! runtime directory this way, and any server the JAAS file that `java.env` names.
 
 use std::io::Error;
 use std::os::unix::process::CommandExt;
@@ -12,13 +12,14 @@ use std::process::Command;
 use zk_wire::properties::is_secret;
 
 use super::health::RUNTIME_DIRECTORY;
+use super::java_env::SERVER_FLAGS;
 use super::{EnvVariables, PreparedConfig, preserved_variables};
 
 /// Re-executes this program if its environment has to change. Returns `None` if no change is
 /// needed, or the error if `exec` fails.
 pub fn adjust_environment(variables: &EnvVariables, prepared: &PreparedConfig) -> Option<Error> {
     let names = secrets(variables);
-    if names.is_empty() && prepared.runtime_directory.is_none() {
+    if names.is_empty() && prepared.runtime_directory.is_none() && prepared.server_flags.is_none() {
         return None;
     }
     let mut command = match server_command(&prepared.config) {
@@ -30,6 +31,9 @@ pub fn adjust_environment(variables: &EnvVariables, prepared: &PreparedConfig) -
     }
     if let Some(directory) = &prepared.runtime_directory {
         command.env(RUNTIME_DIRECTORY, directory);
+    }
+    if let Some(flags) = &prepared.server_flags {
+        command.env(SERVER_FLAGS, flags);
     }
     Some(command.exec())
 }

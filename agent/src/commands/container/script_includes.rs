@@ -98,7 +98,7 @@ pub fn client_only_variable(script: &[ShellCommand]) -> Option<&'static str> {
 }
 
 /// Returns whether a variable holds the server's options, or is a whole word among them.
-fn feeds_server(variable: &str, script: &[ShellCommand]) -> bool {
+pub fn feeds_server(variable: &str, script: &[ShellCommand]) -> bool {
     let is_flags = |name: &str| name.ends_with("JVMFLAGS") && name != "CLIENT_JVMFLAGS";
     let reference = format!("${variable}");
     is_flags(variable)

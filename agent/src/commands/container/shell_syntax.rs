@@ -199,6 +199,6 @@ pub fn expansion_suffixes(word: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-fn is_name_character(character: char) -> bool {
+pub fn is_name_character(character: char) -> bool {
     character.is_ascii_alphanumeric() || character == '_'
 }

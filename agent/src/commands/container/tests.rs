@@ -7,6 +7,11 @@ use super::*;
 const THREE_SERVERS: &str = "server.1=zk-0.zk:2888:3888;2181 server.2=zk-1.zk:2888:3888;2181 \
     server.3=zk-2.zk:2888:3888;2181";
 
+const JAAS: &str =
+    "Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_a=\"b\"; };";
+const JAAS_OPTION: &str = "-Djava.security.auth.login.config=~/jaas";
+const DIGEST_LOGIN: &str = "enforce.auth.enabled=true\nenforce.auth.schemes=digest\n";
+
 struct TestVolume(tempfile::TempDir);
 
 impl TestVolume {
@@ -16,7 +21,7 @@ impl TestVolume {
 
     fn prepare(&self, given: &[(&str, &str)], host: &str) -> Result<PreparedConfig, String> {
         let mut variables: EnvVariables =
-            given.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+            given.iter().map(|(name, value)| ((*name).into(), self.expand(value))).collect();
         for (name, subdirectory) in
             [("ZOO_CONF_DIR", "c"), ("ZOO_DATA_DIR", "d"), ("ZOO_DATA_LOG_DIR", "l")]
         {
@@ -25,7 +30,7 @@ impl TestVolume {
         }
         let host =
             ContainerHost { name: host.to_owned(), addresses: vec!["10.0.0.7".parse().unwrap()] };
-        let prepared = prepare(&variables, &host)?;
+        let prepared = startup::configure(&variables, &host)?;
         if let Some(created) = &prepared.runtime_directory {
             assert!(created.starts_with(&self.0), "{created:?} is outside the test's directory");
         }
@@ -39,9 +44,18 @@ impl TestVolume {
     }
 
     fn store(&self, file: &str) {
+        self.write(file, "");
+    }
+
+    fn write(&self, file: &str, text: &str) {
         let path = self.0.path().join(file);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(path, "").unwrap();
+        fs::write(path, self.expand(text)).unwrap();
+    }
+
+    /// Replaces `~/` with the path of the volume.
+    fn expand(&self, text: &str) -> String {
+        text.replace("~/", &format!("{}/", self.0.path().display()))
     }
 
     fn settings(&self) -> String {
@@ -518,7 +532,8 @@ fn java_env_stops_the_start_only_for_a_missing_protection() {
     assert!(volume.prepare(&[], "box").unwrap().warnings[0].contains("java.env has no effect"));
     fs::write(&script, format!("export SERVER_JVMFLAGS=\"{LOGIN}\"\n")).unwrap();
     assert!(volume.prepare(&[], "box").unwrap_err().contains("java.env sets sessionRequire"));
-    volume.prepare(&[("SERVER_JVMFLAGS", LOGIN)], "box").unwrap();
+    volume.write("jaas", JAAS);
+    volume.prepare(&[("SERVER_JVMFLAGS", LOGIN), ("JVMFLAGS", JAAS_OPTION)], "box").unwrap();
 }
 
 #[test]
@@ -534,22 +549,186 @@ fn option_files_in_kafka_opts_are_applied_or_reported_once() {
 }
 
 #[test]
-fn a_jaas_file_that_only_java_env_names_gets_a_remedy_that_works() {
+fn a_jaas_file_is_loaded_if_java_env_names_it_literally() {
     const LOGIN: &str = "ZOO_CFG_EXTRA=sessionRequireClientSASLAuth=true";
-    let volume = TestVolume::new();
-    volume.store("c/java.env");
-    let jaas = volume.0.path().join("c/jaas.conf");
-    let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
-    fs::write(&jaas, format!("Server {{ {module} required user_a=\"b\"; }};")).unwrap();
-    let setting = format!("java.security.auth.login.config={}", jaas.display());
-    fs::write(volume.0.path().join("c/java.env"), format!("JVMFLAGS=-D{setting}")).unwrap();
+    for (script, is_loaded) in [
+        ("export SERVER_JVMFLAGS=\"$SERVER_JVMFLAGS OPTION\"", true),
+        ("\u{feff}JVMFLAGS='OPTION'\r\n", true),
+        ("A=OPTION; JVMFLAGS=$A", true),
+        ("JVMFLAGS=-Djava.security.auth.login.config=${ZOOCFGDIR}/../jaas", true),
+        ("CLIENT_JVMFLAGS=OPTION.client\nSERVER_JVMFLAGS=OPTION", true),
+        ("CLIENT_JVMFLAGS=OPTION", false),
+        ("UNUSED=OPTION # JVMFLAGS=OPTION", false),
+        ("JVMFLAGS=OPTION$SUFFIX", false),
+        ("test $A && JVMFLAGS=OPTION.other || JVMFLAGS=OPTION", false),
+    ] {
+        let volume = TestVolume::new();
+        volume.write("jaas", JAAS);
+        volume.write("c/java.env", &script.replace("OPTION", JAAS_OPTION));
+        assert_eq!(volume.prepare_from("").unwrap().server_flags.is_some(), is_loaded, "{script}");
+        assert_eq!(volume.prepare_from(LOGIN).is_ok(), is_loaded, "{script}");
+        let explicit = volume.prepare_from(&format!("{LOGIN}|JVMFLAGS={JAAS_OPTION}")).unwrap();
+        assert_eq!(explicit.server_flags, None, "{script}");
+    }
+}
 
-    let warnings = volume.prepare_from("").unwrap().warnings.concat();
-    assert!(warnings.contains("java.env names a JAAS file"), "{warnings}");
-    let refusal = volume.prepare_from(LOGIN).unwrap_err();
-    assert!(refusal.contains("name it in $ZOO_CFG_EXTRA"), "{refusal}");
-    let warnings = volume.prepare_from(&format!("{LOGIN} {setting}")).unwrap().warnings.concat();
-    assert!(!warnings.contains("JAAS"), "{warnings}");
+#[test]
+fn an_unusable_jaas_file_in_java_env_causes_only_a_warning() {
+    for (file, text) in
+        [("other", JAAS), ("jaas", "Server {"), ("jaas", "Server { a.B required; };")]
+    {
+        let volume = TestVolume::new();
+        volume.write(file, text);
+        volume.write("c/java.env", &format!("JVMFLAGS={JAAS_OPTION}"));
+        for config in ["c/unused", "c/zoo.cfg"] {
+            volume.write(config, "dataDir=~/d\nclientPort=2181\n");
+            let prepared = volume.prepare_from("").unwrap();
+            assert_eq!(prepared.server_flags, None, "{text}");
+            assert!(prepared.warnings.concat().contains("cannot use the JAAS"), "{prepared:?}");
+        }
+    }
+}
+
+#[test]
+fn every_variable_that_reaches_java_is_checked() {
+    const LOGIN: &str = "-Dzookeeper.enforce.auth.enabled=true -Dzookeeper.enforce.auth.schemes=ip";
+    for (name, script, reaches_java) in [
+        ("KAFKA_HEAP_OPTS", "", true),
+        ("KAFKA_JVM_PERFORMANCE_OPTS", "", true),
+        ("KAFKA_GC_LOG_OPTS", "", true),
+        ("KAFKA_JMX_OPTS", "", true),
+        ("KAFKA_LOG4J_OPTS", "", true),
+        ("JAVA_OPTS", "JVMFLAGS=\"-Xmx1g $JAVA_OPTS\"", true),
+        ("MORE", "A=${OTHER:-${MORE}}; JVMFLAGS=$A", true),
+        ("MORE", "JVMFLAGS=$(echo $MORE)", true),
+        ("MORE", "echo $MORE; CLIENT_JVMFLAGS=$MORE; JVMFLAGS=$MORE_FLAGS", false),
+        ("JAVA_OPTS", "", false),
+    ] {
+        let volume = TestVolume::new();
+        volume.write("c/java.env", script);
+        volume.write("options", LOGIN);
+        for flags in [LOGIN, "@~/options", &format!("'{LOGIN}'")] {
+            let refusal = volume.prepare(&[(name, flags)], "box").err();
+            assert_eq!(
+                refusal.map(|text| text.contains(name)),
+                reaches_java.then_some(true),
+                "{name}: {script}"
+            );
+            volume.prepare(&[(name, flags), ("SERVER_JVMFLAGS", LOGIN)], "box").unwrap();
+        }
+        let harmless = [(name, "-Xmx1g -Djute.maxbuffer=4M -javaagent:/a.jar=hidden")];
+        let warnings = volume.prepare(&harmless, "box").unwrap().warnings.concat();
+        assert_eq!(warnings.contains("jute.maxbuffer"), reaches_java, "{warnings}");
+        assert_eq!(warnings.contains("no JMX"), reaches_java, "{warnings}");
+        assert!(!warnings.contains("hidden"), "{warnings}");
+    }
+}
+
+#[test]
+fn zoocfgdir_and_zoocfg_select_the_file() {
+    for (given, expected) in [
+        ("ZOOCFGDIR=~/e", "e/zoo.cfg"),
+        ("ZOOCFG=own.cfg", "c/own.cfg"),
+        ("ZOOCFGDIR=~/e|ZOOCFG=own.cfg", "e/own.cfg"),
+        ("ZOOCFG=~/e/own.cfg", "e/own.cfg"),
+        ("ZOOCFGDIR=~/missing", "d/conf/zoo.cfg"),
+    ] {
+        let volume = TestVolume::new();
+        for file in ["e/zoo.cfg", "e/own.cfg", "c/own.cfg"] {
+            volume.write(file, "dataDir=~/other\nclientPort=2182\n");
+        }
+        assert_eq!(volume.prepare_from(given).unwrap().config, volume.0.path().join(expected));
+    }
+}
+
+/// Returns the volume of a server that has run with the variables `given`.
+fn used_volume(given: &str) -> TestVolume {
+    let volume = TestVolume::new();
+    volume.prepare_from(given).unwrap();
+    volume.store("d/zk-agent/identity");
+    volume.store("l/zk-agent/log-1");
+    volume
+}
+
+#[test]
+fn a_selected_file_applies_to_an_existing_server_without_moving_its_data() {
+    let volume = used_volume("");
+    for (directories, warns) in
+        [("dataDir=~/other", true), ("dataDir=~/d", true), ("dataDir=~/d/\ndataLogDir=~/l", false)]
+    {
+        volume.write(
+            "e/zoo.cfg",
+            &format!("\u{feff}{directories}\r\nclientPort=2182\n{DIGEST_LOGIN}"),
+        );
+        let prepared = volume.prepare_from("ZOOCFGDIR=~/e").unwrap();
+        let applied = ConfigWithJavaOptions::read(&prepared.config, &EnvVariables::new()).unwrap();
+        assert!(applied.requires_login());
+        assert_eq!(applied.directories(), Some(["d", "l"].map(|name| volume.0.path().join(name))));
+        assert_eq!(prepared.warnings.concat().contains("other directories"), warns, "{prepared:?}");
+    }
+    // A later mistake is left for the server to report, instead of restoring the old settings.
+    volume.write("e/zoo.cfg", "dataDir=~/d\ndataLogDir=~/l\ntickTime=x\n");
+    assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap().config.ends_with("e/zoo.cfg"));
+}
+
+#[test]
+fn an_existing_server_keeps_its_settings_if_the_selected_file_does_not_fit() {
+    let members = &*format!("ZOO_SERVERS={THREE_SERVERS}");
+    for (given, lines) in [
+        ("", "tickTime=x"),
+        ("ZOO_CFG_EXTRA=audit.enable=true", ""),
+        (members, ""),
+        (members, "server.1=localhost:1:2"),
+        (members, "initLimit=5\nsyncLimit=2\nserver.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4"),
+    ] {
+        let volume = used_volume(given);
+        let given = format!("{given}|ZOOCFGDIR=~/e");
+        let text = format!("dataDir=~/other\nclientPort=2181\n{lines}\n");
+        volume.write("e/zoo.cfg", &text);
+        let prepared = volume.prepare_from(&given).unwrap();
+        assert!(prepared.config.ends_with(GENERATED_FILE), "{given}: {lines}");
+        assert!(prepared.warnings.concat().contains("cannot switch"), "{prepared:?}");
+        volume.write("e/zoo.cfg", &format!("{text}{DIGEST_LOGIN}"));
+        assert!(volume.prepare_from(&given).unwrap_err().contains("without its enforce.auth"));
+    }
+}
+
+#[test]
+fn a_single_server_runs_standalone_with_any_id() {
+    for given in ["ZOOKEEPER_SERVER_ID=2", "ZOO_MY_ID=0", "ZOO_SERVER_ID=1001|BUILT=12:30:45"] {
+        let volume = TestVolume::new();
+        for given in [given, given, ""] {
+            let warnings = volume.prepare_from(given).unwrap().warnings.concat();
+            assert!(warnings.contains("runs standalone"), "{given}: {warnings}");
+        }
+    }
+}
+
+#[test]
+fn a_member_without_a_server_list_is_refused() {
+    for given in [
+        "ZOO_STANDALONE_ENABLED=false",
+        "ZOO_PEER_TYPE=observer",
+        "ZOO_RECONFIG_ENABLED=yes",
+        "ZOO_SERVERS=zk1",
+        "ZOOKEEPER_SERVERS=a:2181,b:2181",
+        "ZK_SERVERS=a:2888:3888",
+        "ZK_REPLICAS=3",
+        "PEER=server.1=a:2888:3888",
+    ] {
+        let volume = TestVolume::new();
+        volume.store("d/version-2/snapshot.0");
+        volume.prepare_from(&format!("ZOO_MY_ID=2|{given}")).expect_err(given);
+        assert_eq!(volume.id(), None);
+    }
+    for file in
+        ["d/conf/zoo.cfg", "c/zoo.cfg.dynamic", "d/zk-agent/members", "d/version-2/currentEpoch"]
+    {
+        let volume = TestVolume::new();
+        volume.write(file, &THREE_SERVERS.replace(' ', "\n"));
+        let refusal = volume.prepare_from("ZOO_MY_ID=2").unwrap_err();
+        assert!(refusal.contains(&format!("{file} indicates an ensemble")), "{refusal}");
+    }
 }
 
 #[test]

@@ -65,6 +65,13 @@ pub fn check(
     Ok(())
 }
 
+/// Returns the name of an unknown variable that seems to list the hosts of an ensemble.
+pub fn ensemble_variable(requested: &EnvironmentSettings) -> Option<&String> {
+    let lists_hosts =
+        |(name, value): &&(String, String)| UnknownVariable { name, value }.names_an_ensemble(true);
+    requested.unknown.iter().find(lists_hosts).map(|(name, _)| name)
+}
+
 struct UnknownVariable<'a> {
     name: &'a str,
     value: &'a str,

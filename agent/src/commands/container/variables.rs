@@ -1,4 +1,23 @@
-//! Recognizes Kubernetes service links, and reads the server ID.
+//! Recognizes Kubernetes service links, and reads the server ID and the configuration directories.
+
+use std::path::Path;
+
+use super::{CONF_DIR, EnvVariables};
+
+/// Returns the trimmed value of a variable, unless it is empty.
+pub fn get<'a>(variables: &'a EnvVariables, name: &str) -> Option<&'a str> {
+    variables.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+}
+
+/// Returns the image's configuration directory.
+pub fn conf_dir(variables: &EnvVariables) -> &Path {
+    Path::new(get(variables, "ZOO_CONF_DIR").unwrap_or(CONF_DIR))
+}
+
+/// Returns the directory in which `zkServer.sh` would look for its scripts and configuration file.
+pub fn script_dir(variables: &EnvVariables) -> &Path {
+    get(variables, "ZOOCFGDIR").map_or(conf_dir(variables), Path::new)
+}
 
 /// Returns whether Kubernetes generated the variable for a Service. For a Service named `zoo` or
 /// `zookeeper`, these variables look like settings.

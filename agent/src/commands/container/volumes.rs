@@ -152,11 +152,11 @@ fn has_only_parent_mount(data: &Path, mountinfo: &str) -> bool {
     data == confluent_data && is_mounted(parent) && !is_mounted(data)
 }
 
-fn read_mountinfo() -> Option<String> {
+pub fn read_mountinfo() -> Option<String> {
     Some(String::from_utf8_lossy(&fs::read("/proc/self/mountinfo").ok()?).into_owned())
 }
 
-fn mount_points(mountinfo: &str) -> impl Iterator<Item = &Path> {
+pub fn mount_points(mountinfo: &str) -> impl Iterator<Item = &Path> {
     mountinfo.lines().filter_map(|line| line.split(' ').nth(4)).map(Path::new)
 }
 

@@ -51,3 +51,25 @@ fn the_size_follows_the_file() {
         assert_eq!(create(step), Code::OK);
     }
 }
+
+/// Goal: the JAAS file of `java.env` reaches the server, which cannot require SASL without it.
+#[test]
+fn a_single_server_starts_with_the_jaas_file_of_java_env() {
+    let scratch = ScratchDir::new("container-jaas");
+    let home = scratch.path();
+    let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
+    std::fs::write(home.join("jaas"), format!("Server {{ {module} required user_a=\"b\"; }};"))
+        .unwrap();
+    let script = "JVMFLAGS=-Djava.security.auth.login.config=$ZOOCFGDIR/jaas";
+    std::fs::write(home.join("java.env"), script).unwrap();
+
+    let mut command = container("");
+    for name in ["ZOO_CONF_DIR", "ZOO_DATA_DIR", "ZOO_DATA_LOG_DIR"] {
+        command.env(name, home);
+    }
+    let client = free_address();
+    command.env("ZOOKEEPER_SERVER_ID", "2").env("ZOO_PORT", client.port().to_string());
+    let extra = format!("clientPortAddress={} sessionRequireClientSASLAuth=true", client.ip());
+    let server = TestProcess::spawn(command.env("ZOO_CFG_EXTRA", extra), &home.join("server.log"));
+    wait::until("the server to start", || server.output().contains("start: serving"));
+}

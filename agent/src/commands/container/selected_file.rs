@@ -1,0 +1,275 @@
+//! Finds the mounted configuration file, including one that `ZOOCFGDIR` and `ZOOCFG` select.
+//!
+//! Releases up to 0.1.1 ignored these two variables, and used the *default configuration*: the
+//! `zoo.cfg` in `ZOO_CONF_DIR`, or else the generated file. A server that has run that way must
+//! keep its data, its members and its protections.
+
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use zk_config::membership::stored_id;
+use zk_config::names;
+use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
+use zk_wire::properties::PropertiesDocument;
+
+use super::applied_settings::{self, ConfigWithJavaOptions};
+use super::image_variables::EnvironmentSettings;
+use super::variables::{self, conf_dir, script_dir};
+use super::{EnvVariables, directories, ignored_variables, mounted_file, path_error};
+use crate::disk::files::{create_dirs, io_error, write_with_mode};
+use crate::settings::keys;
+
+/// Records in the data directory that the server has used a selected file, so that it never falls
+/// back to the default configuration again. The file is empty unless the server runs on a copy.
+const RECORD_FILE: &str = "conf/selected.cfg";
+
+/// The outcome of the search for a mounted configuration file.
+#[derive(Default)]
+pub struct ConfigSelection {
+    /// The file that the server loads, or `None` if the configuration is generated.
+    pub file: Option<PathBuf>,
+    pub warning: Option<String>,
+    /// A selected file that the server does not use, and the explanation.
+    rejected: Option<(PathBuf, String)>,
+    /// The path and contents of the [`RECORD_FILE`].
+    record: Option<(PathBuf, Vec<u8>)>,
+}
+
+impl ConfigSelection {
+    /// Chooses the file without writing anything.
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable, or if the selected file no longer fits the server's data.
+    pub fn find(variables: &EnvVariables) -> Result<ConfigSelection, String> {
+        let default = conf_dir(variables).join("zoo.cfg");
+        let name = variables::get(variables, "ZOOCFG");
+        let selected = script_dir(variables).join(name.unwrap_or("zoo.cfg"));
+        let fallback = ConfigSelection {
+            file: mounted_file::exists(&default)?.then(|| default.clone()),
+            ..ConfigSelection::default()
+        };
+        if is_same_path(&selected, &default) {
+            return Ok(fallback);
+        }
+        let generated = directories::generated_file(variables);
+        if generated.as_ref().is_some_and(|generated| is_same_path(&selected, generated)) {
+            return Ok(fallback);
+        }
+
+        let variable = if name.is_some() { "ZOOCFG" } else { "ZOOCFGDIR" };
+        let subject = format!("${variable} selects {}", selected.display());
+        if !mounted_file::exists(&selected)? {
+            let warning =
+                format!("{subject}, which does not exist; mount it, or unset the variable");
+            return Ok(ConfigSelection { warning: Some(warning), ..fallback });
+        }
+        let mut selection =
+            ConfigSelection { file: Some(selected.clone()), ..ConfigSelection::default() };
+        // The server itself reports a syntax error.
+        let Some(config) = ConfigWithJavaOptions::read(&selected, variables) else {
+            return Ok(selection);
+        };
+        let existing = fallback.file.clone().or(generated).and_then(|file| {
+            ExistingServer::find(&file, fallback.file.is_some(), &config, variables)
+        });
+        let Some(existing) = existing else {
+            let may_create = config.value("datadir.autocreate").is_none()
+                || config.enables_any(&["datadir.autocreate"]);
+            let data = config
+                .directories()
+                .map(|[data, _]| data)
+                .filter(|data| may_create || data.exists());
+            selection.record = data.map(|data| (data.join(RECORD_FILE), Vec::new()));
+            return Ok(selection);
+        };
+
+        let record = existing.data.join(RECORD_FILE);
+        let text = existing
+            .with_own_directories(&selected)
+            .map_err(|error| format!("{subject}: {error}"))?;
+        let obstacle = existing.directory_conflict(&config);
+        let is_first_use = !record.exists();
+        if is_first_use
+            && let Some(reason) =
+                obstacle.clone().or_else(|| existing.settings_conflict(&selected, &text, variables))
+        {
+            let explanation =
+                format!("{subject}, but this existing server cannot switch to it ({reason})");
+            return Ok(ConfigSelection { rejected: Some((selected, explanation)), ..fallback });
+        }
+        if let Some(reason) = obstacle {
+            return Err(format!("{subject}, but {reason}"));
+        }
+
+        if existing.shares_directories_with(&config) {
+            selection.record = Some((record, Vec::new()));
+        } else {
+            selection.warning = Some(format!(
+                "{subject}, which names other directories than the ones with this server's data; \
+                 using a copy of the file that keeps the data; {}",
+                existing.directory_remedy()
+            ));
+            selection.file = Some(record.clone());
+            selection.record = Some((record, text));
+        }
+        Ok(selection)
+    }
+
+    /// Writes the [`RECORD_FILE`]. Returns a warning if that fails but the server does not load it.
+    ///
+    /// # Errors
+    /// Fails if the copy on which the server runs cannot be written.
+    pub fn save(&self) -> Result<Option<String>, String> {
+        let Some((path, text)) = &self.record else { return Ok(None) };
+        // A container must be able to restart on a full volume.
+        if fs::read(path).is_ok_and(|old| old == *text) {
+            return Ok(None);
+        }
+        let directory = path.parent().expect("the record is in the data directory");
+        // The selected file may contain passwords.
+        let written = create_dirs(directory).and_then(|()| {
+            write_with_mode(path, 0o600, |file| file.write_all(text)).map_err(io_error)
+        });
+        match written.map_err(|error| path_error(path, "ZOOCFGDIR", &error)) {
+            Err(error) if self.file.as_ref() == Some(path) => Err(error),
+            written => Ok(written.err()),
+        }
+    }
+
+    /// Returns a warning if the server does not use the selected file.
+    ///
+    /// # Errors
+    /// Fails if that file has members or a security feature that the server lacks.
+    pub fn check_rejected(
+        &self,
+        applied: &ConfigWithJavaOptions,
+    ) -> Result<Option<String>, String> {
+        let Some((file, explanation)) = &self.rejected else { return Ok(None) };
+        let unused = ConfigWithJavaOptions::read(file, &EnvVariables::new());
+        match unused.and_then(|unused| applied.missing_essential_key(&unused)) {
+            Some(key) => Err(format!("{explanation}, and would run without its {key}")),
+            None => Ok(Some(format!("{explanation}, so the file has no effect"))),
+        }
+    }
+}
+
+/// A server whose data is in the directories of the default configuration.
+struct ExistingServer {
+    config: ConfigWithJavaOptions,
+    is_mounted: bool,
+    data: PathBuf,
+    log: PathBuf,
+    /// Whether the selected file's data directory has a different `myid`.
+    has_other_id: bool,
+}
+
+impl ExistingServer {
+    fn find(
+        default: &Path,
+        is_mounted: bool,
+        selected: &ConfigWithJavaOptions,
+        variables: &EnvVariables,
+    ) -> Option<ExistingServer> {
+        let has_files = |role, directory: &Path| {
+            StoredDataFormat::of(role, directory) == StoredDataFormat::ZkAgent
+        };
+        let config = ConfigWithJavaOptions::read(default, variables)?;
+        let [data, mut log] = config.directories()?;
+        if !has_files(DirectoryRole::Data, &data) {
+            return None;
+        }
+
+        let mut has_other_id = false;
+        if let Some([named_data, named_log]) = selected.directories() {
+            has_other_id = stored_id(&named_data).is_some_and(|id| Some(id) != stored_id(&data));
+            // Several containers may share a volume, each with its own file and directory.
+            let has_run_there = has_files(DirectoryRole::Data, &named_data)
+                && named_data.join(RECORD_FILE).exists();
+            if has_run_there && !is_same_path(&named_data, &data) {
+                return None;
+            }
+            if !has_files(DirectoryRole::Log, &log) && has_files(DirectoryRole::Log, &named_log) {
+                log = named_log;
+            }
+        }
+        Some(ExistingServer { config, is_mounted, data, log, has_other_id })
+    }
+
+    fn shares_directories_with(&self, selected: &ConfigWithJavaOptions) -> bool {
+        selected.directories().is_some_and(|[data, log]| {
+            is_same_path(&data, &self.data) && is_same_path(&log, &self.log)
+        })
+    }
+
+    fn directory_remedy(&self) -> String {
+        format!(
+            "set dataDir={} and dataLogDir={} in the file, or move the data",
+            self.data.display(),
+            self.log.display()
+        )
+    }
+
+    /// Returns the contents of `file`, with this server's directories in place of its own.
+    fn with_own_directories(&self, file: &Path) -> Result<Vec<u8>, String> {
+        let bytes = fs::read(file).map_err(|error| error.to_string())?;
+        let mut document = PropertiesDocument::parse(&bytes)?;
+        document.set(names::DATA_DIR, &self.data.to_string_lossy());
+        document.set(names::DATA_LOG_DIR, &self.log.to_string_lossy());
+        Ok(document.bytes())
+    }
+
+    /// Returns why the server can use neither the selected file nor a copy of it.
+    fn directory_conflict(&self, selected: &ConfigWithJavaOptions) -> Option<String> {
+        if self.shares_directories_with(selected) || !selected.has_members() {
+            return None;
+        }
+        let reason = if self.has_other_id {
+            "it names a data directory with a different myid"
+        } else if selected.enables_any(&["reconfigEnabled", names::DYNAMIC_CONFIG_FILE]) {
+            // A reconfig would change only the copy, which the next startup replaces.
+            "it has a dynamic membership and names other directories"
+        } else {
+            return None;
+        };
+        Some(format!("{reason}; {}", self.directory_remedy()))
+    }
+
+    /// Returns why the settings in `text` would stop the server, or change its members or drop a
+    /// protection.
+    fn settings_conflict(
+        &self,
+        file: &Path,
+        text: &[u8],
+        variables: &EnvVariables,
+    ) -> Option<String> {
+        let selected = ConfigWithJavaOptions::of(text, variables)?;
+        if let Err(refusal) = applied_settings::validate(file, text, variables) {
+            // An unknown key is refused only if it may be a misspelled protection.
+            let is_known = keys::find(refusal.key()).is_some() || refusal.key() == "myid";
+            return is_known.then(|| refusal.to_string());
+        }
+        if let Err(refusal) = ignored_variables::check_mounted(&selected, variables) {
+            return Some(refusal);
+        }
+        if self.is_mounted
+            && let Some(key) = selected.missing_essential_key(&self.config)
+        {
+            return Some(format!("it lacks {key}; add that setting to the file"));
+        }
+
+        // The generated file is outdated if the operator has removed the variables since.
+        let is_current = self.is_mounted
+            || EnvironmentSettings::from_variables(variables, &[])
+                .is_ok_and(|requested| requested.has_members());
+        let changes_members =
+            self.config.is_ensemble() && selected.peer_addresses() != self.config.peer_addresses();
+        (is_current && changes_members)
+            .then(|| "it lists different members; correct its server.N lines".to_owned())
+    }
+}
+
+fn is_same_path(left: &Path, right: &Path) -> bool {
+    let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    resolve(left) == resolve(right)
+}
