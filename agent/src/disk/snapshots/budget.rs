@@ -122,7 +122,8 @@ impl SpaceBudget {
     /// Returns the amount of log growth after which a snapshot is due. At this interval, the
     /// segments for all retained snapshots use at most half of the log's share.
     pub fn snapshot_interval_bytes(&self) -> u64 {
-        let intervals = if self.is_retention_unreachable() {
+        // A separate log volume must still have space for all intervals once the snapshots fit.
+        let intervals = if self.data_volume.is_none() && self.is_retention_unreachable() {
             // A rare snapshot is still needed to notice that the tree has shrunk enough to fit.
             1
         } else {
@@ -218,6 +219,22 @@ mod tests {
     fn segments_suit_the_volume() {
         for (volume_mib, segment_mib) in [(8, 1), (100, 4), (256, 16), (8192, 64)] {
             assert_eq!(budget(volume_mib << 20, 0).segment_bytes(), segment_mib << 20);
+        }
+    }
+
+    #[test]
+    fn a_shortage_on_a_separate_data_volume_does_not_postpone_snapshots() {
+        for (free_mib, is_unreachable) in [(195, true), (300, false)] {
+            let budget = SpaceBudget {
+                data_volume: Some(VolumeSpace {
+                    free_bytes: free_mib << 20,
+                    size_bytes: 300 << 20,
+                }),
+                snapshots_required: Some(20),
+                ..budget(420 << 20, 10 << 20)
+            };
+            assert_eq!(budget.is_retention_unreachable(), is_unreachable);
+            assert_eq!(budget.snapshot_interval_bytes(), 10 << 20);
         }
     }
 
