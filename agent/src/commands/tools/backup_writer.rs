@@ -9,6 +9,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use zk_core::start::count_client_znodes;
 use zk_core::{Config, LoadedState};
 use zk_wire::Zxid;
 
@@ -230,7 +231,7 @@ fn load_source(
 /// Rejects the state of a new or emptied member, which would displace the good backups.
 fn check_caught_up(state: &LoadedState) -> Result<()> {
     let last = state.tree.last_zxid();
-    let is_from_standalone = last.epoch() == 0 && last != Zxid::ZERO;
+    let is_from_standalone = last.epoch() == 0 && count_client_znodes(&state.tree) > 0;
     if is_from_standalone || !has_never_caught_up(state.epochs, last) {
         return Ok(());
     }

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use tempfile::TempDir;
 use zk_core::tree::ZnodeKind;
-use zk_wire::{StatPersisted, Writer, Zxid};
+use zk_wire::{Op, StatPersisted, Writer, Zxid};
 
 use super::backup_writer::{BackupOptions, write_backup};
 use super::dump_log::{DumpOptions, dump};
@@ -27,14 +27,32 @@ use crate::disk::snapshots::snapshot::SnapshotFile;
 use crate::disk::testing::{RecordingReplayTarget, TestLog, no_wake, recover_all};
 use crate::disk::{DataDir, DiskError, LogWriter, RecoveredLogState, apache};
 
-fn session_txn(zxid: i64) -> Vec<u8> {
+const TXN_TIME_MS: i64 = 1_700_000_000_000;
+
+fn txn_header(zxid: i64, time_ms: i64, op: Op) -> Vec<u8> {
     let mut out = Vec::new();
     out.put_long(0x0100_0000_0000_0001);
     out.put_int(0);
     out.put_long(zxid);
-    out.put_long(1_700_000_000_000);
-    out.put_int(-10);
+    out.put_long(time_ms);
+    out.put_int(op.0);
+    out
+}
+
+fn session_txn(zxid: i64) -> Vec<u8> {
+    let mut out = txn_header(zxid, TXN_TIME_MS, Op::CREATE_SESSION);
     out.put_int(30_000);
+    out
+}
+
+fn create_txn(zxid: i64, time_ms: i64) -> Vec<u8> {
+    let mut open_acl = Vec::new();
+    open_acl.put_int(1);
+    open_acl.put_int(31);
+    open_acl.put_string("world");
+    open_acl.put_string("anyone");
+    let mut out = txn_header(zxid, time_ms, Op::CREATE);
+    zk_core::txn::encode_create(&mut out, Op::CREATE, "/app", None, &open_acl, false, 1, 0);
     out
 }
 
@@ -426,7 +444,7 @@ fn a_repeated_backup_is_checked_and_removes_old_ones() {
     let test = tempfile::tempdir().unwrap();
     let (_dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut log = TestLog::start_at(RecoveredLogState { current: None, ..recovery.log });
-    log.writer.append(Zxid(1), &session_txn(1));
+    log.writer.append(Zxid(1), &create_txn(1, TXN_TIME_MS));
     log.writer.close().unwrap();
     let dir = test.path();
     let to = &test.path().join("backups");
@@ -570,21 +588,24 @@ fn the_tools_read_a_truncated_segment_and_do_not_advise_a_cut() {
 #[test]
 fn a_member_is_backed_up_only_after_it_has_caught_up() {
     let first_of_epoch = (1 << 32) + 1;
+    let session = |zxid| Some((zxid, session_txn(zxid)));
     for (accepted, current, txn, is_allowed) in [
         (0, 0, None, false),
-        (1, 0, Some(first_of_epoch), false),
+        (1, 0, session(first_of_epoch), false),
         (1, 1, None, true),
         // The data comes from a standalone server.
-        (1, 0, Some(1), true),
+        (1, 0, Some((1, create_txn(1, TXN_TIME_MS))), true),
+        // A client connected to the standalone server, but wrote nothing.
+        (0, 0, session(1), false),
         // The epochs were lost.
-        (0, 0, Some(first_of_epoch), true),
+        (0, 0, session(first_of_epoch), true),
     ] {
         let test = tempfile::tempdir().unwrap();
         let (data, recovery, _) = recover_all(test.path()).unwrap();
         save_epochs(&data.epochs_path(), zk_core::StoredEpochs { accepted, current }).unwrap();
         let mut log = TestLog::start(recovery);
-        if let Some(zxid) = txn {
-            log.writer.append(Zxid(zxid), &session_txn(zxid));
+        if let Some((zxid, bytes)) = &txn {
+            log.writer.append(Zxid(*zxid), bytes);
         }
         log.writer.close().unwrap();
 
