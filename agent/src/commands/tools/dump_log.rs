@@ -86,6 +86,21 @@ impl DumpOptions {
         };
         (previous(first), last)
     }
+
+    /// Returns whether the range has an explicit start that may select transactions older than
+    /// `log`, which contains the transactions after `log_base`.
+    fn starts_before(&self, log: &SegmentSet, log_base: Zxid) -> Result<bool> {
+        let (base, _) = self.zxid_bounds();
+        if log_base <= base.max(Zxid::ZERO) {
+            return Ok(false);
+        }
+        match self.filter.since {
+            Some(HistoryMoment::Time(since_ms)) => {
+                Ok(first_time_ms(log)?.is_none_or(|time_ms| time_ms >= since_ms))
+            }
+            _ => Ok(base != Zxid(i64::MIN)),
+        }
+    }
 }
 
 impl Default for DumpOptions {
@@ -105,8 +120,8 @@ impl Default for DumpOptions {
 pub struct DumpSummary {
     /// The number of transactions printed.
     pub shown: u64,
-    /// A warning about transactions that the reader may expect but that were not printed.
-    pub warning: Option<String>,
+    /// Warnings about transactions that the reader may expect but that were not printed.
+    pub warnings: Vec<String>,
 }
 
 /// A progress callback, which receives the bytes processed so far and the total bytes.
@@ -136,7 +151,7 @@ pub fn dump(
         shown: 0,
         first_gap: None,
         last_time_ms: None,
-        warning: None,
+        warnings: Vec::new(),
     };
     let is_present = path.exists();
     let mut retries = ReadRetries::default();
@@ -152,7 +167,7 @@ pub fn dump(
 
     (printer.progress)(printer.total_bytes, printer.total_bytes);
     printer.out.flush().context("print the transactions in", path)?;
-    Ok(DumpSummary { shown: printer.shown, warning: printer.warning })
+    Ok(DumpSummary { shown: printer.shown, warnings: printer.warnings })
 }
 
 /// Returns the file at or below `input` that caused `error` by being deleted or recycled.
@@ -229,7 +244,7 @@ struct LogPrinter<'d> {
     first_gap: Option<DiskError>,
     /// The time of the last transaction that was read from a segment.
     last_time_ms: Option<i64>,
-    warning: Option<String>,
+    warnings: Vec<String>,
 }
 
 impl LogPrinter<'_> {
@@ -239,6 +254,7 @@ impl LogPrinter<'_> {
         self.total_bytes = 0;
         self.first_gap = None;
         self.last_time_ms = None;
+        self.warnings.clear();
         for file in &files {
             self.total_bytes += std::fs::metadata(file).context("read", file)?.len();
         }
@@ -268,7 +284,7 @@ impl LogPrinter<'_> {
         }
         if !logs.is_empty() && !self.options.has_range() {
             logs.clear();
-            self.warning = Some(
+            self.warnings.push(
                 "the output begins where this server last received a snapshot from the leader; \
                  use --from or --since to include older transactions"
                     .into(),
@@ -294,13 +310,13 @@ impl LogPrinter<'_> {
             match (previous_end, log.base_zxid().or(snapshot)) {
                 (Some(after), Some(through)) => self.check_gap(HistoryGap { after, through }),
                 (Some(after), None) => {
-                    self.warning = Some(format!(
+                    self.warnings.push(format!(
                         "the log ends at {after}, after which this server received a snapshot \
                          from the leader"
                     ));
                 }
-                (None, Some(begins)) if (Zxid::ZERO..begins).contains(&base) => {
-                    self.warning = Some(format!("the log contains no transactions up to {begins}"));
+                (None, Some(begins)) if self.options.starts_before(log, begins)? => {
+                    self.warnings.push(format!("the log contains no transactions up to {begins}"));
                 }
                 (None, _) => {}
             }
@@ -319,7 +335,15 @@ impl LogPrinter<'_> {
         if let Some(HistoryMoment::Time(before_ms)) = self.options.filter.before {
             is_requested &= self.last_time_ms.is_none_or(|time_ms| time_ms < before_ms);
         }
-        if is_requested {
+        if !is_requested {
+            return;
+        }
+        if let Some(HistoryMoment::Time(since_ms)) = self.options.filter.since
+            && self.last_time_ms.is_none_or(|time_ms| time_ms < since_ms)
+        {
+            // The times of the missing transactions are unknown, and may all precede the range.
+            self.warnings.push(format!("{gap}; the output may be incomplete"));
+        } else {
             let remedy = "the output omits them".into();
             self.first_gap
                 .get_or_insert(DiskError::Inconsistent { detail: gap.to_string(), remedy });

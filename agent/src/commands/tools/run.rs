@@ -182,7 +182,7 @@ pub fn run(
                     &mut BufWriter::new(out),
                     &mut progress_reporter(print_notice),
                 )?;
-                if let Some(warning) = summary.warning {
+                for warning in summary.warnings {
                     print_notice(&format!("warning: {warning}"));
                 }
                 Ok(())

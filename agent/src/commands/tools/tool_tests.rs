@@ -659,3 +659,47 @@ fn a_range_of_the_log_includes_past_files_and_reports_their_gap() {
     dump(test.path(), &options, &mut out, &mut |done, total| assert!(done <= total)).unwrap_err();
     assert_eq!(String::from_utf8(out).unwrap().lines().count(), 18);
 }
+
+/// Runs `log`, which must succeed, and returns the number of transactions and the warnings.
+fn count_log_range(test: &TempDir, range: &str) -> (usize, String) {
+    let mut notices = Vec::new();
+    let text = run_with_notices("log", range, Some(test.path().into()), &mut notices).unwrap();
+    (text.lines().count(), notices.concat())
+}
+
+#[test]
+fn a_gap_that_may_precede_the_requested_time_is_only_a_warning() {
+    let test = populated_dir();
+    let (_dir, recovery, _) = recover_all(test.path()).unwrap();
+    let mut log = TestLog::start_at(RecoveredLogState { current: None, ..recovery.log });
+    let a_year_later_ms = TXN_TIME_MS + 365 * 86_400_000;
+    log.writer.append(Zxid(31), &create_txn(31, a_year_later_ms));
+    log.writer.close().unwrap();
+    keep_as_past(&segment(&test, 1), Zxid(8)).unwrap();
+    for serial in [2, 3] {
+        fs::remove_file(segment(&test, serial)).unwrap();
+    }
+
+    let (count, warnings) = count_log_range(&test, "--since 2024-01-01T00:00:00Z");
+    assert_eq!(count, 1);
+    assert!(warnings.contains("gap after 0x8"), "{warnings}");
+}
+
+#[test]
+fn a_range_with_a_purged_start_gets_a_warning() {
+    let test = populated_dir();
+    let early_ranges = ["--from 0x0", "--from 0xa", "--since 2023-01-01T00:00:00Z"];
+    for range in early_ranges {
+        assert_eq!(count_log_range(&test, range).1, "", "{range}");
+    }
+
+    fs::remove_file(segment(&test, 1)).unwrap();
+    for range in early_ranges {
+        let (count, warnings) = count_log_range(&test, range);
+        assert_eq!(count, 20, "{range}");
+        assert!(warnings.contains("no transactions up to 0xa"), "{range}: {warnings}");
+    }
+    for range in ["", "--to 0xc", "--from 0xb", "--since 2024-01-01T00:00:00Z"] {
+        assert_eq!(count_log_range(&test, range).1, "", "{range}");
+    }
+}
