@@ -7,6 +7,8 @@
 
 #include "types.hpp"
 
+#include <atomic>
+
 namespace zkc {
 
 /* The state of a contender, registration or cache. See zkc_status_t for the fields. */
@@ -36,29 +38,37 @@ inline void forward_status(const zkc_status_t *status, void *data) {
 }
 
 /* Owns an object that has a listener. Unlike std::unique_ptr, it keeps the pointer until the object
- * is freed, because a running listener may still call its owner. */
+ * is freed, because a running listener may still call its owner. That call may be close(), so only
+ * the thread that takes `owned_` frees the object. */
 template <typename T, void (*Destroy)(T *)>
 class Listened {
  public:
-  explicit Listened(T *object) : object_(object) {}
-  Listened(Listened &&other) noexcept : object_(std::exchange(other.object_, nullptr)) {}
+  explicit Listened(T *object)
+      : owned_(object), usable_(std::make_shared<std::atomic<T *>>(object)) {}
+  Listened(Listened &&other) noexcept
+      : owned_(other.owned_.exchange(nullptr)), usable_(std::move(other.usable_)) {}
   Listened &operator=(Listened &&other) noexcept {
-    T *replacement = std::exchange(other.object_, nullptr);
-    Destroy(object_);
-    object_ = replacement;
+    if (this == &other) return *this;
+    Destroy(owned_.exchange(nullptr));
+    usable_ = std::move(other.usable_);
+    owned_ = other.owned_.exchange(nullptr);
     return *this;
   }
-  ~Listened() { Destroy(object_); }
-  T *get() const { return object_; }
-  /* Frees the object with `function`, and throws if that fails. */
+  ~Listened() { Destroy(owned_.exchange(nullptr)); }
+  T *get() const { return usable_ ? usable_->load() : nullptr; }
+  /* Frees the object with `function`, and throws if that fails. Later calls pass NULL. */
   void close(std::int32_t (*function)(T *)) {
-    const std::int32_t code = function(object_);
-    object_ = nullptr;
+    const auto usable = usable_;
+    T *object = owned_.exchange(nullptr);
+    const std::int32_t code = function(object);
+    if (object) usable->store(nullptr);
     must(code);
   }
 
  private:
-  T *object_;
+  std::atomic<T *> owned_;
+  /* Shared with close(), because another thread may destroy the owner once `owned_` is taken. */
+  std::shared_ptr<std::atomic<T *>> usable_;
 };
 
 }  // namespace detail

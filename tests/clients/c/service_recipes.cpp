@@ -228,6 +228,27 @@ void releasing_a_lock_waits_for_its_listener(zkc::Client &client) {
   listener.check_is_awaited_by([&] { held.release(); });
 }
 
+void a_lock_is_freed_once_if_its_listener_also_releases_it(zkc::Client &client) {
+  zkc::Held held = *client.lock("/released-twice");
+  std::atomic<bool> is_lost{false};
+  std::atomic<int> refused{0}, finished{0};
+  const auto release = [&] {
+    if (error_code([&] { held.release(); }) == ZKC_BAD_ARGUMENTS) ++refused;
+    ++finished;
+  };
+  held.on_change([&](std::int32_t state) {
+    if (state != ZKC_LOST) return;
+    is_lost = true;
+    std::this_thread::sleep_for(100ms);
+    release();
+  });
+  client.remove(held.path());
+  WAIT_UNTIL(is_lost.load());
+  release();
+  WAIT_UNTIL(finished == 2);
+  CHECK(refused == 1);
+}
+
 }  // namespace
 
 int main(int argc, char **argv) try {
@@ -246,6 +267,7 @@ int main(int argc, char **argv) try {
   destroying_a_registration_waits_for_its_listener(client);
   destroying_a_cache_waits_for_its_listener(client);
   releasing_a_lock_waits_for_its_listener(client);
+  a_lock_is_freed_once_if_its_listener_also_releases_it(client);
   std::cout << "done" << std::endl;
 } catch (const std::exception &error) {
   std::cerr << error.what() << std::endl;
