@@ -18,7 +18,7 @@ const ATTEMPT_MS_MIN: u64 = 1000;
 pub(super) struct AttemptHistory {
     /// How long the last successful attempt waited for the server to grant the session.
     handshake_ms: u64,
-    /// How often the limit has been doubled since then.
+    /// How often a completed round has doubled the limit since then.
     doublings: u32,
     /// The number of failed attempts in the current round, which tries each address once.
     round_failures: usize,
@@ -54,7 +54,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         // On a slow link, the session would expire during a round of attempts that are too short.
         let needed_ms = self.attempts.handshake_ms * 3 / 2;
         let initial_ms = share_ms.max(needed_ms).max(ATTEMPT_MS_MIN);
-        initial_ms.saturating_mul(2u64.saturating_pow(self.attempts.doublings))
+        // All servers may have become slow, so the first doubling cannot wait for the round to end.
+        // Doubling after every timeout would let a silent minority use up the session timeout.
+        let doublings = self.attempts.doublings.max(u32::from(self.attempts.round_has_timeout));
+        initial_ms.saturating_mul(2u64.saturating_pow(doublings))
     }
 
     pub(super) fn on_attempt_answered(&mut self, now_ms: u64) {

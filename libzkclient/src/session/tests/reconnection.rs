@@ -18,11 +18,11 @@ fn attempt_durations_ms(session: &mut TestSession, count: usize) -> Vec<u64> {
 }
 
 #[test]
-fn attempts_share_the_timeout_and_double_after_each_round() {
+fn attempts_share_the_timeout_and_get_longer_after_timeouts() {
     let mut session = opened(SessionConfig::default(), &FIVE_PORTS);
     handshake(&mut session, 0, 5);
     session.on_disconnected(0);
-    let expected = [[1200; 5], [2400; 5], [4000; 5]].concat();
+    let expected = [vec![1200], vec![2400; 9], vec![4000; 5]].concat();
     assert_eq!(attempt_durations_ms(&mut session, 15), expected);
 
     let now_ms = session.deadline_ms();
@@ -59,6 +59,17 @@ fn a_slow_link_gets_the_time_that_it_needed_before() {
 }
 
 #[test]
+fn handshakes_that_become_slow_succeed_on_the_second_server() {
+    let mut session = opened(SessionConfig::default(), &FIVE_PORTS);
+    handshake(&mut session, 0, 5);
+    session.on_disconnected(0);
+    run_until(&mut session, 3000);
+    assert_eq!(session.attempt_started_ms, 1200, "the attempt is still running after 1800 ms");
+    handshake(&mut session, 3000, 5);
+    assert!(session.state().is_connected());
+}
+
+#[test]
 fn a_slow_first_handshake_gets_more_time_on_the_next_server() {
     let mut session = opened(SessionConfig::default(), &FIVE_PORTS);
     session.on_connected(500);
@@ -69,7 +80,7 @@ fn a_slow_first_handshake_gets_more_time_on_the_next_server() {
 fn a_slow_kdc_gets_two_thirds_of_the_timeout() {
     let mut session = opened(SessionConfig { sasl: true, ..SessionConfig::default() }, &FIVE_PORTS);
     handshake(&mut session, 0, 5);
-    assert_eq!(attempt_durations_ms(&mut session, 2), [4000, 1200]);
+    assert_eq!(attempt_durations_ms(&mut session, 2), [4000, 2400]);
 }
 
 fn log_messages(session: &mut TestSession) -> Vec<String> {
