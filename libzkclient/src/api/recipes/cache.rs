@@ -126,6 +126,7 @@ impl Cache {
     /// or [`Error::Closing`]. Fails with [`Error::InCallback`] if it would have to wait in a
     /// callback or on a [`Driver`](crate::Driver).
     pub fn wait_ready(&self, wait: Duration) -> Result<bool> {
+        self.shared.client.check_same_process()?;
         let started = Instant::now();
         let mut state = self.shared.lock_state();
         loop {
@@ -144,9 +145,13 @@ impl Cache {
         }
     }
 
-    /// Returns whether the cache is current, is stale or has failed.
+    /// Returns whether the cache is current, is stale or has failed. In a forked child, an
+    /// inherited cache has failed with [`Error::Forked`].
     pub fn status(&self) -> CacheStatus {
-        self.shared.lock_state().status().clone()
+        match self.shared.client.check_same_process() {
+            Ok(()) => self.shared.lock_state().status().clone(),
+            Err(error) => CacheStatus::Failed(error),
+        }
     }
 
     /// Returns whether the cache is up to date, meaning that the subtree was read on the current
@@ -171,6 +176,7 @@ impl Cache {
     /// call this whenever either listener runs. The client must be allowed to read the znodes of
     /// all candidates, because the server does not report changes to other znodes.
     pub fn leader(&self, election_path: &str) -> Option<(Vec<u8>, i64)> {
+        self.shared.client.check_same_process().ok()?;
         let state = self.shared.lock_state();
         let leader = state.first_contender(election_path)?;
         Some((leader.data.as_deref().unwrap_or_default().to_vec(), leader.stat.czxid))

@@ -43,6 +43,11 @@ static void check_inherited_recipes(void) {
          zkc_registration_state(registration) == ZKC_SUSPECT) {
     OK(zkc_sync(client, "/", NULL, NULL));
   }
+  zkc_result_t *leader = NULL;
+  while (zkc_cache_leader(cache, "/contender", &leader) == ZKC_NOTHING) {
+    OK(zkc_sync(client, "/", NULL, NULL));
+  }
+  zkc_result_free(leader);
 
   pid_t child = fork();
   CHECK(child >= 0);
@@ -50,6 +55,8 @@ static void check_inherited_recipes(void) {
     CHECK(zkc_held_state(held) == ZKC_LOST);
     CHECK(zkc_contender_state(contender) == ZKC_LOST);
     CHECK(zkc_registration_state(registration) == ZKC_FAILED);
+    CODE(ZKC_API_ERROR, zkc_cache_wait(cache, 0));
+    CODE(ZKC_NOTHING, zkc_cache_leader(cache, "/contender", &leader));
     CODE(ZKC_API_ERROR, zkc_contender_open(client, "/a", ZKC_LOCK_EXCLUSIVE, 0, NULL, 0, &another));
     CODE(ZKC_API_ERROR, zkc_contender_rejoin(contender));
     CODE(ZKC_API_ERROR, zkc_contender_on_change(contender, NULL, NULL, NULL));
