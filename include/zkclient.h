@@ -1230,6 +1230,7 @@ int32_t zkc_queue_put(struct zkc_client_t *client,
 
 // Removes the first item from a queue and returns it as the result's data (at-most-once delivery).
 // Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
+// To avoid losing an item, the request that removes it is limited by `call_timeout_ms` instead.
 int32_t zkc_queue_take(struct zkc_client_t *client,
                        const char *path,
                        int64_t wait_ms,

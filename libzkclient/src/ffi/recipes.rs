@@ -267,6 +267,7 @@ pub unsafe extern "C" fn zkc_queue_put(
 
 /// Removes the first item from a queue and returns it as the result's data (at-most-once delivery).
 /// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
+/// To avoid losing an item, the request that removes it is limited by `call_timeout_ms` instead.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_queue_take(
     client: *mut zkc_client_t,
