@@ -179,7 +179,7 @@ impl std::fmt::Display for Error {
                 f,
                 "the server answered {code}: the request is larger than it accepts \
                  (jute.maxbuffer, by default 1048575 bytes); send less data, or raise that setting \
-                 on all servers"
+                 on all servers, and also agent.zookeeperMaxBuffer while any member runs ZooKeeper"
             ),
             Error::Server(code) => {
                 let meaning = match *code {

@@ -117,6 +117,8 @@ pub struct Config {
     pub hold_ms: i64,
     /// Whether every ZooKeeper member supports create2 inside a multi (`agent.create2InMulti`).
     pub create2_in_multi: bool,
+    /// The largest request that every ZooKeeper member accepts (`agent.zookeeperMaxBuffer`).
+    pub zookeeper_request_bytes_max: usize,
     /// Whether clients are offered ClickHouse Keeper's operations (`agent.keeperFeatures`).
     pub keeper_features: bool,
     /// Whether every create of an existing znode becomes an error transaction, as in ZooKeeper.
@@ -194,6 +196,7 @@ impl Default for Config {
             repair: true,
             hold_ms: 3000,
             create2_in_multi: false,
+            zookeeper_request_bytes_max: ZOOKEEPER_REQUEST_BYTES_MAX,
             keeper_features: false,
             logs_failed_creates: false,
             ensemble: None,

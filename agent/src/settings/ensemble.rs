@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use zk_config::membership::{check_standalone_line, check_unique_addresses, is_ensemble, my_id};
-use zk_core::config::ZOOKEEPER_REQUEST_BYTES_MAX;
 use zk_core::{EmptyDiskPolicy, EnsembleConfig, EnsembleMembership};
 use zk_wire::tool_output::NO_EFFECT;
 
@@ -235,10 +234,15 @@ fn warn_of_loopback(values: &SettingValues, list: &ConfiguredMembership, line: &
 fn add_warnings(values: &SettingValues, list: &ConfiguredMembership, me: Option<i64>) {
     const REQUEST: &str = "jute.maxbuffer";
     if matches!(values.origin(REQUEST), SettingOrigin::File(..))
-        && values.number(REQUEST).is_some_and(|bytes| bytes > ZOOKEEPER_REQUEST_BYTES_MAX as i64)
+        && let (Ok(bytes), Ok(confirmed)) =
+            (values.int(REQUEST), values.int("agent.zookeeperMaxBuffer"))
+        && bytes > confirmed
     {
-        let text = "members that run ZooKeeper ignore this setting in zoo.cfg, so a write larger \
-                    than 1 MiB stops them; restart them with -Djute.maxbuffer=BYTES first";
+        let text = format!(
+            "members that run ZooKeeper may have a lower limit, so a zk-agent leader rejects \
+             writes above {confirmed} bytes while there are any; if all of them run with the Java \
+             option -Djute.maxbuffer={bytes}, add agent.zookeeperMaxBuffer={bytes} to zoo.cfg"
+        );
         values.warn(REQUEST, text);
     }
 

@@ -353,6 +353,7 @@ fn core(
         logs_authors: values.int("agent.historyHours")? > 0,
         hold_ms: values.int("agent.holdMs")?,
         create2_in_multi: values.flag("agent.create2InMulti"),
+        zookeeper_request_bytes_max: values.int("agent.zookeeperMaxBuffer")? as usize,
         keeper_features: values.flag("agent.keeperFeatures"),
         logs_failed_creates: std::env::var_os("ZK_TEST_LOG_FAILED_CREATES").is_some(),
         reconfig_enabled: values.flag("reconfigEnabled"),

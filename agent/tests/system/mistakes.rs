@@ -221,6 +221,8 @@ fn members_by_apache_are_remembered() {
     let said = |bytes: u32| warnings(&place.load(&format!("{MEMBER}{lines}{bytes}\n")).unwrap());
     assert!(said(8_000_000).contains("zoo.cfg:8: jute.maxbuffer: members that run ZooKeeper"));
     assert_eq!(said(1_048_575), "");
+    let confirmed = format!("{MEMBER}{lines}8000000\nagent.zookeeperMaxBuffer=8000000\n");
+    assert_eq!(warnings(&place.load(&confirmed).unwrap()), "");
 }
 
 /// Goal: a server that listens where the other members can't reach it logs the reason.

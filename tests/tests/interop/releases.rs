@@ -145,6 +145,30 @@ fn a_setting_gives_clients_of_3_9_the_stat_of_a_create2_in_a_multi() {
     assert_eq!(multi_results(&reply.record), [(Op::CREATE2.0, 0)]);
 }
 
+#[test]
+fn a_zookeeper_member_applies_a_write_of_the_confirmed_size() {
+    let kinds =
+        [ServerKind::Apache(ZooKeeperRelease::Apache39), ServerKind::Ours, ServerKind::Ours];
+    let members = TestMember::all(&kinds.map(|kind| (kind, "participant")));
+    let mut ensemble = TestEnsemble::start_with(&members, |index, options| {
+        let options = options.lines(&LINES[..2]);
+        if index == 0 {
+            options.properties(&[
+                ("jute.maxbuffer", "4000000"),
+                ("zookeeper.jute.maxbuffer.extrasize", "1024"),
+            ])
+        } else {
+            options.lines(&["jute.maxbuffer=9000000", "agent.zookeeperMaxBuffer=4000000"])
+        }
+    });
+    assert_ne!(ensemble.wait_serving(3), 0, "a higher id leads");
+    let mut session = RawSession::open(ensemble.address(1));
+    let data_bytes = 4_000_000 - 8 - record::create("/a", b"", 0).len();
+    session.call(Op::CREATE, &record::create("/a", &vec![0; data_bytes + 1], 0));
+    session.ok(Op::CREATE, &record::create("/a", &vec![0; data_bytes], 0));
+    RawSession::open(ensemble.address(0)).create("/a/child", 0);
+}
+
 /// Runs `zkctl migrate` in a server's home. Returns the exit code and the last line.
 fn migrate(server: &TestServer, words: &str, stop: &str, start: &str) -> (i32, String) {
     let mut command = Command::new(zkctl_binary());

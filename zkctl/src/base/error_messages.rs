@@ -108,7 +108,8 @@ pub fn too_large(bytes: usize) -> String {
     format!(
         "{bytes} bytes is more than the server accepts (jute.maxbuffer limits the whole request, \
          to {REQUEST_BYTES_MAX} bytes by default); send less data, or raise the limit on all \
-         servers and clients"
+         servers and clients. While any member runs ZooKeeper, a zk-agent leader also enforces \
+         agent.zookeeperMaxBuffer"
     )
 }
 

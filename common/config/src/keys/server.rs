@@ -291,6 +291,11 @@ pub const ENSEMBLE: &[SettingKey] = &[
          `create2` operation). Clients connected to a ZooKeeper server receive this metadata only \
          if this setting is `true`. Leave it off if any member runs ZooKeeper 3.8.0, 3.8.1, or \
          3.7.1 or earlier. Those releases would discard the entire `multi` transaction"),
+    int("agent.zookeeperMaxBuffer", 1024..=INT_MAX).default("1048575").extension().help(
+        "The largest write, in bytes, that a zk-agent leader accepts while any member runs \
+         ZooKeeper. Set it to the lowest `-Djute.maxbuffer` among those members. If you set it \
+         higher, a large write can make a ZooKeeper member leave the ensemble until you raise its \
+         limit"),
     int("agent.epochTxnsMax", 1..=EPOCH_TXNS_MAX).default("4278190080").extension().help(
         "The number of transactions after which the leader starts a new epoch (leadership term) \
          without an election. This setting applies only if all followers and observers run \

@@ -9,15 +9,13 @@ use std::collections::BTreeMap;
 
 use zk_wire::Code;
 
+use crate::config::Config;
 use crate::effect::LogLevel;
 use crate::log_events::WRITE_REFUSED;
 use crate::members::{KnownMemberships, Sid};
 use crate::replica::context::StepContext;
 use crate::replica::rate_limit::LogRateLimit;
 
-/// The size of the largest request that ZooKeeper accepts. Setting `jute.maxbuffer` in `zoo.cfg`
-/// does not change this limit, because ZooKeeper only reads it from a system property.
-const REQUEST_BYTES_MAX: usize = crate::config::ZOOKEEPER_REQUEST_BYTES_MAX;
 /// The size of a request header.
 const HEADER_BYTES: usize = 8;
 /// The minimum interval between warnings about oversized writes.
@@ -76,10 +74,11 @@ impl PeerImplementations {
     ) -> Code {
         if self.size_warnings.try_acquire(cx.now, WARNING_PAUSE_MS) {
             let line = format!(
-                "{WRITE_REFUSED} bytes={} reason=\"server {sid} {description}, which accepts \
-                 requests of at most {REQUEST_BYTES_MAX} bytes; larger writes are possible once \
-                 all members run zk-agent\"",
-                HEADER_BYTES + body_bytes
+                "{WRITE_REFUSED} bytes={} reason=\"server {sid} {description}, so requests are \
+                 limited to {} bytes; if every ZooKeeper member runs with a higher \
+                 -Djute.maxbuffer, set agent.zookeeperMaxBuffer to that value\"",
+                HEADER_BYTES + body_bytes,
+                cx.config.zookeeper_request_bytes_max
             );
             cx.log(LogLevel::Warn, line);
         }
@@ -87,6 +86,6 @@ impl PeerImplementations {
     }
 }
 
-pub fn is_too_large(body_bytes: usize) -> bool {
-    HEADER_BYTES + body_bytes > REQUEST_BYTES_MAX
+pub fn is_too_large(config: &Config, body_bytes: usize) -> bool {
+    HEADER_BYTES + body_bytes > config.zookeeper_request_bytes_max
 }

@@ -31,10 +31,11 @@ use crate::zab::packet;
 
 /// The transaction size that is allowed even if `jute.maxbuffer` is small.
 const TXN_BYTES_MIN: usize = 16 << 20;
-/// ZooKeeper servers accept peer packets of up to twice their default `jute.maxbuffer`.
-const ZOOKEEPER_PACKET_BYTES_MAX: usize = 2 * ZOOKEEPER_REQUEST_BYTES_MAX;
+/// The amount by which a peer packet may exceed `jute.maxbuffer` in every ZooKeeper release,
+/// regardless of `jute.maxbuffer.extrasize`.
+const ZOOKEEPER_EXTRA_BYTES_MIN: usize = 1024;
 /// The space reserved for a transaction's fixed-size fields and digest.
-const SPARE_BYTES: usize = 1024;
+const SPARE_BYTES: usize = 512;
 /// The minimum interval between warnings about oversized transactions.
 const WARNING_INTERVAL_MS: i64 = 60_000;
 
@@ -429,10 +430,20 @@ pub(super) fn txn_bytes_max(config: &Config, is_mixed: bool) -> usize {
         return usize::MAX / 2;
     }
     if is_mixed {
-        return ZOOKEEPER_PACKET_BYTES_MAX - SPARE_BYTES;
+        return zookeeper_txn_bytes_max(config.zookeeper_request_bytes_max);
     }
     let limit = TXN_BYTES_MIN.max(2 * config.request_bytes_max);
     if config.ensemble.is_some() { limit.min(packet::DATA_BYTES_MAX) } else { limit }
+}
+
+/// Returns the largest transaction for ZooKeeper members with the given `jute.maxbuffer`.
+///
+/// By default, they accept packets of twice that size. Members with a raised limit may have a tuned
+/// `jute.maxbuffer.extrasize` too, so only the minimum is assumed for larger packets.
+fn zookeeper_txn_bytes_max(request_bytes_max: usize) -> usize {
+    let by_default = 2 * (request_bytes_max.min(ZOOKEEPER_REQUEST_BYTES_MAX) - SPARE_BYTES);
+    let guaranteed = request_bytes_max + ZOOKEEPER_EXTRA_BYTES_MIN - SPARE_BYTES;
+    by_default.max(guaranteed).min(packet::DATA_BYTES_MAX)
 }
 
 fn refuses_writes(session: &SessionEntry) -> bool {

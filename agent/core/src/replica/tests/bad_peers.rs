@@ -205,6 +205,39 @@ fn a_write_that_an_apache_member_cannot_read_is_refused() {
     assert_eq!(create(&mut bed, 1, "/again", 3 << 20), Some(Code::OK));
 }
 
+/// Goal: a confirmed limit admits requests up to its size, but no transaction that outgrows it.
+/// Method: each sequential create in a multi is a few bytes longer as a transaction.
+#[test]
+fn a_confirmed_limit_bounds_requests_and_transactions() {
+    const LIMIT_BYTES: usize = 3 << 20;
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.request_bytes_max = 8 << 20;
+        config.zookeeper_request_bytes_max = LIMIT_BYTES;
+    });
+    bed.peers(3).implementations.record(1, false);
+    for (path, sequentials, request_bytes, is_created) in [
+        ("/a", 0, LIMIT_BYTES, true),
+        ("/b", 0, LIMIT_BYTES + 1, false),
+        ("/c", 200, LIMIT_BYTES - 10_000, true),
+        ("/d", 200, LIMIT_BYTES, false),
+    ] {
+        let encode = |data_bytes: usize, out: &mut Vec<u8>| {
+            for _ in 0..sequentials {
+                multi::encode_header(out, Op::CREATE.0, false, -1);
+                encode_create(out, "/s", None, &Acl::open(), 2, None);
+            }
+            multi::encode_header(out, Op::CREATE.0, false, -1);
+            encode_create(out, path, Some(&vec![0; data_bytes]), &Acl::open(), 0, None);
+            multi::encode_header(out, -1, true, -1);
+        };
+        let mut without_data = vec![0; 8];
+        encode(0, &mut without_data);
+        let xid = bed.request(2, Op::MULTI, |out| encode(request_bytes - without_data.len(), out));
+        assert!(bed.answer(2, xid).is_some(), "{path}");
+        assert_eq!(bed.has(3, path), is_created, "{path}");
+    }
+}
+
 /// Goal: no quota is committed that would make an Apache member exit, through any server and also
 /// in a multi. Without such a member it is accepted.
 #[test]

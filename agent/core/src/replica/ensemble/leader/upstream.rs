@@ -65,7 +65,7 @@ impl TxnSequencer for LeaderHandle<'_> {
     }
 
     fn check_size(&mut self, cx: &mut StepContext, body_bytes: usize) -> Option<Code> {
-        if !zookeeper_peers::is_too_large(body_bytes) {
+        if !zookeeper_peers::is_too_large(cx.config, body_bytes) {
             return None;
         }
         let member = self.peers.zookeeper_member()?;
