@@ -20,7 +20,7 @@ use crate::replica::rate_limit::LogRateLimit;
 use crate::time::Now;
 use crate::txn_cache::TxnCache;
 use crate::zab::epoch;
-use crate::zab::notification::NotificationTrailer;
+use crate::zab::notification::{self, NotificationTrailer};
 
 /// How long to ignore the votes of a server that has another ensemble's data or an implausible
 /// epoch. Such a server could win every election and then find no followers.
@@ -173,6 +173,15 @@ impl PeerState {
 
     pub fn electorate(&self) -> Electorate<'_> {
         self.known().electorate()
+    }
+
+    /// Records which software has sent a notification, unless it is a probe or from a non-member.
+    pub fn note_implementation(&mut self, sid: Sid, payload: &[u8], has_trailer: bool) {
+        let is_member =
+            self.known().active_and_proposed().any(|members| members.servers.contains_key(&sid));
+        if is_member && notification::config(payload).is_some() {
+            self.implementations.on_vote(sid, has_trailer);
+        }
     }
 
     pub fn zookeeper_member(&self) -> Option<ZooKeeperMember> {

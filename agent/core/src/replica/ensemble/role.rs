@@ -366,6 +366,10 @@ impl MemberRole {
             }
         }
 
+        // A leader learns more reliably from the handshake which software a member runs.
+        if !is_foreign && !matches!(self, MemberRole::Leading(_)) {
+            peers.note_implementation(from, payload, trailer.is_some());
+        }
         let PeerState { voting, members, .. } = peers;
         members.record_peer(cx, voting, from, trailer.is_some());
         match self {

@@ -238,6 +238,20 @@ fn a_confirmed_limit_bounds_requests_and_transactions() {
     }
 }
 
+#[test]
+fn a_follower_notices_the_rollback_and_the_migration_of_another_follower() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.advance_time(3_000);
+    bed.crash(1);
+    bed.peers(2).note_implementation(1, &crate::zab::notification::probe_request(), false);
+    assert_eq!(bed.peers(2).zookeeper_member(), None);
+    bed.peers(2).implementations.on_vote(1, false);
+    assert_eq!(bed.peers(2).zookeeper_member(), Some((1, "runs ZooKeeper")));
+    bed.start(1);
+    bed.advance_time(3_000);
+    assert_eq!(bed.peers(2).zookeeper_member(), None);
+}
+
 /// Goal: no quota is committed that would make an Apache member exit, through any server and also
 /// in a multi. Without such a member it is accepted.
 #[test]
