@@ -202,7 +202,7 @@ impl TlsStores {
         }
         if let Some(path) = &self.revoked {
             let store_error = |text: String| self.store_error("crlFile", path, text);
-            let bytes = read(path, store::BYTES_MAX as u64);
+            let bytes = read(path, store::CRL_BYTES_MAX as u64);
             let bytes = bytes.map_err(|error| TlsStoreError {
                 is_transient: files::is_transient(&error),
                 scope: files::error_scope(path, &error),

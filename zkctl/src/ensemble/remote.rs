@@ -16,8 +16,8 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::base::quoting::sh_quoted;
 
-/// The maximum size of a script's output, which must be able to hold a configuration file.
-const OUTPUT_BYTES_MAX: u64 = 4 << 20;
+/// The maximum size of a script's output, which must be able to hold a revocation list.
+const OUTPUT_BYTES_MAX: u64 = zk_secure::store::CRL_BYTES_MAX as u64;
 /// The maximum number of bytes kept from a script's standard error.
 const ERROR_BYTES_MAX: u64 = 4 << 10;
 /// The first line that each script prints. Earlier output, such as a greeting, is from the login

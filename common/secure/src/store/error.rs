@@ -32,6 +32,10 @@ pub enum StoreError {
     NothingTrusted,
     /// The file contains no revocation list.
     NoRevocationList,
+    /// A file of revocation lists exceeds [`CRL_BYTES_MAX`](super::CRL_BYTES_MAX).
+    RevocationListTooLarge,
+    /// A PEM file of revocation lists also contains DER data.
+    MixedRevocationLists,
     /// The key's certificate uses an unsupported algorithm.
     Certificate { subject: String, problem: UnsupportedAlgorithm },
     /// The private key cannot be read or used.
@@ -123,6 +127,16 @@ impl fmt::Display for StoreError {
             }
             StoreError::NothingTrusted => out.write_str(
                 "no trusted certificate found; add the CA certificate (keytool -importcert)",
+            ),
+            StoreError::RevocationListTooLarge => write!(
+                out,
+                "the file exceeds the limit of {} MiB; include only the newest list of each \
+                 trusted CA",
+                super::CRL_BYTES_MAX >> 20
+            ),
+            StoreError::MixedRevocationLists => out.write_str(
+                "the file mixes PEM and DER data; convert each DER list before you add it: \
+                 openssl crl -inform der -in OLD -out NEW.pem",
             ),
             StoreError::NoRevocationList => out.write_str(
                 "no PEM-encoded revocation list found; if the file is in DER format, convert it: \

@@ -31,6 +31,8 @@ pub use error::{KeyError, StoreError};
 
 /// The maximum size of a store file.
 pub const BYTES_MAX: usize = 4 << 20;
+/// The maximum size of a file of revocation lists, which is enough for about a million entries.
+pub const CRL_BYTES_MAX: usize = 64 << 20;
 /// The warning for a PKCS#12 trust store that was written by OpenSSL. Every release of
 /// `zkctl migrate` searches for this text, so it must not change.
 pub const NO_TRUST_ATTRIBUTE_WARNING: &str = "Java would trust none of its certificates, but they \
@@ -122,13 +124,23 @@ pub fn load_trusted(
 
 /// Reads the revocation lists from a PEM file.
 pub fn load_crls(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, StoreError> {
-    if bytes.len() > BYTES_MAX {
-        return Err(StoreError::TooLarge(bytes.len()));
+    if bytes.len() > CRL_BYTES_MAX {
+        return Err(StoreError::RevocationListTooLarge);
+    }
+    // Text between the blocks is ignored, but skipping a list would admit revoked certificates.
+    if pem::is_pem(bytes) && contains_der(bytes) {
+        return Err(StoreError::MixedRevocationLists);
     }
     let blocks = pem::blocks(bytes).into_iter().filter(|block| block.label == "X509 CRL");
     let lists = blocks.map(|block| block.decode().map(CertificateRevocationListDer::from));
     let lists: Vec<_> = lists.collect::<Result<_, _>>()?;
     if lists.is_empty() { Err(StoreError::NoRevocationList) } else { Ok(lists) }
+}
+
+/// Looks for a short sequence that starts with an OID, as the issuer name of every CRL has. The tag
+/// of an OID is a control character, which does not occur in text.
+fn contains_der(bytes: &[u8]) -> bool {
+    bytes.windows(3).any(|window| matches!(window, [der::SEQUENCE, _, der::OID]))
 }
 
 /// Runs every store parser on the input. This is the entry point for fuzzing.

@@ -217,3 +217,26 @@ fn damaged_stores_are_errors() {
         }
     }
 }
+
+fn crl_block(base64_bytes: usize) -> Vec<u8> {
+    let body = "A".repeat(base64_bytes);
+    format!("-----BEGIN X509 CRL-----\n{body}\n-----END X509 CRL-----\n").into_bytes()
+}
+
+#[test]
+fn revocation_lists_have_their_own_size_limit() {
+    assert_eq!(load_crls(&crl_block(BYTES_MAX)).unwrap().len(), 1);
+    let error = load_crls(&vec![0; CRL_BYTES_MAX + 1]).unwrap_err();
+    assert_eq!(error, StoreError::RevocationListTooLarge);
+}
+
+#[test]
+fn a_der_list_next_to_a_pem_list_is_refused_but_text_is_not() {
+    let pem = crl_block(4);
+    let binary = der::write(der::SEQUENCE, &[&der::write(der::OID, &[&[85, 4, 3]])]);
+    for parts in [[&pem[..], &binary], [&binary, &pem]] {
+        assert_eq!(load_crls(&parts.concat()).unwrap_err(), StoreError::MixedRevocationLists);
+    }
+    let commented = ["\u{feff}Issuer: Zürich 01\r\n".as_bytes(), &pem, b"\0\x1a"].concat();
+    assert_eq!(load_crls(&commented).unwrap().len(), 1);
+}
