@@ -1,8 +1,7 @@
 //! Reads the cgroup's memory limit and derives the server's internal limits from it.
 //!
-//! The tree gets the largest share, and each queue gets a small one. The limit is read at startup
-//! and on every reload. If there is a limit, it is also reread every ten seconds in case it
-//! changes.
+//! The tree gets the largest share, and each queue gets a small one. The limit is read at startup,
+//! on every reload and every ten seconds, because it can be set or changed at any time.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -247,9 +246,9 @@ impl MemoryMonitor {
         }
     }
 
-    /// Returns whether there is a memory limit and it is time to check it again.
+    /// Returns whether it is time to read the memory limit again.
     pub fn is_due(&self, now_ms: i64) -> bool {
-        self.limit.is_some() && now_ms >= self.next_check_ms
+        now_ms >= self.next_check_ms
     }
 
     /// Rereads the memory limit, logs any change, and returns the resulting client buffer limits.
@@ -275,11 +274,14 @@ impl MemoryMonitor {
 
     /// Checks memory usage if a check is due, and logs an error when it crosses the threshold.
     pub fn check_usage(&mut self, now_ms: i64) {
-        let Some(limit) = &self.limit else { return };
         if now_ms < self.next_check_ms {
             return;
         }
         self.next_check_ms = now_ms + CHECK_INTERVAL_MS;
+        let Some(limit) = &self.limit else {
+            self.high_usage_percent = None;
+            return;
+        };
 
         let used = used();
         let is_high = used >= limit.bytes / 10 * WARNING_TENTHS;
@@ -400,5 +402,13 @@ mod tests {
         assert!(monitor.high_usage_percent().is_some(), "the next check is not due yet");
         monitor.check_usage(CHECK_INTERVAL_MS);
         assert_eq!(monitor.high_usage_percent(), None);
+    }
+
+    #[test]
+    fn a_server_without_a_limit_looks_for_one_periodically() {
+        let mut monitor = MemoryMonitor::default();
+        monitor.check_usage(0);
+        assert!(!monitor.is_due(CHECK_INTERVAL_MS - 1));
+        assert!(monitor.is_due(CHECK_INTERVAL_MS));
     }
 }
