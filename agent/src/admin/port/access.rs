@@ -281,7 +281,8 @@ impl AdminCaller {
         if self.header_ids.as_ref().is_some_and(Vec::is_empty) {
             return Err(HttpResponse::error(
                 401,
-                "Not authenticated: send `digest user:password`, `ip` or `x509`",
+                "Not authenticated: send `digest user:password`, `ip` or `x509`; a proxy with its \
+                 own login must remove its Authorization header",
             ));
         }
 

@@ -135,3 +135,12 @@ fn ending_a_session_is_audited() {
         ));
     }
 }
+
+#[test]
+fn the_refusal_of_a_forwarded_login_names_the_proxy() {
+    let files = TestCredentials::new();
+    let (_server, admin) = start(&files, &[]);
+    let response = admin.call("GET /api/status", &["Authorization: Basic YTpi"], b"");
+    assert_eq!(response.status, 401);
+    assert!(response.json().to_string().contains("a proxy"));
+}
