@@ -144,6 +144,11 @@ fn settings_are_checked_up_to_the_other_members() {
     let well = check("zk1.pem");
     assert_eq!((well.exit, well.out.matches("\twell").count()), (0, 3), "{well:?}");
     assert!(well.out.contains("server.3=127.0.0.3:") && well.out.contains("CN=zk3"), "{well:?}");
+    let standalone = scratch.path().join("standalone.cfg");
+    let lines = Vec::from_iter(text.lines().filter(|line| !line.starts_with("server.")));
+    std::fs::write(&standalone, lines.join("\n")).unwrap();
+    let ran = alone(&["tls", "check", &standalone.display().to_string()]);
+    assert_eq!((ran.exit, ran.out.matches("\twell").count()), (0, 1), "{ran:?}");
     let name = "web".to_owned();
     let hosts = vec!["127.0.0.1".to_owned()];
     ca.issue(CertificateSpec { name, hosts, usage: (true, false), ..CertificateSpec::default() });

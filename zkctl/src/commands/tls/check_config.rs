@@ -182,7 +182,9 @@ impl CheckedConfig {
             .map(|address| address.host.as_str())
             .collect();
         let info = probe::leaf(&settings.chain)?;
-        let fault = trial(settings).err().or_else(|| self.name_mismatch(&info, &hosts));
+        // A standalone server uses this certificate only for its admin port.
+        let mismatch = if servers.is_empty() { None } else { self.name_mismatch(&info, &hosts) };
+        let fault = trial(settings).err().or(mismatch);
         let mut results =
             vec![(format!("{QUORUM_PREFIX}keyStore"), with_expiry_check(info, fault))];
         if state.step == QuorumTlsStep::Plain {
