@@ -123,9 +123,7 @@ impl PeerConnections {
     pub(super) fn on_resolved(&mut self, host: &str, addresses: &[SocketAddr]) {
         let known = self.dialed_hosts.entry(host.to_owned()).or_default();
         known.is_resolving = false;
-        if addresses.is_empty() {
-            log::debug!("peers: no_address host={host}");
-        } else {
+        if !addresses.is_empty() {
             known.addresses = addresses.to_vec();
         }
 
@@ -133,6 +131,9 @@ impl PeerConnections {
             let Some(PeerLink { dialing, .. }) = self.links.get_mut(&peer) else { continue };
             for (name, port) in std::mem::take(&mut dialing.lookups) {
                 if name == host {
+                    if addresses.is_empty() {
+                        log::debug!("peers: no_address host={host} peer={peer}");
+                    }
                     dialing.add(addresses, port);
                 } else {
                     dialing.lookups.push((name, port));
