@@ -16,6 +16,7 @@ use crate::output::printer::print_notice;
 use crate::output::progress::ProgressIndicator;
 use crate::session::context::{CommandContext, join};
 use crate::tree::copy::{CopyOptions, print_summary};
+use crate::tree::restricted_parents::RestrictedParents;
 use crate::tree::sequence_counters::SequenceCounters;
 use crate::tree::subtree::{ZnodeRecord, check_acl, from_json};
 use crate::tree::znode::create_parents;
@@ -90,6 +91,7 @@ pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
     let mut count = 0;
     let mut ephemerals = 0_u64;
     let mut counters = SequenceCounters::default();
+    let mut parents = RestrictedParents::default();
     let checked = each_node(&mut input, to.as_deref(), |path, node| {
         count += 1;
         if matches!(node.mode, Mode::Ephemeral | Mode::EphemeralSequential) {
@@ -97,6 +99,7 @@ pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
         }
         if !args.how.no_acl {
             check_acl(&path, &node.acl)?;
+            parents.register(&path, node.acl);
         }
         // An older export of `/` may include the source ensemble's internal `/zookeeper` znodes.
         if root.as_deref() != Some("/") || !is_reserved_path(&path) {
@@ -105,10 +108,13 @@ pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
         root.get_or_insert(path);
         ctx.check_interrupt()
     });
-    checked
-        .map_err(|failure| failure.with_context(format_args!("{label}: nothing was written")))?;
+    let unwritten = |failure: CommandFailure| {
+        failure.with_context(format_args!("{label}: nothing was written"))
+    };
+    checked.map_err(unwritten)?;
 
     let conn = ctx.conn()?;
+    parents.check(&conn).map_err(unwritten)?;
     let Some(root) = root else {
         print_notice(&format!("{label}: the input contains no znodes"));
         return print_summary(ctx, Default::default());

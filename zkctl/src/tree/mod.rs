@@ -8,6 +8,7 @@ pub mod sequence_counters;
 pub mod keeper_source;
 pub mod subtree;
 pub mod interim_acl;
+pub mod restricted_parents;
 pub mod writer;
 pub mod compare;
 pub mod copy;

@@ -18,6 +18,7 @@ use crate::session::client_session::ClientSession;
 use crate::tree::interim_acl::{
     self, AWAITS_CHILDREN, AWAITS_DATA, grants_everyone, is_interim, reveals_more,
 };
+use crate::tree::restricted_parents::check_without_login;
 use crate::tree::sequence_counters::{self, SequenceCounters};
 use crate::tree::subtree::ZnodeRecord;
 
@@ -531,7 +532,11 @@ impl<'a> SubtreeWriter<'a> {
 
     /// Returns an interim ACL for a znode whose final ACL may prevent creating its children.
     fn initial_acl(&mut self, entry: &BatchEntry) -> Result<Option<Vec<Acl>>> {
-        if !entry.blocks_children || entry.node.mode == Mode::Ephemeral || !self.log_in()? {
+        if !entry.blocks_children || entry.node.mode == Mode::Ephemeral {
+            return Ok(None);
+        }
+        if !self.log_in()? {
+            check_without_login(self.conn, &entry.path, &entry.node.acl)?;
             return Ok(None);
         }
         self.with_own_entry(entry.node.acl.clone(), AWAITS_CHILDREN).map(Some)

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use zk_tests::lossy::{LossyProxy, ProxyFault, for_each_message};
 use zk_tests::scratch::ScratchDir;
-use zk_tests::server::{ServerKind, TestServer};
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::tools::ZooKeeperRelease;
 
-use super::{bad, good, good_fed, server, zkctl};
+use super::{bad, fed, good, good_fed, server, zkctl};
 
 pub fn check(server: &TestServer) {
     good(server, &["create", "/t", "root"]);
@@ -352,4 +352,23 @@ fn a_large_subtree_is_deleted_only_when_confirmed() {
     assert!(error.contains("451 znodes") && error.contains("--yes"), "{error}");
     assert_eq!(good(&server, &["rm", "-R", "/big", "--yes", "-o", "json"]), "{\"deleted\":451}\n");
     assert_eq!(good(&server, &["ls", "/"]), "zookeeper\n");
+}
+
+#[test]
+fn a_parent_is_not_created_if_its_children_would_need_a_login() {
+    for (skips_acl, acl, exit) in
+        [("no", "world:anyone:r", 6), ("no", "ip:127.0.0.0/8:cra", 0), ("yes", "world:anyone:r", 0)]
+    {
+        let lines = ["DigestAuthenticationProvider.enabled=false", &format!("skipACL={skips_acl}")];
+        let server = TestServer::start(TestServerOptions::new(ServerKind::Ours).lines(&lines));
+        good(&server, &["create", "-p", "/source/config/key"]);
+        good(&server, &["acl", "set", "/source/config", acl]);
+        let export = good(&server, &["export", "/source", "-f", "-"]);
+        let imported = fed(server.address(), &["import", "--to", "/new/imported"], &export);
+        let copied = zkctl(server.address(), &["cp", "/source", "/copied"]);
+        for (ran, path) in [(imported, "/new"), (copied, "/copied/config")] {
+            assert_eq!(ran.exit, exit, "{ran:?}");
+            assert_eq!(zkctl(server.address(), &["stat", path]).exit == 0, exit == 0, "{path}");
+        }
+    }
 }
