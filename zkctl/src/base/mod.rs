@@ -7,6 +7,7 @@ pub mod interrupt;
 pub mod durable_file;
 pub mod host;
 pub mod quoting;
+pub mod service_directories;
 pub mod read_access;
 pub mod zoo_cfg;
 pub mod suggest;

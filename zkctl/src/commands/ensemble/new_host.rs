@@ -14,17 +14,11 @@ use super::job::refuse;
 use super::members::{command_line, query};
 use crate::base::failure::Result;
 use crate::base::quoting::sh_quoted;
+use crate::base::service_directories::{self, DROP_IN_DIR, DROP_IN_NAME};
 use crate::commands::cluster::{DEFAULT_DATA_DIR, StoredDataSummary};
 use crate::ensemble::remote::RemoteHost;
 use crate::ensemble::remote_config::RemoteConfig;
 
-/// The directories that the packaged units hide, each with the systemd setting that hides it.
-const HIDDEN_DIRECTORIES: [(&str, &str); 4] = [
-    ("/home", "ProtectHome"),
-    ("/root", "ProtectHome"),
-    ("/tmp", "PrivateTmp"),
-    ("/var/tmp", "PrivateTmp"),
-];
 /// The services that need access to the data and log directories.
 const DATA_SERVICES: [&str; 3] = ["zk-agent", "zk-agent-backup", "zk-agent-verify"];
 /// Summarizes a server's data. The path of its configuration file must follow.
@@ -59,9 +53,7 @@ pub fn check(conf: &RemoteConfig, next: &PropertiesDocument) -> Result<()> {
 
     let directories = custom_directories(next);
     for directory in &directories {
-        // Other characters have special meanings in a systemd unit.
-        let is_allowed = |c: char| c.is_alphanumeric() || "/._-+@".contains(c);
-        if !directory.starts_with('/') || !directory.chars().all(is_allowed) {
+        if !service_directories::fits_in_unit(directory) {
             return refuse(format!(
                 "{directory:?} must be an absolute path of letters, digits and the characters ._-+@"
             ));
@@ -117,8 +109,9 @@ fn is_unused_with_new_log_dir(conf: &RemoteConfig) -> bool {
 
 /// Fails if a service's sandbox hides `directory`, taking the host's drop-ins into account.
 fn check_sandbox(remote: &RemoteHost, directory: &str) -> Result<()> {
-    let hidden = HIDDEN_DIRECTORIES.iter().find(|(top, _)| Path::new(directory).starts_with(top));
-    let Some((_, setting)) = hidden else { return Ok(()) };
+    let Some(setting) = service_directories::hiding_setting(Path::new(directory)) else {
+        return Ok(());
+    };
     let mut services = Vec::new();
     for service in DATA_SERVICES {
         if remote.run(&format!("systemctl show --value -p {setting} {service}"), b"")? == b"yes\n" {
@@ -146,13 +139,10 @@ pub fn configure(conf: &mut RemoteConfig, next: &PropertiesDocument) -> Result<(
     script.push(command_line(&["zk-agent", "set-aside", "--config", &conf.path]));
     let mut drop_in = String::new();
     if !directories.is_empty() {
-        let paths = directories.join(" ");
-        drop_in = format!("[Unit]\nRequiresMountsFor={paths}\n[Service]\nReadWritePaths={paths}\n");
-        script.push(
-            "d=/etc/systemd/system/zk-agent.service.d && mkdir -p $d && \
-             cat > $d/zkctl-directories.conf && systemctl daemon-reload"
-                .to_owned(),
-        );
+        drop_in = service_directories::drop_in(&directories);
+        script.push(format!(
+            "d={DROP_IN_DIR} && mkdir -p $d && cat > $d/{DROP_IN_NAME} && systemctl daemon-reload"
+        ));
     }
     conf.remote.run(&script.join(" && "), drop_in.as_bytes())?;
     conf.write(next)
