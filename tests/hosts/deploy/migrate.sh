@@ -100,3 +100,38 @@ on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "$(on zkctl s
 migrate from-zookeeper --yes > "$work/again" 2>&1 || fail "$(cat "$work/again")"
 [ "$(on zkctl get /since)" = z ] || fail "a znode is missing the second time"
 say "both ways, and forth again: nothing is missing"
+
+# --- dedicated disks: the data is in a subdirectory of one, and the log at the top of another
+migrate back-to-zookeeper > "$work/back" 2>&1 || fail "$(cat "$work/back")"
+on sh -e -c 'systemctl stop zookeeper
+    for disk in data log; do mkdir /srv/$disk; mount -t tmpfs -o mode=755 tmpfs /srv/$disk; done
+    mv /tmp/zookeeper /srv/data/zk
+    mkdir /srv/log/version-2
+    mv /srv/data/zk/version-2/log.* /srv/log/version-2
+    chown -R zookeeper: /srv/log
+    chmod 750 /srv/log
+    sed -i "s|^dataDir=.*|dataDir=/srv/data/zk\ndataLogDir=/srv/log|" /etc/zookeeper/conf/zoo.cfg
+    systemctl start zookeeper'
+wait_for on zkctl create /on-disks d || fail "ZooKeeper does not serve from its disks"
+migrate from-zookeeper --dry-run > "$work/dry" 2>&1 || fail "$(cat "$work/dry")"
+grep -q 'leave their disk.*may not enter /srv/log' "$work/dry" || fail "no warning: $(cat "$work/dry")"
+on chmod o+x /srv/log
+! on zkctl migrate from-zookeeper --dry-run --data-dir /var/tmp/zk > "$work/dry" 2>&1 || fail "a hidden directory was accepted"
+grep -q 'PrivateTmp=no' "$work/dry" || fail "$(cat "$work/dry")"
+! on zkctl migrate from-zookeeper --yes --stop false > "$work/failed" 2>&1 || fail "a failed stop was ignored"
+on test ! -e /etc/systemd/system/zk-agent.service.d/zkctl-directories.conf || fail "the drop-in was not reverted"
+
+# ZooKeeper is running in the first round, and stopped in the second.
+for round in 1 2; do
+    [ $round = 1 ] || on systemctl stop zookeeper
+    migrate from-zookeeper --yes > "$work/disks" 2>&1 || fail "$(cat "$work/disks")"
+    grep -q 'checksums, transactions and digests' "$work/disks" || fail "$(cat "$work/disks")"
+    on zkctl create /on-disks/$round $round > /dev/null
+    on sh -c 'ls /srv/data/zk-zk-agent/version-2/snapshot.* /srv/log/zk-agent-data/zk-agent/log-*' > /dev/null ||
+        fail "the files have left their disks"
+    on systemctl start zk-agent-backup zk-agent-verify || fail "the scheduled jobs cannot use the disks"
+    migrate back-to-zookeeper > "$work/back" 2>&1 || fail "$(cat "$work/back")"
+    on sh -c 'ls /srv/log/version-2/log.*' > /dev/null || fail "the rollback has moved the log"
+done
+[ "$(on zkctl get /since)$(on zkctl get /on-disks/1)$(on zkctl get /on-disks/2)" = z12 ] || fail "a znode is missing"
+say "the data and the log stay on their disks in both directions"

@@ -29,7 +29,7 @@ fn planned(scratch: &ScratchDir, conf: &str) -> (i32, String, String) {
     let ran = Command::new(zkctl_binary())
         .args(["migrate", "from-zookeeper", "--dry-run", "-o", "plain", "--conf"])
         .arg(top.join(conf))
-        .args(["--to", "/nowhere/new.cfg", "--data-dir"])
+        .args(["--to", "/nowhere/new.cfg", "--start", "false", "--data-dir"])
         .arg(top.join("new"))
         // A relative path in the settings does not begin at this directory.
         .current_dir("/")

@@ -45,8 +45,8 @@ impl ServerUser {
         Some(ServerUser { user, runs_under_unit, zookeeper_uid: owner(zookeeper_data) })
     }
 
-    /// Runs `test` as the server's user, with `-r` for read access or `-x` for directory access.
-    fn has_access(&self, test: &str, path: &Path) -> Result<bool> {
+    /// Runs `test` as the server's user, with an option such as `-r` for read access.
+    pub fn has_access(&self, test: &str, path: &Path) -> Result<bool> {
         let mut command = if self.user.uid == geteuid() {
             Command::new("test")
         } else {

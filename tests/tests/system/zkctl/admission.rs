@@ -525,3 +525,36 @@ fn the_way_back_does_not_open_the_server() {
         });
     }
 }
+
+#[test]
+fn a_raised_request_limit_must_be_confirmed_for_an_ensemble() {
+    let host = Host::new(
+        "initLimit=5\nsyncLimit=5\nserver.1=127.0.0.1:1:2\nserver.2=127.0.0.2:1:2\n\
+         server.3=127.0.0.3:1:2\n",
+    );
+    host.write("data/myid", "1");
+    host.write("java.env", "JVMFLAGS=-Djute.maxbuffer=0x400000\n");
+    let advice = "add agent.zookeeperMaxBuffer=4194304";
+    says(&host.dry_run(), 0, &[advice]);
+    says(&host.checked(&["--options-taken"]), 1, &[advice]);
+    host.add("agent.zookeeperMaxBuffer=4194304\n");
+    says(&host.dry_run(), 0, &["0x400000\trenamed", "4194304\tkept"]);
+    host.write("java.env", "");
+    says(&host.dry_run(), 0, &["allow only 1048575 bytes"]);
+}
+
+/// Goal: the log stays on its disk, unless the plan says why it cannot.
+/// Method: `/dev/shm` serves as the second disk.
+#[test]
+fn the_plan_keeps_the_log_on_its_disk() {
+    let log = "/dev/shm/zookeeper-log";
+    let host = Host::new(&format!("dataLogDir={log}\n"));
+    says(&host.dry_run(), 0, &["/shm/zookeeper-log-zk-agent"]);
+    let own_unit = host.copied(&["--dry-run", "--start", "systemctl start own"]);
+    says(&own_unit, 0, &["changed\tthe files leave their disk", "--data-log-dir"]);
+    let with_log =
+        |dir: &str| host.copied(&["--dry-run", "--start", "false", "--data-log-dir", dir]);
+    says(&with_log(&host.path("new")), 0, &["logs are stored with the snapshots"]);
+    says(&with_log(log), 10, &["ZooKeeper uses this directory"]);
+    says(&with_log(&host.path("zoo.cfg/log")), 10, &["is not a directory"]);
+}

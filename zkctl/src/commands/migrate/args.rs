@@ -1,6 +1,8 @@
 //! The arguments of `migrate from-zookeeper` and `migrate back-to-zookeeper`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+
+use crate::commands::cluster::DEFAULT_DATA_DIR;
 
 /// The options shared by a migration and its rollback.
 #[derive(Clone, Debug, clap::Args)]
@@ -8,9 +10,10 @@ pub struct CommonMigrateArgs {
     /// zk-agent's configuration file
     #[arg(long, value_name = "FILE", default_value = crate::base::zoo_cfg::SERVICE_CONFIG)]
     pub to: PathBuf,
-    /// zk-agent's data directory
-    #[arg(long, value_name = "DIR", default_value = "/var/lib/zk-agent")]
-    pub data_dir: PathBuf,
+    /// zk-agent's data directory (default: on ZooKeeper's data disk if it has one, or
+    /// /var/lib/zk-agent)
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: Option<PathBuf>,
     /// The command that stops the running server and waits for it to exit
     #[arg(long, value_name = "COMMAND")]
     pub stop: Option<String>,
@@ -29,12 +32,22 @@ pub struct CommonMigrateArgs {
     pub force: bool,
 }
 
+impl CommonMigrateArgs {
+    pub fn data_dir_or_default(&self) -> &Path {
+        self.data_dir.as_deref().unwrap_or(Path::new(DEFAULT_DATA_DIR))
+    }
+}
+
 /// The arguments of `migrate from-zookeeper`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct FromZookeeperArgs {
     /// ZooKeeper's zoo.cfg, or the directory that contains it
     #[arg(long, value_name = "PATH", default_value = "/etc/zookeeper/conf")]
     pub conf: PathBuf,
+    /// zk-agent's transaction log directory (default: on ZooKeeper's log disk if it has one, or
+    /// the data directory)
+    #[arg(long, value_name = "DIR")]
+    pub data_log_dir: Option<PathBuf>,
     /// Confirm that you have added to zoo.cfg any Java options that zkctl cannot read or convert
     #[arg(long)]
     pub options_taken: bool,

@@ -11,12 +11,17 @@ use crate::base::host::{self, file_failure, find_agent};
 /// The settings that affect how the server loads its data.
 const LOADING_KEYS: [&str; 2] = ["digest.enabled", "emulate353TTLNodes"];
 
-/// Rebuilds the tree in `data`, and compares it with the digests in the log. Returns a description
-/// of the problem, if there is one.
-pub fn compare_digests(data: &Path, settings: &PropertiesDocument) -> Result<Option<String>> {
+/// Rebuilds the tree from the copy, and compares it with the digests in the log. Returns a
+/// description of the problem, if there is one.
+pub fn compare_digests(
+    data: &Path,
+    log: &Path,
+    settings: &PropertiesDocument,
+) -> Result<Option<String>> {
     let scratch = tempfile::tempdir_in(data).map_err(|error| file_failure(data, &error))?;
     let mut trial = PropertiesDocument::default();
-    trial.set("dataDir", &scratch.path().to_string_lossy());
+    trial.set("dataDir", &data.to_string_lossy());
+    trial.set("dataLogDir", &log.to_string_lossy());
     for key in LOADING_KEYS {
         if let Some(value) = settings.value(key) {
             trial.set(key, value);

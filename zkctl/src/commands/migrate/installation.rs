@@ -19,6 +19,7 @@ use super::plan::{
     parse_check_output,
 };
 use super::process::ServerProcess;
+use super::request_limit;
 use super::start_scripts::ScriptEnvironment;
 use super::systemd_units::SystemdUnit;
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -311,6 +312,9 @@ impl ServerInstallation {
             self.check_config(agent, file, work_dir.path())
         })?;
         file_access::check_super_user(&mut plan, &self.settings);
+        if let Some(warning) = request_limit::warning(&self.settings, &self.settings) {
+            plan.mark(request_limit::CONFIRMED_LIMIT, SettingDisposition::Changed, &warning);
+        }
 
         let (disposition, alternative) = if waived.certificates {
             (SettingDisposition::Changed, "")
@@ -332,7 +336,7 @@ impl ServerInstallation {
         Ok(plan)
     }
 
-    /// Runs `check-config` on a file, with a temporary directory as its dataDir.
+    /// Runs `check-config` on a file, with a temporary directory for its data and log.
     fn check_config(
         &self,
         agent: &Path,
@@ -344,6 +348,9 @@ impl ServerInstallation {
         // Append the overrides, so that the other keys keep their line numbers.
         let mut overrides = PropertiesDocument::default();
         overrides.set("dataDir", &work_dir.display().to_string());
+        if file.value("dataLogDir").is_some() {
+            overrides.set("dataLogDir", &work_dir.display().to_string());
+        }
         if let Some(members) = &self.settings.dynamic {
             let copy = work_dir.join("zoo.cfg.dynamic.0");
             host::write_like(&copy, &members.bytes(), &copy)?;

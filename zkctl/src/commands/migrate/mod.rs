@@ -15,12 +15,14 @@ mod systemd_units;
 mod discovered_settings;
 mod access_check;
 mod behavior_changes;
+mod request_limit;
 mod plan;
 mod file_access;
 mod fips;
 mod keeper_features;
 mod installation;
 mod args;
+mod directories;
 mod copy_check;
 mod steps;
 mod in_place;
@@ -33,10 +35,10 @@ use zk_wire::properties::{PropertiesDocument, is_secret};
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, find_agent};
-use crate::base::read_access::ServerUser;
 use crate::session::context::CommandContext;
 use access_check::{AccessBaseline, RequiredSettings};
 use args::{BackToZookeeperArgs, CommonMigrateArgs, FromZookeeperArgs};
+use directories::AgentDirectories;
 use discovered_settings::DiscoveredSettings;
 use installation::{InstallationQuery, ServerInstallation, WaivedChecks};
 use newest_data::ServerProgram;
@@ -65,10 +67,15 @@ fn find_zookeeper(conf: &Path, stop: Option<&str>) -> Result<ServerInstallation>
     .map_err(unchanged)
 }
 
-fn build_plan(source: &ServerInstallation, args: &FromZookeeperArgs) -> Result<MigrationPlan> {
+fn build_plan(
+    source: &ServerInstallation,
+    dirs: &AgentDirectories,
+    args: &FromZookeeperArgs,
+) -> Result<MigrationPlan> {
     let common = &args.common;
     let destination = DestinationPaths {
-        data: common.data_dir.clone(),
+        data: dirs.data.clone(),
+        log: dirs.log.clone(),
         dynamic: source.dynamic_file_destination(&common.to),
     };
     let waived = WaivedChecks { options: args.options_taken, certificates: common.force };
@@ -83,8 +90,9 @@ fn build_plan(source: &ServerInstallation, args: &FromZookeeperArgs) -> Result<M
         plan.rows
             .extend(lost.map(|key| PlanRow::new(&key, "", SettingDisposition::Unknown, reason)));
     }
-    match ServerUser::find(&common.data_dir, common.start.is_none(), &source.data_dir) {
-        Some(server_user) => file_access::check(&mut plan, &source.settings, &server_user)?,
+    dirs.check(source, &mut plan)?;
+    match &dirs.server_user {
+        Some(server_user) => file_access::check(&mut plan, &source.settings, server_user)?,
         None => {
             eprintln!("zkctl: run this command as root to check that zk-agent can read all files")
         }
@@ -141,7 +149,8 @@ fn unchanged(refusal: CommandFailure) -> CommandFailure {
 fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Result<()> {
     let common = &args.common;
     let source = find_zookeeper(&args.conf, common.stop.as_deref())?;
-    let mut plan = build_plan(&source, args)?;
+    let dirs = AgentDirectories::choose(&source, args)?;
+    let mut plan = build_plan(&source, &dirs, args)?;
     let mut baseline = source.access_baseline(ctx, &common.to);
     // Skip this check if the plan is already blocked, because unknown Java options would be the
     // real cause of a mismatch.
@@ -196,11 +205,10 @@ fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Res
     if before.is_some() {
         check_safe_to_stop(ctx, &source.address, common)?;
     }
-    let copied = steps::prepare_migration(ctx, &source, &plan, args)?;
+    let copied = steps::prepare_migration(ctx, &source, &plan, &dirs, args)?;
     baseline.required = (source.inspection_error.is_none()).then(|| plan.required_settings());
     steps::start_and_check(ctx, &source, common, copied, &baseline, before.as_ref())?;
-    let destination =
-        format!("--to {} --data-dir {}", common.to.display(), common.data_dir.display());
+    let destination = format!("--to {} --data-dir {}", common.to.display(), dirs.data.display());
     steps::print_progress(
         ctx,
         &format!("to roll back, run: zkctl migrate back-to-zookeeper {destination}"),
@@ -279,6 +287,9 @@ fn print_rollback_warnings(zookeeper: &ServerInstallation, common: &CommonMigrat
     if let Some(warning) = fips::warning(&agent, &zookeeper.settings, start_command) {
         eprintln!("zkctl: {warning}");
     }
+    if let Some(warning) = request_limit::warning(&agent, &zookeeper.settings) {
+        eprintln!("zkctl: {warning}");
+    }
     if let Some(warning) = keeper_features::warning(&agent) {
         eprintln!("zkctl: {warning}");
     }
@@ -295,9 +306,10 @@ fn back_to_zookeeper(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -
     print_rollback_warnings(&source, common);
     let required = if args.options_taken { None } else { required_for_rollback(&source, common)? };
 
+    let [data, _] = steps::configured_dirs(common);
     let aside = source.data_dir.join("version-2");
     let rows = vec![
-        vec![json!("export"), json!(common.data_dir), json!(aside)],
+        vec![json!("export"), json!(data), json!(aside)],
         vec![json!("moved aside"), json!(aside), json!(format!("{}.DATE", aside.display()))],
     ];
     ctx.printer.rows(&["what", "from", "to"], rows)?;

@@ -14,6 +14,7 @@ use super::access_check::{RequiredSettings, controls_access};
 use super::behavior_changes;
 use super::discovered_settings::{DiscoveredSettings, is_ignored_in_file, key_of_option};
 use super::newest_data::ServerProgram;
+use super::request_limit::REQUEST_LIMIT;
 use crate::base::failure::Result;
 use crate::base::zoo_cfg::DYNAMIC_CONFIG_FILE;
 
@@ -168,6 +169,7 @@ impl MigrationPlan {
                     (SettingDisposition::Unsupported, None, reason.to_owned())
                 }
                 (DYNAMIC_CONFIG_FILE, Some(DestinationPaths { dynamic: Some(path), .. }))
+                | ("dataLogDir", Some(DestinationPaths { log: Some(path), .. }))
                 | ("dataDir", Some(DestinationPaths { data: path, .. })) => (
                     SettingDisposition::Renamed,
                     Some(path.display().to_string()),
@@ -330,7 +332,10 @@ impl MigrationPlan {
             if !key.starts_with("java.security.") {
                 self.ignored_keys.insert(key.to_owned());
             }
-        } else if key.ends_with("ciphersuites") || key.ends_with("enabledProtocols") {
+        } else if key.ends_with("ciphersuites")
+            || key.ends_with("enabledProtocols")
+            || key == REQUEST_LIMIT
+        {
             self.mark(key, SettingDisposition::Changed, text);
         } else if let Some(row) = self.rows.iter().find(|row| row.new_key() == Some(key)) {
             self.mark(key, row.disposition, text);
@@ -345,6 +350,8 @@ pub type ConfigChecker<'a> = dyn FnMut(&PropertiesDocument) -> Result<ConfigChec
 pub struct DestinationPaths {
     /// The data directory.
     pub data: PathBuf,
+    /// The log directory, if it differs from the data directory.
+    pub log: Option<PathBuf>,
     /// The dynamic configuration file, if there is one.
     pub dynamic: Option<PathBuf>,
 }
@@ -357,6 +364,13 @@ pub fn plan(
 ) -> Result<MigrationPlan> {
     let mut plan = MigrationPlan { file: discovered.file.clone(), ..MigrationPlan::default() };
     plan.add_keys(discovered, destination);
+    if let Some(DestinationPaths { log: Some(log), .. }) = destination
+        && plan.file.value("dataLogDir").is_none()
+    {
+        let log = log.display().to_string();
+        plan.file.set("dataLogDir", &log);
+        plan.mark("dataLogDir", SettingDisposition::Renamed, &log);
+    }
     plan.add_options(discovered);
     for (key, text) in plan.drop_refused(check)? {
         plan.add_warning(&key, &text);
@@ -427,7 +441,7 @@ mod tests {
     #[test]
     fn each_key_has_a_fate() {
         let discovered = stopped(CONFIG, ENVIRONMENT);
-        let destination = DestinationPaths { data: "/new".into(), dynamic: None };
+        let destination = DestinationPaths { data: "/new".into(), log: None, dynamic: None };
         let mut check_count = 0;
         let plan = plan(&discovered, Some(&destination), &mut |file| {
             let text = String::from_utf8(file.bytes()).unwrap();
@@ -476,7 +490,7 @@ mod tests {
             "JVMFLAGS=\"-Dzookeeper.ssl.keyStore.location=/k -Djava.security.krb5.conf=/r \
                  -Djava.security.auth.login.config=/j\"",
         );
-        let destination = DestinationPaths { data: "/new".into(), dynamic: None };
+        let destination = DestinationPaths { data: "/new".into(), log: None, dynamic: None };
         let warnings = [
             ("ssl.quorum.keyStore.location", "has no effect yet: TLS between servers comes later"),
             ("authProvider.1", "has no effect: this class is not known here"),
@@ -511,7 +525,7 @@ mod tests {
         let flags = "JVMFLAGS=\"-Xmx$HEAP -Djute.maxbuffer=$SIZE -Dfoo=$BAR $MORE\"";
         let config = "dataDir=/d\ndynamicConfigFile=conf/members\n";
         let discovered = stopped(config, flags);
-        let destination = DestinationPaths { data: "/new".into(), dynamic: None };
+        let destination = DestinationPaths { data: "/new".into(), log: None, dynamic: None };
         let plan = plan(&discovered, Some(&destination), &mut |_| {
             Ok(ConfigCheckResult::Accepted(Vec::new()))
         })

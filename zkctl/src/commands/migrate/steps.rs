@@ -1,5 +1,6 @@
 //! Performs the steps of a migration. Each step can be reverted until the new server is serving.
 
+use std::ffi::OsStr;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,15 +13,16 @@ use zk_wire::tool_output::{VerifyReport, exported_zxid};
 use super::access_check::{AccessBaseline, controls_access};
 use super::args::{BackToZookeeperArgs, CommonMigrateArgs, FromZookeeperArgs};
 use super::copy_check::compare_digests;
+use super::directories::AgentDirectories;
 use super::discovered_settings::{DiscoveredSettings, key_of_option};
 use super::file_access;
 use super::installation::{ServerInstallation, ServingStatus};
 use super::newest_data::{MigrationDataDirs, ServerProgram};
 use super::plan::MigrationPlan;
-use crate::base::durable_file::sync_directory;
+use crate::base::durable_file::{create_dirs, sync_directory};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, file_failure, find_agent, run_checked, wait_for, with_suffix};
-use crate::base::read_access::ServerUser;
+use crate::base::service_directories::{self, DROP_IN_DIR, DROP_IN_NAME};
 use crate::base::zoo_cfg;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::connect;
@@ -35,6 +37,10 @@ const START_ZOOKEEPER: &str = "systemctl start zookeeper && systemctl enable --q
 const STOP_AGENT: &str = "systemctl disable --now --quiet zk-agent.service; systemctl stop \
                           zk-agent.socket 2> /dev/null; true";
 const START_AGENT: &str = "systemctl enable --now --quiet zk-agent.service";
+const RELOAD_UNITS: &str = "systemctl daemon-reload";
+
+/// The maximum number of files on the command line of one `cp`.
+const FILES_PER_COPY_MAX: usize = 100;
 
 /// Returns the path of the file that records where ZooKeeper's configuration is, for a rollback.
 fn origin_file(to: &Path) -> PathBuf {
@@ -96,17 +102,6 @@ pub fn move_aside(
     print_progress(ctx, &format!("moved {} to {}", path.display(), to.display()));
     undo.rename(to, path.to_owned());
     Ok(())
-}
-
-/// Copies a file or directory, using reflinks if the file system supports them.
-fn copy(from: &Path, to: &Path) -> Result<()> {
-    run_checked(
-        Command::new("cp")
-            .args(["-a", "--reflink=auto", "--no-target-directory"])
-            .arg(from)
-            .arg(to),
-    )
-    .map(|_| ())
 }
 
 /// Gives a directory of copied files the same owner as `reference`, and syncs it to disk.
@@ -182,18 +177,25 @@ fn missing_zxid(command: &str) -> CommandFailure {
     CommandFailure::new(exit::FAILED, message)
 }
 
-/// Locates the data directories of both programs. zk-agent's directories are read from its
-/// configuration, because they may have moved since the migration.
-pub fn locate_data_dirs(
-    source: &ServerInstallation,
-    common: &CommonMigrateArgs,
-) -> Result<MigrationDataDirs> {
+/// Reads zk-agent's data and log directories from its configuration, because they may have moved
+/// since the migration.
+pub fn configured_dirs(common: &CommonMigrateArgs) -> [PathBuf; 2] {
     let discovered = DiscoveredSettings {
         file: zoo_cfg::read(&common.to).unwrap_or_default(),
         ..DiscoveredSettings::default()
     };
-    let data = &discovered.directory("dataDir").unwrap_or_else(|| common.data_dir.clone());
-    let log = &discovered.directory("dataLogDir").unwrap_or_else(|| data.clone());
+    let data =
+        discovered.directory("dataDir").unwrap_or_else(|| common.data_dir_or_default().to_owned());
+    let log = discovered.directory("dataLogDir").unwrap_or_else(|| data.clone());
+    [data, log]
+}
+
+/// Locates the data directories of both programs.
+pub fn locate_data_dirs(
+    source: &ServerInstallation,
+    common: &CommonMigrateArgs,
+) -> Result<MigrationDataDirs> {
+    let [data, log] = &configured_dirs(common);
     Ok(MigrationDataDirs::new(&find_agent()?, [data, log], [&source.data_dir, &source.log_dir]))
 }
 
@@ -317,10 +319,11 @@ pub fn prepare_migration(
     ctx: &CommandContext<'_>,
     source: &ServerInstallation,
     plan: &MigrationPlan,
+    dirs: &AgentDirectories,
     args: &FromZookeeperArgs,
 ) -> Result<PreparedData> {
     let mut undo = UndoStack::default();
-    match stop_and_copy(ctx, source, plan, &args.common, &args.conf, &mut undo) {
+    match stop_and_copy(ctx, source, plan, dirs, &args.common, &args.conf, &mut undo) {
         Ok(zxid) => Ok(PreparedData { target: ServerProgram::ZkAgent, zxid, undo }),
         Err(failure) => Err(undo.revert_after(failure, ServerProgram::ZooKeeper)),
     }
@@ -331,12 +334,12 @@ fn stop_and_copy(
     ctx: &CommandContext<'_>,
     source: &ServerInstallation,
     plan: &MigrationPlan,
+    dirs: &AgentDirectories,
     common: &CommonMigrateArgs,
     conf: &Path,
     undo: &mut UndoStack,
 ) -> Result<Option<Zxid>> {
     let stamp = stamp();
-    let data = &common.data_dir;
     let to = &common.to;
     if let Some(dir) = to.parent() {
         host::create_dir(dir)?;
@@ -349,7 +352,9 @@ fn stop_and_copy(
         host::write(&options_file(to), &keys.map(|key| format!("{key}\n")).collect::<String>())?;
     }
 
+    dirs.create()?;
     if common.start.is_none() {
+        write_drop_in(ctx, &dirs.outside_sandbox(), &stamp, undo)?;
         // The package may have started an empty zk-agent on the same port.
         shell(STOP_AGENT)?;
     }
@@ -361,11 +366,12 @@ fn stop_and_copy(
     undo.stays_stopped = common.stop.is_some();
     wait_closed(&source.address, STEP_TIMEOUT)?;
 
-    host::create_dir(data)?;
-    for name in ["version-2", "zk-agent", "myid"] {
-        move_aside(ctx, &data.join(name), &stamp, undo)?;
+    for (_, dir) in dirs.all() {
+        for name in ["version-2", "zk-agent", "myid"] {
+            move_aside(ctx, &dir.join(name), &stamp, undo)?;
+        }
     }
-    let copied = copy_data(ctx, source, plan, data, &stamp, undo)?;
+    let copied = copy_data(ctx, source, plan, dirs, &stamp, undo)?;
 
     move_aside(ctx, to, &stamp, undo)?;
     if let (Some(path), Some(members)) =
@@ -373,11 +379,32 @@ fn stop_and_copy(
     {
         host::write_like(&path, &members.bytes(), &path)?;
     }
-    let server_user = ServerUser::find(data, common.start.is_none(), &source.data_dir);
-    file_access::write_settings(to, &plan.file, server_user.as_ref())?;
+    file_access::write_settings(to, &plan.file, dirs.server_user.as_ref())?;
     let conf = std::path::absolute(conf).map_err(|error| file_failure(conf, &error))?;
     host::write(&origin_file(to), &format!("{}\n", conf.display()))?;
     Ok(copied)
+}
+
+/// Gives the packaged service access to `directories`, replacing the drop-in of an earlier run.
+fn write_drop_in(
+    ctx: &CommandContext<'_>,
+    directories: &[String],
+    stamp: &str,
+    undo: &mut UndoStack,
+) -> Result<()> {
+    let path = Path::new(DROP_IN_DIR).join(DROP_IN_NAME);
+    if directories.is_empty() && !path.exists() {
+        return Ok(());
+    }
+    undo.push(|| shell(RELOAD_UNITS));
+    move_aside(ctx, &path, stamp, undo)?;
+    if !directories.is_empty() {
+        print_progress(ctx, &format!("writing {}", path.display()));
+        host::create_dir(Path::new(DROP_IN_DIR))?;
+        host::write(&path, &service_directories::drop_in(directories))?;
+        undo.push(move || host::remove(&path));
+    }
+    shell(RELOAD_UNITS)
 }
 
 /// Copies snapshots and logs, and runs `zk-agent verify` on the copy. Returns its newest zxid.
@@ -385,35 +412,42 @@ fn copy_data(
     ctx: &CommandContext<'_>,
     source: &ServerInstallation,
     plan: &MigrationPlan,
-    data: &Path,
+    dirs: &AgentDirectories,
     stamp: &str,
     undo: &mut UndoStack,
 ) -> Result<Option<Zxid>> {
-    let copied = data.join("version-2");
-    let aside = with_suffix(&copied, &format!(".{stamp}.failed"));
-    let mut dirs = vec![&source.data_dir];
-    if source.log_dir != source.data_dir {
-        dirs.push(&source.log_dir);
-    }
-    for from in dirs.iter().map(|dir| dir.join("version-2")).filter(|path| path.is_dir()) {
-        print_progress(ctx, &format!("copying {}", from.display()));
-        copy_into(&from, &copied)?;
-    }
+    let data = &dirs.data;
+    let log = dirs.log_or_data();
     if let Some(id) = source.id {
         host::write(&data.join("myid"), &format!("{id}\n"))?;
         copy_owner(&data.join("myid"), data)?;
     }
-    if !copied.exists() {
-        return Ok(None);
+    let mut originals = vec![source.data_dir.join("version-2"), source.log_dir.join("version-2")];
+    originals.dedup();
+    originals.retain(|dir| dir.is_dir());
+    let Some(model) = originals.first() else { return Ok(None) };
+    let mode = model.metadata().map_err(|error| file_failure(model, &error))?.mode();
+
+    for (_, dir) in dirs.all() {
+        let copy = dir.join("version-2");
+        create_dirs(&copy, mode & 0o777).map_err(|error| file_failure(&copy, &error))?;
+        undo.rename(copy.clone(), with_suffix(&copy, &format!(".{stamp}.failed")));
+    }
+    let copied_logs = log.join("version-2");
+    for from in &originals {
+        print_progress(ctx, &format!("copying {}", from.display()));
+        copy_files(from, &data.join("version-2"), |name| !is_log(name))?;
+        copy_files(from, &copied_logs, is_log)?;
+    }
+    for (_, dir) in dirs.all() {
+        hand_over(&dir.join("version-2"), dir)?;
     }
 
-    undo.rename(copied.clone(), aside);
-    // The copy gets the owner of the data directory.
-    hand_over(&copied, data)?;
-    let output = run_checked(Command::new(find_agent()?).arg("verify").arg(data))?;
-    let VerifyReport { history_end, mut problems } = parse_verify_output(&output, &copied)?;
+    let output =
+        run_checked(Command::new(find_agent()?).args(["verify", "--log-dir"]).args([log, data]))?;
+    let VerifyReport { history_end, mut problems } = parse_verify_output(&output, &copied_logs)?;
     // Files that the server would skip at startup are reported, but do not stop the migration.
-    problems.extend(compare_digests(data, &plan.file)?);
+    problems.extend(compare_digests(data, log, &plan.file)?);
     let digest_setting = plan.file.value("digest.enabled");
     if !problems.is_empty() {
         print_progress(ctx, "the copy contains all transactions, but these files have problems:");
@@ -438,21 +472,23 @@ fn parse_verify_output(output: &str, directory: &Path) -> Result<VerifyReport> {
     Ok(report)
 }
 
-/// Copies the files in `from` into `to`, skipping any that already exist there. This merges
-/// separate snapshot and log directories.
-fn copy_into(from: &Path, to: &Path) -> Result<()> {
-    if !to.exists() {
-        return copy(from, to);
-    }
-    let entries = std::fs::read_dir(from).map_err(|error| file_failure(from, &error))?;
-    for entry in entries {
-        let entry = entry.map_err(|error| file_failure(from, &error))?;
-        let destination = to.join(entry.file_name());
-        if !destination.exists() {
-            copy(&entry.path(), &destination)?;
+/// Copies the selected files in `from` that `to` does not have yet, using reflinks if possible.
+fn copy_files(from: &Path, to: &Path, is_selected: fn(&OsStr) -> bool) -> Result<()> {
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(from).map_err(|error| file_failure(from, &error))? {
+        let name = entry.map_err(|error| file_failure(from, &error))?.file_name();
+        if is_selected(&name) && !to.join(&name).exists() {
+            files.push(from.join(name));
         }
     }
+    for batch in files.chunks(FILES_PER_COPY_MAX) {
+        run_checked(Command::new("cp").args(["-a", "--reflink=auto", "--"]).args(batch).arg(to))?;
+    }
     Ok(())
+}
+
+fn is_log(file_name: &OsStr) -> bool {
+    file_name.to_string_lossy().starts_with("log.")
 }
 
 /// Stops zk-agent and exports its data for ZooKeeper, reverting the changes on failure.
@@ -552,7 +588,7 @@ pub fn install_export(
 /// Lists the transaction logs in a `version-2` directory.
 pub fn log_files(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
     let entries = std::fs::read_dir(dir)?.flatten();
-    let logs = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("log."));
+    let logs = entries.filter(|entry| is_log(&entry.file_name()));
     Ok(logs.map(|entry| entry.path()).collect())
 }
 
