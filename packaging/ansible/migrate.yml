@@ -39,7 +39,11 @@
         tasks_from: packages-at-rest
     - name: Refuse unsupported settings
       ansible.builtin.command: zkctl migrate from-zookeeper --dry-run
+      register: zk_agent_plan
       changed_when: false
+    - name: Show the new directories and the settings whose behavior changes
+      ansible.builtin.debug:
+        msg: "{{ zk_agent_plan.stdout_lines | select('search', '^data(Log)?Dir|\tchanged\t') | map('replace', '\t', ' ') | list }}"
     - name: Find the leader
       ansible.builtin.command: "zkctl -s 127.0.0.1:{{ zk_agent_client_port | default(2181) }} -o json srvr"
       register: zk_agent_srvr

@@ -34,6 +34,12 @@ apache_on() { # apache_on N
             sed -i 's|^dataDir=.*|dataDir=/var/lib/zookeeper|' /etc/zookeeper/conf/zoo.cfg
             for n in 1 2 3; do echo server.\$n=$net.1\$n:2888:3888; done >> /etc/zookeeper/conf/zoo.cfg
             echo $1 > /etc/zookeeper/conf/myid
+            if [ $1 = 3 ]; then
+                mkdir /srv/log
+                mount -t tmpfs tmpfs /srv/log
+                chown zookeeper: /srv/log
+                echo dataLogDir=/srv/log >> /etc/zookeeper/conf/zoo.cfg
+            fi
             rm -rf /var/lib/zookeeper/version-2
             systemctl restart zookeeper"
 }
@@ -144,6 +150,11 @@ say "run again it changes nothing, $((SECONDS - began)) s"
 writer_ends
 writes_are_there forth
 same_on_all forth:
+grep -q 'dataLogDir /srv/log renamed' "$work/forth.log" || fail "the new log directory is not shown"
+host_exec zk3 sh -c 'ls /srv/log/zk-agent-data/zk-agent/log-*' > /dev/null || fail "the log has left its disk"
+! play directories site.yml 2> /dev/null || fail "the role has dropped the log directory"
+grep -q 'zk_agent_config to /srv/log/zk-agent-data' "$work/directories.log" || fail "$(tail -n 20 "$work/directories.log")"
+say "the log stays on its disk, and the role does not drop it"
 
 # --- back, host by host, the leader last
 writer_starts back

@@ -23,6 +23,9 @@
         sed -En 's/^server[.]([0-9]+)=(.*):(participant|observer).*/\1=\3=\2/p' | xargs)"
     echo unit "$(systemctl is-active zk-agent.service) $(systemctl is-enabled zk-agent.service)"
     echo migrated "$(cat /etc/zk-agent/zoo.cfg.migrated-from)"
+    configured() { sed -En "s/^$1[ =:]+//p" /etc/zk-agent/zoo.cfg | tr -d '\r' | tail -n 1; }
+    echo data_dir "$(configured dataDir)"
+    echo log_dir "$(configured dataLogDir)"
     echo waits "$(ls /run/zk-agent-restart-required)"
     echo installed $(installed)
     echo settings "$(base64 -w 0 /etc/zk-agent/zoo.cfg)"

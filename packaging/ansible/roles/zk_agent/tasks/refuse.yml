@@ -8,6 +8,17 @@
     quiet: true
   when: zk_agent_is.mode == 'standalone' and zk_agent_is.znodes | int > 0
 
+- name: Keep the directories of a migrated server
+  ansible.builtin.assert:
+    that:
+      - zk_agent_is.data_dir.rstrip('/') == (zk_agent_config.dataDir | default(zk_agent_data_dir)).rstrip('/')
+      - zk_agent_is.log_dir in ['', zk_agent_is.data_dir] or 'dataLogDir' in zk_agent_config
+    fail_msg: >-
+      the server would restart without its data: set zk_agent_data_dir to {{ zk_agent_is.data_dir
+      }}{{ ', and dataLogDir in zk_agent_config to ' ~ zk_agent_is.log_dir if zk_agent_is.log_dir else '' }}
+    quiet: true
+  when: zk_agent_is.migrated != '' and zk_agent_is.data_dir != ''
+
 - name: Keep the id of a member
   ansible.builtin.assert:
     that: zk_agent_is.myid == zk_agent_id | string
