@@ -198,13 +198,20 @@ fn installed_configs() -> Vec<PathBuf> {
         );
     }
 
-    let env_dir =
+    let env_path =
         |name, default: &str| PathBuf::from(std::env::var_os(name).unwrap_or(default.into()));
+    let conf_dir = env_path("ZOO_CONF_DIR", "/conf");
+    let data_dir = env_path("ZOO_DATA_DIR", "/data");
+    let selected_dir = std::env::var_os("ZOOCFGDIR").map_or(conf_dir.clone(), PathBuf::from);
     let container_configs = [
-        env_dir("ZOO_CONF_DIR", "/conf").join("zoo.cfg"),
-        env_dir("ZOO_DATA_DIR", "/data").join("conf/zoo.cfg"),
+        // This file is empty unless the container runs on a copy of the selected file.
+        data_dir.join("conf/selected.cfg"),
+        selected_dir.join(env_path("ZOOCFG", "zoo.cfg")),
+        conf_dir.join("zoo.cfg"),
+        data_dir.join("conf/zoo.cfg"),
     ];
-    configs.extend(container_configs.into_iter().find(|path| path.exists()));
+    let has_contents = |path: &PathBuf| path.metadata().is_ok_and(|file| file.len() > 0);
+    configs.extend(container_configs.into_iter().find(has_contents));
     configs
 }
 
