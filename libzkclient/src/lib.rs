@@ -110,8 +110,9 @@ pub use zk_wire::request::ReconfigRequest;
 #[doc(inline)]
 pub use zk_wire::{Acl, Code, DecodeError, Id, Op, Stat, Zxid, perms};
 
-/// Compiles the programs in the README and in the manual.
+/// Compiles the programs in the README and in the manual. The manual's page is included through a
+/// symbolic link, so that `cargo package` copies it into the crate.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
-#[doc = include_str!("../../docs/reference/client-libraries.md")]
+#[doc = include_str!("../doctest-manual.txt")]
 struct Manual;
