@@ -66,7 +66,7 @@ impl PackageRepositories<'_> {
             signer.sign_detached(&release, &suite.join("Release.gpg"))?;
         }
         let Some(url) = self.url else { return Ok(()) };
-        host::write(&top.join("zk-agent.sources"), &self.apt_source(url))
+        self.write_apt_sources(url, &top)
     }
 
     /// Creates the dnf repository. If there is a signing key, the packages are signed too.
@@ -93,16 +93,20 @@ impl PackageRepositories<'_> {
         host::write(&top.join("zk-agent.repo"), &text)
     }
 
-    /// Returns the contents of the file for `/etc/apt/sources.list.d`. The public key is embedded,
-    /// so that apt trusts it only for this repository.
-    fn apt_source(&self, url: &str) -> String {
-        let mut text = format!("Types: deb\nURIs: {url}/apt\nSuites: stable\nComponents: main\n");
-        let Some(signer) = self.signer else { return text + "Trusted: yes\n" };
-        text.push_str("Signed-By:\n");
+    /// Writes the two alternative files for `/etc/apt/sources.list.d`. One embeds the public key,
+    /// which needs apt 2.4, and the other names a key file. Either way, apt trusts the key only for
+    /// this repository.
+    fn write_apt_sources(&self, url: &str, directory: &Path) -> Result<(), String> {
+        let source = format!("Types: deb\nURIs: {url}/apt\nSuites: stable\nComponents: main\n");
+        let write =
+            |name, trust: &str| host::write(&directory.join(name), &format!("{source}{trust}"));
+        let Some(signer) = self.signer else { return write("zk-agent.sources", "Trusted: yes\n") };
+        let mut embedded_key = String::from("Signed-By:\n");
         for line in signer.public_key.lines() {
-            let _ = writeln!(text, " {}", if line.is_empty() { "." } else { line });
+            let _ = writeln!(embedded_key, " {}", if line.is_empty() { "." } else { line });
         }
-        text
+        write("zk-agent.sources", &embedded_key)?;
+        write("zk-agent-keyring.sources", &format!("Signed-By: /usr/share/keyrings/{KEY}\n"))
     }
 
     /// Copies the previous and new packages into a directory, and returns the paths of the copies.
