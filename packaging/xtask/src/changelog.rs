@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::host;
+use crate::owner::{PLACEHOLDER_MAINTAINER, ProjectOwner};
 
 pub struct Changelog {
     /// The full text, in Debian's changelog format.
@@ -22,7 +23,8 @@ impl Changelog {
     /// Reads the changelog. If `version` is given, prepends an entry for that version with the
     /// timestamp of the newest existing entry.
     pub fn load(root: &Path, version: Option<&str>) -> Result<Changelog, String> {
-        let mut text = host::read(&root.join("packaging/deb/changelog"))?;
+        let mut text = host::read(&root.join("packaging/deb/changelog"))?
+            .replace(PLACEHOLDER_MAINTAINER, &ProjectOwner::load(root)?.maintainer);
         let invalid = |what: &str| format!("packaging/deb/changelog: {what}");
         let crate_version = env!("CARGO_PKG_VERSION");
         if !text.starts_with(&format!("zk-agent ({crate_version}-")) {

@@ -7,6 +7,7 @@ use std::process::Command;
 
 use crate::builder::WorkspaceBuilder;
 use crate::changelog::Changelog;
+use crate::owner::ProjectOwner;
 use crate::stage::{self, InstallLayout, PackageOptions};
 use crate::{crates, elf, host, licences, tools};
 
@@ -47,6 +48,8 @@ fn prepare(builder: &WorkspaceBuilder, changelog: &Changelog, source: &Path) -> 
     }
     host::copy(&root.join("packaging/deb/source/format"), &debian.join("source/format"))?;
     host::write(&debian.join("changelog"), &changelog.text)?;
+    let control = debian.join("control");
+    host::write(&control, &ProjectOwner::load(root)?.fill_template(&host::read(&control)?))?;
     let preinst = debian.join("zk-agent.preinst");
     let text = host::read(&preinst)?.replace("@FORMAT@", &stage::data_format_version(root)?);
     host::write(&preinst, &text)?;

@@ -11,6 +11,7 @@ mod builder;
 mod library;
 mod crates;
 mod debian;
+mod owner;
 
 mod bench;
 mod capi;

@@ -7,6 +7,7 @@ use std::process::Command;
 
 use crate::builder::WorkspaceBuilder;
 use crate::changelog::Changelog;
+use crate::owner::ProjectOwner;
 use crate::stage::{self, InstallLayout, PackageOptions};
 use crate::{host, tools};
 
@@ -78,6 +79,7 @@ fn pack(
         // The spec loads the macros, because `--target` discards the ones from `--load`.
         spec.insert_str(0, &format!("%{{load:{}}}\n", folder.join("macros.systemd").display()));
     }
+    let spec = ProjectOwner::load(root)?.fill_template(&spec);
     let spec = spec.replace("@STAGED@", &staged.to_string_lossy());
     let spec = spec.replace("@VERSION@", &changelog.version);
     let spec = spec.replace("@RELEASE@", &changelog.release);
