@@ -1,39 +1,48 @@
 //! The files that turn the minimal image into the variant for existing deployments.
 //!
-//! The programs come unchanged from Debian, with their copyright notices. BusyBox is under the GPL,
-//! so the image also contains its source, which then accompanies every copy of the image.
+//! The programs and libraries come unchanged from Debian. The image also contains the source of
+//! BusyBox. The other sources are too large for that, and are a separate file of the release.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use serde_json::{Value, json};
 
+use crate::architecture::Architecture;
+use crate::builder::WorkspaceBuilder;
 use crate::debian::DebianPackages;
+use crate::elf::LinkRequirements;
 use crate::host;
+use crate::system_component::{self, SystemComponent};
 
-/// The BusyBox commands that get a link. The others can be run as `busybox NAME`.
-const APPLETS: &str = "[ ash awk base64 basename cat chgrp chmod chown cmp cp cut date dd df diff \
-    dirname du echo egrep env expr false fgrep find free grep gunzip gzip head hostname id ip kill \
-    less ln ls md5sum mkdir mktemp mv netstat nproc nslookup od pidof ping printf ps pwd readlink \
-    realpath rm rmdir sed seq sh sha256sum sleep sort stat sync tail tar tee telnet test timeout \
-    top touch tr true uname uniq vi wc wget which whoami xargs yes zcat";
-
-/// Each Debian package, the file that is taken from it, and the file's path in the image.
-const PACKAGE_FILES: [[&str; 3]; 5] = [
-    ["busybox", "bin/busybox", "usr/bin/busybox"],
-    ["base-files", "common-licenses/GPL-2", "usr/share/common-licenses/GPL-2"],
+/// Each Debian package, the file that is taken from it, the file's path in the image, and its
+/// license.
+const PROGRAMS: [[&str; 4]; 3] = [
+    ["busybox", "bin/busybox", "usr/bin/busybox", "GPL-2.0-only"],
+    ["bash", "bin/bash", "usr/bin/bash", "GPL-3.0-or-later"],
     // Debian builds the nc of BusyBox without -z, -v and -q, which most health checks use.
-    ["netcat-openbsd", "bin/nc.openbsd", "usr/bin/nc"],
-    ["libbsd0", "libbsd.so.0", "usr/lib/libbsd.so.0"],
-    ["libmd0", "libmd.so.0", "usr/lib/libmd.so.0"],
+    ["netcat-openbsd", "bin/nc.openbsd", "usr/bin/nc", "BSD-3-Clause"],
 ];
+
+/// Each Debian package, the library that is taken from it, and its license.
+const LIBRARIES: [[&str; 3]; 9] = [
+    ["libbsd0", "libbsd.so.0", "BSD-2-Clause AND BSD-3-Clause AND ISC AND MIT"],
+    ["libmd0", "libmd.so.0", "BSD-2-Clause AND BSD-3-Clause AND ISC AND Beerware"],
+    ["libtinfo6", "libtinfo.so.6", "X11"],
+    // zk-agent and zkctl load this library for Kerberos, and it needs the remaining ones.
+    ["libgssapi-krb5-2", "libgssapi_krb5.so.2", "MIT"],
+    ["libkrb5-3", "libkrb5.so.3", "MIT"],
+    ["libk5crypto3", "libk5crypto.so.3", "MIT"],
+    ["libkrb5support0", "libkrb5support.so.0", "MIT"],
+    ["libcom-err2", "libcom_err.so.2", "MIT"],
+    ["libkeyutils1", "libkeyutils.so.1", "LGPL-2.0-or-later"],
+];
+
+const BASH_ENV: &str = "usr/lib/zk-agent/bash-env.sh";
 
 /// The paths in the image of the scripts from `packaging/oci/busybox`.
-const SCRIPTS: [&str; 4] = [
-    "docker-entrypoint.sh",
-    "usr/bin/bash",
-    "usr/bin/zkServer.sh",
-    "usr/lib/zk-agent/environment.sh",
-];
+const SCRIPTS: [&str; 4] =
+    ["docker-entrypoint.sh", BASH_ENV, "usr/bin/zkServer.sh", "usr/lib/zk-agent/environment.sh"];
 
 /// The paths at which other images have their programs, and the target of each link.
 const LINKS: [(&str, &str); 6] = [
@@ -47,32 +56,42 @@ const LINKS: [(&str, &str); 6] = [
 
 const ENTRY_POINT: &str = "/docker-entrypoint.sh";
 
-/// Adds the variant's files to the tree of the minimal image. `root` is the repository.
-pub fn add_to_image(image: &Path, root: &Path, system: &DebianPackages) -> Result<(), String> {
-    for [package, file, destination] in PACKAGE_FILES {
-        let unpacked = system.unpack(package)?;
-        let source = host::entries_below(&unpacked)?.into_iter().find(|path| path.ends_with(file));
-        let source = source.ok_or_else(|| format!("the package {package} has no {file}"))?;
-        install(&source, &image.join(destination))?;
-        let copyright = format!("usr/share/doc/{package}/copyright");
-        install(&unpacked.join(&copyright), &image.join(&copyright))?;
+/// Adds the variant's files to the tree of the minimal image, and returns their packages.
+pub fn add_to_image(
+    image: &Path,
+    builder: &WorkspaceBuilder,
+) -> Result<Vec<SystemComponent>, String> {
+    let WorkspaceBuilder { root, target, toolchain, .. } = builder;
+    let system = DebianPackages::new(toolchain.architecture()?, target);
+    let mut components = Vec::new();
+    for [package, file, destination, license] in PROGRAMS {
+        host::install(&find(&system, package, file)?, &image.join(destination))?;
+        components.push(system_component::register_package(image, &system, package, license)?);
     }
-    system.download_source("busybox", &image.join("usr/share/doc/busybox/source"))?;
+    for [package, file, license] in LIBRARIES {
+        host::install(&find(&system, package, file)?, &image.join("usr/lib").join(file))?;
+        components.push(system_component::register_package(image, &system, package, license)?);
+    }
+    system.copy_source(&system.record("busybox")?, &image.join("usr/share/doc/busybox/source"))?;
 
     for script in SCRIPTS.map(|path| image.join(path)) {
         let name = script.file_name().expect("every script has a name");
-        install(&root.join("packaging/oci/busybox").join(name), &script)?;
+        host::install(&root.join("packaging/oci/busybox").join(name), &script)?;
         host::set_mode(&script, 0o755)?;
     }
-    for applet in APPLETS.split_whitespace() {
-        host::symlink(&image.join("usr/bin"), "busybox", applet)?;
+    let programs = image.join("usr/bin");
+    for applet in list_applets(target)?.lines() {
+        if !programs.join(applet).exists() {
+            host::symlink(&programs, "busybox", applet)?;
+        }
     }
     for (link, target) in LINKS {
         create_parent(&image.join(link))?;
         host::symlink(image, target, link)?;
     }
     host::create_dir_all(&image.join("tmp"))?;
-    host::set_mode(&image.join("tmp"), 0o1777)
+    host::set_mode(&image.join("tmp"), 0o1777)?;
+    Ok(components)
 }
 
 /// Changes the runtime configuration of the minimal image into that of the variant.
@@ -81,14 +100,26 @@ pub fn adjust_config(config: &mut Value) {
     config["Cmd"] = json!(["zkServer.sh", "start-foreground"]);
     // Health checks for the official image often call ./bin/zkServer.sh.
     config["WorkingDir"] = json!("/");
-    let licenses = &mut config["Labels"]["org.opencontainers.image.licenses"];
-    let minimal = licenses.as_str().expect("the minimal image names its licenses");
-    *licenses = json!(format!("{minimal} AND GPL-2.0-only AND BSD-3-Clause"));
+    let variables = config["Env"].as_array_mut().expect("the minimal image sets PATH");
+    variables.push(json!(format!("BASH_ENV=/{BASH_ENV}")));
 }
 
-fn install(source: &Path, destination: &Path) -> Result<(), String> {
-    create_parent(destination)?;
-    host::copy(source, destination)
+/// Returns the BusyBox commands, one per line. Debian enables the same ones on all architectures.
+fn list_applets(target: &Path) -> Result<String, String> {
+    let native = DebianPackages::new(Architecture::host()?, target);
+    let busybox = find(&native, "busybox", "bin/busybox")?;
+    // This machine's C library may be too old for the program, so it runs on Debian's.
+    let libraries = native.unpack("libc6")?.join("lib").join(native.architecture.multiarch());
+    let loader = LinkRequirements::read(&busybox)?.interpreter.ok_or("busybox has no loader")?;
+    let mut list = Command::new(libraries.join(Path::new(&loader).file_name().unwrap_or_default()));
+    list.arg("--library-path").arg(&libraries);
+    host::output(list.arg(busybox).arg("--list"))
+}
+
+fn find(system: &DebianPackages, package: &str, file: &str) -> Result<PathBuf, String> {
+    let entries = host::entries_below(&system.unpack(package)?)?;
+    let found = entries.into_iter().find(|path| path.ends_with(file));
+    found.ok_or_else(|| format!("the package {package} has no {file}"))
 }
 
 fn create_parent(path: &Path) -> Result<(), String> {

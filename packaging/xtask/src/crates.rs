@@ -42,17 +42,33 @@ pub fn linked<'a>(
 ) -> Result<LinkedCrates, String> {
     let mut crates = LinkedCrates::new();
     for builder in builders {
-        let lock_file = host::read(&builder.root.join("Cargo.lock"))?;
-        let lock_file = lock_file.parse().map_err(|error| format!("Cargo.lock: {error}"))?;
         for built_together in [PROGRAMS, &[C_API], &[DROP_IN]] {
-            let mut tree = builder.toolchain.cargo("tree");
-            tree.args(["--frozen", "--edges", "normal,no-proc-macro", "--prefix", "depth"]);
-            tree.args(["--no-dedupe", "--format", "|{p}|{l}"]).current_dir(&builder.root);
-            tree.args(built_together.iter().flat_map(|name| ["-p", name]));
-            add_tree(&mut crates, &host::output(&mut tree)?, &lock_file)?;
+            add_build(&mut crates, builder, built_together)?;
         }
     }
     Ok(crates)
+}
+
+/// Returns the crates of zk-agent and zkctl.
+pub fn linked_into_programs(builder: &WorkspaceBuilder) -> Result<LinkedCrates, String> {
+    let mut crates = LinkedCrates::new();
+    add_build(&mut crates, builder, PROGRAMS)?;
+    Ok(crates)
+}
+
+fn add_build(
+    crates: &mut LinkedCrates,
+    builder: &WorkspaceBuilder,
+    built_together: &[&str],
+) -> Result<(), String> {
+    let lock_file = host::read(&builder.root.join("Cargo.lock"))?;
+    let lock_file = lock_file.parse().map_err(|error| format!("Cargo.lock: {error}"))?;
+    let mut tree = builder.toolchain.cargo("tree");
+    // With `--binaries`, no build has downloaded the crates, so cargo may have to do that here.
+    tree.args(["--locked", "--edges", "normal,no-proc-macro", "--prefix", "depth"]);
+    tree.args(["--no-dedupe", "--format", "|{p}|{l}"]).current_dir(&builder.root);
+    tree.args(built_together.iter().flat_map(|name| ["-p", name]));
+    add_tree(crates, &host::output(&mut tree)?, &lock_file)
 }
 
 /// Adds lines of the form `DEPTH|NAME vVERSION [(PATH)]|LICENSE`.

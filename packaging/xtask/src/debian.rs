@@ -4,6 +4,8 @@
 //! machine. It verifies every download against Debian's archive keys. The package index is updated
 //! daily, so that images get security updates.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -16,30 +18,84 @@ const TOOLS: &[RequiredTool] = &[("apt-get", "apt"), ("dpkg-deb", "dpkg")];
 const KEYRING: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
 const INDEX_AGE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
+/// The identity of a binary package, and of the source package that it was built from.
+#[derive(Clone)]
+pub struct PackageRecord {
+    name: String,
+    pub version: String,
+    pub architecture: Architecture,
+    source: String,
+    source_version: String,
+}
+
+impl PackageRecord {
+    /// Returns the entry that dpkg's database would have for the installed package.
+    pub fn dpkg_status(&self) -> String {
+        let PackageRecord { name, version, source, source_version, .. } = self;
+        format!(
+            "Package: {name}\nStatus: install ok installed\nArchitecture: {}\n\
+             Source: {source} ({source_version})\nVersion: {version}\n",
+            self.architecture.debian_name()
+        )
+    }
+
+    /// Returns the package URL. Debian's advisories name the source, which is in `upstream`.
+    pub fn purl(&self) -> String {
+        let PackageRecord { name, source, .. } = self;
+        let version = self.version.replace('+', "%2B");
+        let architecture = self.architecture.debian_name();
+        format!(
+            "pkg:deb/debian/{name}@{version}?arch={architecture}&distro=debian-12&upstream={source}"
+        )
+    }
+}
+
 /// The Debian packages of one architecture, cached in the target directory.
 pub struct DebianPackages {
     pub architecture: Architecture,
     cache: PathBuf,
+    /// The results of earlier lookups, because apt decompresses its index for each one.
+    records: RefCell<BTreeMap<String, PackageRecord>>,
 }
 
 impl DebianPackages {
     pub fn new(architecture: Architecture, target: &Path) -> DebianPackages {
         let cache = target.join("xtask/debian").join(architecture.debian_name());
-        DebianPackages { architecture, cache }
+        DebianPackages { architecture, cache, records: RefCell::default() }
     }
 
-    /// Returns the current version of a package.
-    pub fn version(&self, package: &str) -> Result<String, String> {
+    /// Describes the current version of a package.
+    pub fn record(&self, package: &str) -> Result<PackageRecord, String> {
+        if let Some(record) = self.records.borrow().get(package) {
+            return Ok(record.clone());
+        }
+        let record = self.look_up(package)?;
+        self.records.borrow_mut().insert(package.to_owned(), record.clone());
+        Ok(record)
+    }
+
+    fn look_up(&self, package: &str) -> Result<PackageRecord, String> {
         self.update_index()?;
-        let record =
+        let text =
             host::output(self.apt("apt-cache").args(["show", "--no-all-versions", package]))?;
-        let version = record.lines().find_map(|line| line.strip_prefix("Version: "));
-        version.map(str::to_owned).ok_or_else(|| format!("Debian has no package {package}"))
+        let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
+        let version =
+            field("Version: ").ok_or_else(|| format!("Debian has no package {package}"))?;
+        // Debian omits the source's name and version where they equal those of the package.
+        let source = field("Source: ").unwrap_or(package).trim_end_matches(')');
+        let (source, source_version) = source.split_once(" (").unwrap_or((source, version));
+        Ok(PackageRecord {
+            name: package.to_owned(),
+            version: version.to_owned(),
+            architecture: self.architecture,
+            source: source.to_owned(),
+            source_version: source_version.to_owned(),
+        })
     }
 
     /// Returns a directory that contains the files of a package.
     pub fn unpack(&self, package: &str) -> Result<PathBuf, String> {
-        let directory = self.cache.join(format!("{package}_{}", self.version(package)?));
+        let directory = self.cache.join(format!("{package}_{}", self.record(package)?.version));
         if directory.is_dir() {
             return Ok(directory);
         }
@@ -53,13 +109,19 @@ impl DebianPackages {
         Ok(directory)
     }
 
-    /// Downloads the source package from which the current version of a package was built.
-    pub fn download_source(&self, package: &str, directory: &Path) -> Result<(), String> {
-        let selection = format!("{package}={}", self.version(package)?);
-        host::create_dir_all(directory)?;
+    /// Copies the source package from which a package was built into a directory.
+    pub fn copy_source(&self, package: &PackageRecord, directory: &Path) -> Result<(), String> {
+        let selection = format!("{}={}", package.source, package.source_version);
+        let cached = self.cache.with_file_name("source").join(&selection);
+        host::create_dir_all(&cached)?;
+        // apt skips the files that it has already downloaded.
         let mut download = self.apt("apt-get");
-        download.args(["source", "--download-only", &selection]).current_dir(directory);
-        host::output(&mut download).map(drop)
+        download.args(["source", "--download-only", "--only-source", &selection]);
+        host::output(download.current_dir(&cached))?;
+        for file in host::entries_below(&cached)? {
+            host::install(&file, &directory.join(file.file_name().unwrap_or_default()))?;
+        }
+        Ok(())
     }
 
     fn update_index(&self) -> Result<(), String> {

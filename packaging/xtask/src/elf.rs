@@ -112,13 +112,15 @@ pub fn files_below(directory: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(found)
 }
 
+/// Splits a version such as `2.28` into its numbers, for comparison.
+pub fn version_numbers(text: &str) -> Option<Vec<u32>> {
+    text.split('.').map(|part| part.parse().ok()).collect()
+}
+
 fn is_in_baseline(version: &str) -> bool {
-    let numbers = |text: &str| -> Option<Vec<u32>> {
-        text.split('.').map(|part| part.parse().ok()).collect()
-    };
     VERSIONS_MAX.iter().any(|(prefix, newest)| {
-        let required = version.strip_prefix(prefix).and_then(numbers);
-        required.is_some() && required <= numbers(newest)
+        let required = version.strip_prefix(prefix).and_then(version_numbers);
+        required.is_some() && required <= version_numbers(newest)
     })
 }
 

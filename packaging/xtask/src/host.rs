@@ -39,6 +39,12 @@ pub fn copy(from: &Path, to: &Path) -> Result<(), String> {
     copied.map(|_| ()).map_err(|error| format!("{} to {}: {error}", from.display(), to.display()))
 }
 
+/// Copies a file, after creating the directory of the copy.
+pub fn install(from: &Path, to: &Path) -> Result<(), String> {
+    create_dir_all(to.parent().expect("a file has a directory"))?;
+    copy(from, to)
+}
+
 /// Creates or replaces a symbolic link.
 pub fn symlink(folder: &Path, to: &str, name: &str) -> Result<(), String> {
     let link = folder.join(name);

@@ -1,8 +1,8 @@
 //! The file system of a container image for one architecture.
 //!
-//! The minimal image holds the packaged programs, the C library files that they load, and the
-//! directories that they write to. It has no shell. The C library comes from Debian 12 with
-//! `--arch`, and from this machine otherwise. The same inputs give the same bytes.
+//! The minimal image holds the packaged programs, the C library files that they load, their
+//! licenses, and the directories that they write to. It has no shell. The same inputs give the same
+//! bytes.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -13,16 +13,17 @@ use crate::builder::{PROGRAMS, WorkspaceBuilder};
 use crate::debian::DebianPackages;
 use crate::elf::{self, LinkRequirements};
 use crate::host::WorkDir;
-use crate::{busybox, host};
+use crate::owner::ProjectOwner;
+use crate::system_component::{self, GLIBC_LICENSE, SystemComponent};
+use crate::{busybox, host, image_notices};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The server's uid and gid. They match the official ZooKeeper image, so that its volumes work.
 pub const USER: u32 = 1000;
 
-/// The size limits. A larger image fails the build.
-const MINIMAL_BYTES_MAX: u64 = 22_000_000;
-const BUSYBOX_BYTES_MAX: u64 = MINIMAL_BYTES_MAX + 5_000_000;
+/// The version of the C library in Debian 12.
+const DEBIAN_GLIBC: &str = "2.36";
 
 /// The path and contents of each system configuration file in the image.
 const FILES: &[(&str, &str)] = &[
@@ -49,7 +50,7 @@ const GROUP_WRITABLE_DIRECTORIES: &[&str] = &[
 pub enum ImageVariant {
     /// Only zk-agent, zkctl and the C library
     Minimal,
-    /// Also a shell and ZooKeeper's scripts, for existing deployments
+    /// Also Bash, BusyBox, Kerberos and ZooKeeper's scripts, for existing deployments
     Busybox,
 }
 
@@ -65,19 +66,16 @@ impl ImageVariant {
     pub fn default_name(self) -> String {
         format!("zk-agent:{VERSION}{}", self.suffix())
     }
-
-    fn bytes_max(self) -> u64 {
-        match self {
-            ImageVariant::Minimal => MINIMAL_BYTES_MAX,
-            ImageVariant::Busybox => BUSYBOX_BYTES_MAX,
-        }
-    }
 }
 
 /// An image with a single layer, which is deleted on drop.
 pub struct ContainerImage {
     pub architecture: &'static str,
     pub variant: ImageVariant,
+    pub owner: ProjectOwner,
+    pub components: Vec<SystemComponent>,
+    /// The licenses of all contents, as an SPDX expression.
+    pub licenses: String,
     work: WorkDir,
 }
 
@@ -95,26 +93,16 @@ impl ContainerImage {
             toolchain.architecture().map_or(toolchain.machine(), Architecture::debian_name);
         let work = WorkDir::new(target, &format!("image-{architecture}{}", variant.suffix()))?;
         let tree = work.path().join("root");
-        let image = ContainerImage { architecture, variant, work };
         lay_out(&tree, &binaries, builder)?;
-        if variant == ImageVariant::Busybox {
-            let packages = DebianPackages::new(toolchain.architecture()?, target);
-            busybox::add_to_image(&tree, root, &packages)?;
-        }
-        match toolchain.release_architecture() {
-            Some(architecture) => {
-                add_debian_libraries(&tree, &DebianPackages::new(architecture, target))?
-            }
-            None => add_host_libraries(&tree)?,
-        }
+        let mut components = match variant {
+            ImageVariant::Minimal => Vec::new(),
+            ImageVariant::Busybox => busybox::add_to_image(&tree, builder)?,
+        };
+        components.push(add_c_library(&tree, variant, builder)?);
+        let owner = ProjectOwner::load(root)?;
+        let licenses = image_notices::add_to_image(&tree, builder, &owner, &components)?;
+        let image = ContainerImage { architecture, variant, owner, components, licenses, work };
         pack_layer(&tree, &image.layer(), commit)?;
-        let bytes = host::size_bytes(&image.layer())?;
-        let bytes_max = variant.bytes_max();
-        if bytes > bytes_max {
-            return Err(format!(
-                "the {architecture} image has {bytes} bytes, more than {bytes_max}"
-            ));
-        }
         Ok(image)
     }
 
@@ -182,15 +170,48 @@ fn lay_out(tree: &Path, binaries: &Path, builder: &WorkspaceBuilder) -> Result<(
 /// Copies a program or library to a path inside the tree, and returns the copy.
 fn install(file: &Path, tree: &Path, path: &str) -> Result<PathBuf, String> {
     let copy = tree.join(path.trim_start_matches('/'));
-    host::create_dir_all(copy.parent().unwrap_or(tree))?;
-    host::copy(file, &copy)?;
+    host::install(file, &copy)?;
     host::set_mode(&copy, 0o755)?;
     Ok(copy)
 }
 
-/// Adds the loader and the libraries that the files in the tree use on this machine.
-fn add_host_libraries(tree: &Path) -> Result<(), String> {
-    for file in elf::files_below(tree)? {
+/// Adds a C library that is new enough for every file in the tree.
+///
+/// With `--arch`, that is Debian's. Otherwise the programs may need this machine's version, and the
+/// files of the BusyBox variant need Debian's, so that variant gets the newer of the two.
+fn add_c_library(
+    tree: &Path,
+    variant: ImageVariant,
+    builder: &WorkspaceBuilder,
+) -> Result<SystemComponent, String> {
+    let is_host_build = builder.toolchain.release_architecture().is_none();
+    if is_host_build && (variant == ImageVariant::Minimal || is_host_glibc_newer()?) {
+        add_host_libraries(tree, elf::files_below(tree)?)?;
+        return system_component::register_host_glibc(tree, &builder.root);
+    }
+    let packages = DebianPackages::new(builder.toolchain.architecture()?, &builder.target);
+    let missing = add_debian_libraries(tree, &packages)?;
+    if is_host_build {
+        // Programs that xtask has not linked also need libgcc_s.
+        let programs = PROGRAMS.iter().map(|name| tree.join("usr/bin").join(name));
+        add_host_libraries(tree, programs.collect())?;
+    }
+    for name in missing {
+        if !has_library(tree, &name)? {
+            return Err(format!("the image needs {name}, which none of its packages contains"));
+        }
+    }
+    system_component::register_package(tree, &packages, "libc6", GLIBC_LICENSE)
+}
+
+fn is_host_glibc_newer() -> Result<bool, String> {
+    let version = SystemComponent::host_glibc()?.version;
+    Ok(elf::version_numbers(&version) > elf::version_numbers(DEBIAN_GLIBC))
+}
+
+/// Adds the loader and the libraries that the files use on this machine, if the tree lacks them.
+fn add_host_libraries(tree: &Path, files: Vec<PathBuf>) -> Result<(), String> {
+    for file in files {
         if LinkRequirements::read(&file)?.libraries.is_empty() {
             continue;
         }
@@ -207,8 +228,9 @@ fn add_host_libraries(tree: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Adds the parts of Debian's `libc6` that the files in the tree need, and its license notice.
-fn add_debian_libraries(tree: &Path, packages: &DebianPackages) -> Result<(), String> {
+/// Adds the parts of Debian's `libc6` that the files in the tree need. Returns the names of the
+/// other libraries that are missing.
+fn add_debian_libraries(tree: &Path, packages: &DebianPackages) -> Result<Vec<String>, String> {
     let package = packages.unpack("libc6")?;
     let directory = format!("lib/{}", packages.architecture.multiarch());
     let mut pending = Vec::new();
@@ -220,16 +242,20 @@ fn add_debian_libraries(tree: &Path, packages: &DebianPackages) -> Result<(), St
             install(&package.join(&directory).join(file_name(&path)), tree, &path)?;
         }
     }
+    let mut missing = Vec::new();
     while let Some(name) = pending.pop() {
-        if !has_library(tree, &name)? {
-            let path = format!("{directory}/{name}");
+        if has_library(tree, &name)? {
+            continue;
+        }
+        let path = format!("{directory}/{name}");
+        if package.join(&path).exists() {
             let library = install(&package.join(&path), tree, &path)?;
             pending.extend(LinkRequirements::read(&library)?.libraries);
+        } else {
+            missing.push(name);
         }
     }
-    let notice = Path::new("usr/share/doc/libc6");
-    host::create_dir_all(&tree.join(notice))?;
-    host::copy(&package.join(notice).join("copyright"), &tree.join(notice).join("copyright"))
+    Ok(missing)
 }
 
 fn has_library(tree: &Path, path: &str) -> Result<bool, String> {

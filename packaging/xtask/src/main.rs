@@ -12,6 +12,7 @@ mod library;
 mod crates;
 mod debian;
 mod owner;
+mod system_component;
 
 mod bench;
 mod capi;
@@ -24,12 +25,13 @@ mod stage;
 mod deb;
 mod rpm;
 mod tarball;
+mod sbom;
 mod busybox;
+mod image_notices;
 mod image;
 mod oci;
 mod signer;
 mod repository;
-mod sbom;
 mod static_zkctl;
 mod publish;
 

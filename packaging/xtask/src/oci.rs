@@ -78,7 +78,7 @@ pub fn write_archive(
             "created": commit.created,
             "architecture": architecture,
             "os": "linux",
-            "config": runtime_config(image.variant, commit),
+            "config": runtime_config(image, commit),
             "rootfs": {"type": "layers", "diff_ids": [layer.descriptor["digest"]]},
             "history": [{"created": commit.created, "created_by": "cargo xtask oci"}],
         });
@@ -102,7 +102,7 @@ pub fn write_archive(
         several => StoredBlob::from_json(layout, INDEX_TYPE, &index(several))?.descriptor,
     };
     named["annotations"] = json!({
-        "io.containerd.image.name": format!("docker.io/library/{name}"),
+        "io.containerd.image.name": qualified_name(name),
         "org.opencontainers.image.ref.name": name.rsplit(':').next(),
     });
     let archive = layout.join("archive.tar");
@@ -121,7 +121,7 @@ pub fn write_archive(
 }
 
 /// Returns the settings for the container engine, such as the entry point.
-fn runtime_config(variant: ImageVariant, commit: &SourceCommit) -> Value {
+fn runtime_config(image: &ContainerImage, commit: &SourceCommit) -> Value {
     let mut config = json!({
         "User": format!("{USER}:{USER}"),
         "Env": ["PATH=/usr/bin"],
@@ -140,13 +140,16 @@ fn runtime_config(variant: ImageVariant, commit: &SourceCommit) -> Value {
         "Labels": {
             "org.opencontainers.image.title": "zk-agent",
             "org.opencontainers.image.description": "ZooKeeper-compatible coordination server",
-            "org.opencontainers.image.licenses": "Apache-2.0",
+            "org.opencontainers.image.licenses": image.licenses,
+            "org.opencontainers.image.authors": image.owner.maintainer,
+            "org.opencontainers.image.url": image.owner.homepage,
+            "org.opencontainers.image.source": image.owner.repository,
             "org.opencontainers.image.version": VERSION,
             "org.opencontainers.image.revision": commit.revision,
             "org.opencontainers.image.created": commit.created,
         },
     });
-    if variant == ImageVariant::Busybox {
+    if image.variant == ImageVariant::Busybox {
         busybox::adjust_config(&mut config);
     }
     config
@@ -157,7 +160,22 @@ fn index(manifests: &[Value]) -> Value {
 }
 
 fn name_with_tag(name: &str) -> Result<String, &'static str> {
-    if name.contains(':') { Ok(name.to_owned()) } else { Err("no tag; give NAME:TAG") }
+    // A colon before the last slash belongs to the registry's port.
+    let has_tag = name.rfind(':') > name.rfind('/');
+    if has_tag { Ok(name.to_owned()) } else { Err("no tag; give NAME:TAG") }
+}
+
+/// Expands a name as Docker and Kubernetes do before they look it up in containerd.
+fn qualified_name(name: &str) -> String {
+    let path = match name.split_once('/') {
+        Some(("docker.io" | "index.docker.io", path)) => path,
+        Some((host, _)) if host == "localhost" || host.contains(['.', ':']) => {
+            return name.to_owned();
+        }
+        _ => name,
+    };
+    let namespace = if path.contains('/') { "" } else { "library/" };
+    format!("docker.io/{namespace}{path}")
 }
 
 /// A file in the image layout, named after its SHA-256.
@@ -186,5 +204,28 @@ impl StoredBlob {
         let file = layout.join("blob.json");
         host::write(&file, &value.to_string())?;
         StoredBlob::from_file(layout, media_type, &file)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{name_with_tag, qualified_name};
+
+    #[test]
+    fn only_a_name_without_a_registry_belongs_to_docker_hub() {
+        assert_eq!(qualified_name("zk:1.0"), "docker.io/library/zk:1.0");
+        assert_eq!(qualified_name("docker.io/zk:1"), "docker.io/library/zk:1");
+        assert_eq!(qualified_name("team/zk:1"), "docker.io/team/zk:1");
+        for name in ["images.example.org/team/zk:1", "localhost/zk:1", "registry:5000/zk:1"] {
+            assert_eq!(qualified_name(name), name);
+        }
+    }
+
+    #[test]
+    fn the_port_of_a_registry_is_not_a_tag() {
+        assert!(name_with_tag("registry:5000/zk").is_err());
+        assert!(name_with_tag("zk").is_err());
+        assert!(name_with_tag("registry:5000/zk:1").is_ok());
+        assert!(name_with_tag("zk:1").is_ok());
     }
 }

@@ -4,7 +4,6 @@
 //! Nothing is uploaded. The tools, signing key and arguments are checked before anything is
 //! compiled, and the directory gets its final name only when it is complete.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -15,10 +14,12 @@ use crate::changelog::Changelog;
 use crate::debian::DebianPackages;
 use crate::host::WorkDir;
 use crate::image::{ContainerImage, ImageVariant, SourceCommit};
+use crate::owner::{PLACEHOLDER_MAINTAINER, ProjectOwner};
 use crate::repository::{self, PackageRepositories};
 use crate::signer::{self, ReleaseSigner};
+use crate::system_component::SystemComponent;
 use crate::tools::{self, RequiredTool};
-use crate::{deb, host, oci, rpm, sbom, stage, static_zkctl, tarball};
+use crate::{crates, deb, host, oci, rpm, sbom, stage, static_zkctl, tarball};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -109,16 +110,22 @@ fn check(options: &PublishOptions) -> Result<(), String> {
 pub fn run(options: PublishOptions, root: &Path, target: &Path) -> Result<(), String> {
     let builders = options.build.for_packaging(root, target, &required_tools(&options))?;
     check(&options)?;
-    let glibc_versions = glibc_versions(&builders)?;
+    let mut components = Vec::new();
+    if builders.iter().any(|builder| builder.toolchain.is_native()) {
+        components.push(static_zkctl::glibc()?);
+    }
     let signer = options.key.as_deref().map(ReleaseSigner::new).transpose()?;
     let out = options.out.clone().unwrap_or_else(|| target.join("publish"));
     let name = out.file_name().ok_or("--out must end in a directory name")?;
     let partial = format!("{}.partial-{}", name.display(), std::process::id());
     let work = WorkDir::at(out.with_file_name(partial))?;
-    let sbom = sbom::cyclonedx(&builders, &glibc_versions)?;
-    host::write(&work.path().join(format!("zk-agent-{VERSION}.cdx.json")), &sbom)?;
     add_archives(&options, &builders, work.path())?;
-    add_images(&options, &builders, work.path(), root)?;
+    components.extend(add_images(&options, &builders, work.path(), root)?);
+    if !options.build.arch.is_empty() {
+        add_image_sources(&components, work.path(), root, target)?;
+    }
+    let sbom = sbom::cyclonedx(&builders, crates::linked(&builders)?, &components)?;
+    host::write(&work.path().join(format!("zk-agent-{VERSION}.cdx.json")), &sbom)?;
     add_packages(&options, &builders, signer.as_ref(), work.path(), root, target)?;
     add_checksums(signer.as_ref(), work.path())?;
     // The web server runs as a different user and needs read access.
@@ -133,25 +140,13 @@ pub fn run(options: PublishOptions, root: &Path, target: &Path) -> Result<(), St
             "xtask: built only for this machine; for a public release give --arch amd64,arm64"
         );
     }
+    if ProjectOwner::load(root)?.maintainer == PLACEHOLDER_MAINTAINER {
+        eprintln!("xtask: the owner is a placeholder; for a public release set it in Cargo.toml");
+    }
     if signer.is_none() {
         eprintln!("xtask: nothing is signed; for a public release give --key");
     }
     Ok(())
-}
-
-/// Returns the upstream versions of the C library in the static zkctl and in the images.
-fn glibc_versions(builders: &[WorkspaceBuilder]) -> Result<BTreeSet<String>, String> {
-    let mut versions = BTreeSet::new();
-    for builder in builders {
-        if builder.toolchain.is_native() {
-            versions.insert(static_zkctl::glibc_version()?);
-        }
-        if let Some(architecture) = builder.toolchain.release_architecture() {
-            let version = DebianPackages::new(architecture, &builder.target).version("libc6")?;
-            versions.extend(version.split('-').next().map(str::to_owned));
-        }
-    }
-    Ok(versions)
 }
 
 /// Adds the static zkctl and, with `--arch`, the tarballs.
@@ -172,14 +167,15 @@ fn add_archives(
     Ok(())
 }
 
-/// Adds an image for each architecture, and one that combines them.
+/// Adds an image for each architecture, and one that combines them. Returns their components.
 fn add_images(
     options: &PublishOptions,
     builders: &[WorkspaceBuilder],
     out: &Path,
     root: &Path,
-) -> Result<(), String> {
+) -> Result<Vec<SystemComponent>, String> {
     let commit = SourceCommit::of(root)?;
+    let mut components = Vec::new();
     let mut variants = vec![ImageVariant::Minimal];
     // BusyBox has to be downloaded, and a build without `--arch` works offline.
     if !options.build.arch.is_empty() {
@@ -195,13 +191,32 @@ fn add_images(
             let image =
                 ContainerImage::build(builder, variant, options.binaries.as_deref(), &commit)?;
             write(std::slice::from_ref(&image), builder.toolchain.machine())?;
+            components.extend_from_slice(&image.components);
             images.push(image);
         }
         if images.len() > 1 {
             write(&images, "multiarch")?;
         }
     }
-    Ok(())
+    Ok(components)
+}
+
+/// Adds the source packages that the GPL and LGPL require us to provide with the images.
+fn add_image_sources(
+    components: &[SystemComponent],
+    out: &Path,
+    root: &Path,
+    target: &Path,
+) -> Result<(), String> {
+    let name = format!("zk-agent-{VERSION}-image-sources");
+    let work = WorkDir::new(target, "image-sources")?;
+    let copyleft = components.iter().filter(|component| component.is_copyleft());
+    for package in copyleft.filter_map(|component| component.package.as_ref()) {
+        let packages = DebianPackages::new(package.architecture, target);
+        packages.copy_source(package, &work.path().join(&name))?;
+    }
+    let mut tar = SourceCommit::of(root)?.tar(work.path(), &out.join(format!("{name}.tar")), 0, 0);
+    host::run(tar.args(["--mode=u=rwX,go=rX", &name]))
 }
 
 /// Adds the packages and their repositories.

@@ -1,37 +1,54 @@
-//! The bill of materials of a release, in CycloneDX 1.5: every linked crate with its version,
-//! license, checksum and dependencies.
+//! The bill of materials of a release or an image, in CycloneDX 1.5. It lists every linked crate,
+//! the compilers' runtime libraries, and the software that comes from a Linux distribution.
 //!
 //! It has neither a time nor a serial number, so the same source gives the same text.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::process::Command;
 
 use serde_json::{Value, json};
 
 use crate::builder::{PROGRAMS, WorkspaceBuilder};
-use crate::crates::{self, LinkedCrate};
+use crate::crates::{LinkedCrate, LinkedCrates};
+use crate::host;
+use crate::system_component::SystemComponent;
 
 /// The `bom-ref` that identifies the release as a whole.
 const RELEASE: &str = "release";
 
-/// Returns the document. `glibc_versions` are the versions in the images and the static zkctl.
+/// Returns the document.
 pub fn cyclonedx(
     builders: &[WorkspaceBuilder],
-    glibc_versions: &BTreeSet<String>,
+    crates: LinkedCrates,
+    system: &[SystemComponent],
 ) -> Result<String, String> {
     let mut runtimes = BTreeMap::new();
     for builder in builders {
         let version = builder.rustc_property("release")?;
         let library = component("rust-std", &version, "MIT OR Apache-2.0");
         runtimes.insert(format!("rust-std@{version}"), library);
-    }
-    for version in glibc_versions {
-        runtimes
-            .insert(format!("glibc@{version}"), component("glibc", version, "LGPL-2.1-or-later"));
+        let report =
+            host::output(Command::new(builder.toolchain.c_tool("cc")).arg("-dumpversion"))?;
+        let version = report.trim();
+        let library = component("libgcc", version, "GPL-3.0-or-later WITH GCC-exception-3.1");
+        runtimes.insert(format!("libgcc@{version}"), library);
     }
     let mut components = runtimes.clone();
     let mut dependencies: BTreeMap<String, BTreeSet<String>> =
         runtimes.keys().map(|key| (key.clone(), BTreeSet::new())).collect();
-    for (key, mut linked) in crates::linked(builders)? {
+    for SystemComponent { name, version, license, package } in system {
+        let mut entry = component(name, version, license);
+        let mut key = format!("{name}@{version}");
+        if let Some(package) = package {
+            key = package.purl();
+            entry["bom-ref"] = json!(key);
+            entry["purl"] = json!(key);
+        }
+        dependencies.entry(RELEASE.to_owned()).or_default().insert(key.clone());
+        dependencies.insert(key.clone(), BTreeSet::new());
+        components.insert(key, entry);
+    }
+    for (key, mut linked) in crates {
         if linked.linked_into.contains(&linked.name) {
             dependencies.entry(RELEASE.to_owned()).or_default().insert(key.clone());
             linked.dependencies.extend(runtimes.keys().cloned());

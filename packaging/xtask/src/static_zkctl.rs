@@ -6,21 +6,21 @@ use std::process::Command;
 
 use crate::builder::WorkspaceBuilder;
 use crate::host::WorkDir;
+use crate::system_component::SystemComponent;
 use crate::{crates, host, licences, stage, tarball};
 
 /// The path of the glibc license text on Debian.
 const LGPL: &str = "/usr/share/common-licenses/LGPL-2.1";
 
-/// Returns the version of this machine's C library, if a static program can be shipped with it.
-pub fn glibc_version() -> Result<String, String> {
+/// Returns this machine's C library, if a static program can be shipped with it.
+pub fn glibc() -> Result<SystemComponent, String> {
     let archive = host::output(Command::new("cc").arg("-print-file-name=libc.a"))?;
     for (file, package) in [(archive.trim(), "libc6-dev"), (LGPL, "base-files")] {
         if !Path::new(file).is_file() {
             return Err(format!("not installed: {file}; on Debian: apt install {package}"));
         }
     }
-    let version = host::output(Command::new("getconf").arg("GNU_LIBC_VERSION"))?;
-    Ok(version.trim().trim_start_matches("glibc ").to_owned())
+    SystemComponent::host_glibc()
 }
 
 /// Writes an archive of the program and its licenses to the directory `out`.
@@ -35,7 +35,7 @@ pub fn pack(binaries: &Path, out: &Path, builder: &WorkspaceBuilder) -> Result<(
     strip.args(["--remove-section=.comment", "-o"]).arg(folder.join("zkctl"));
     host::run(strip.arg(static_binary(binaries)?))?;
     let readme = host::read(&root.join("packaging/config/static.README"))?;
-    let readme = readme.replace("@VERSION@", version).replace("@GLIBC@", &glibc_version()?);
+    let readme = readme.replace("@VERSION@", version).replace("@GLIBC@", &glibc()?.version);
     host::write(&folder.join("README"), &readme)?;
     host::copy(&root.join("LICENSE"), &folder.join("LICENSE"))?;
     host::copy(Path::new(LGPL), &folder.join("LGPL-2.1"))?;

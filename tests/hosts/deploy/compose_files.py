@@ -221,6 +221,30 @@ class ComposeTests(unittest.TestCase):
         self.edit("status", "--config, /other, status")
         self.start()
 
+    def test_bash_features_work_in_commands_and_health_checks(self) -> None:
+        self.use("bash-statefulset")
+        self.start()
+        self.assertEqual(run("docker", "exec", self.servers[0], "cat", "/tmp/ordinal"), "2")
+
+    def test_kerberos(self) -> None:
+        self.use("official-kerberos")
+        realm = self.directory / "kerberos"
+        in_realm = ("env", "--chdir", str(realm), "KRB5_CONFIG=krb5.conf", "KRB5_KDC_PROFILE=krb5.conf")
+        run(*in_realm, "kdb5_util", "create", "-s", "-P", PASSWORD)
+        for principal, keytab in (("zookeeper/localhost", "server.keytab"), ("alice", "alice.keytab")):
+            run(*in_realm, "kadmin.local", "addprinc", "-randkey", principal)
+            run(*in_realm, "kadmin.local", "ktadd", "-k", keytab, principal)
+            os.chown(realm / keytab, 1000, 1000)
+        kdc = start_daemon(realm / "kdc.log", *in_realm, "krb5kdc", "-n")
+        self.addCleanup(kdc.wait)
+        self.addCleanup(kdc.terminate)
+        wait("the KDC", lambda: succeeds(*in_realm, "kinit", "-c", "MEMORY:", "-kt", "alice.keytab", "alice"))
+
+        login = ("-s", "localhost", "--kerberos", "--keytab", "/kerberos/alice.keytab")
+        self.assert_keeps_data(*login)
+        self.assertIn("alice", self.zkctl(*login, "whoami"))
+        self.assertRaises(CommandError, self.zkctl, "get", "/kept")
+
     def test_busybox_comes_with_its_license_and_source(self) -> None:
         script = """
             cd /usr/share/doc/busybox

@@ -35,7 +35,7 @@ licensing = get_spdx_licensing()
 cache = os.path.join(os.environ.get("CARGO_HOME") or os.path.expanduser("~/.cargo"), "registry/cache")
 for part in parts.values():
     licensing.parse(part["licenses"][0]["expression"], validate=True)
-    if "purl" in part:
+    if part.get("purl", "").startswith("pkg:cargo/"):
         crate = glob.glob(f"{cache}/*/{part['name']}-{part['version']}.crate")[0]
         assert part["hashes"][0]["content"] == hashlib.sha256(open(crate, "rb").read()).hexdigest(), part
 

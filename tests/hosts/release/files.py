@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""usage: files.py RELEASE_DIRECTORY XTASK
+"""usage: files.py RELEASE_DIRECTORY XTASK [REPOSITORIES_DIRECTORY]
 
 Goal: a release has every download for both architectures, and none of them needs more than glibc 2.28.
+The images stay small, and every component has its license, its entry in the SBOM and, if required, its source.
 Method: all packages are unpacked and inspected with readelf. skopeo selects each architecture from the combined images,
 whose programs are then run. Finally, xtask is given a program that needs a newer glibc, and a wrong tag.
 """
@@ -21,6 +22,9 @@ DEBIAN_NAMES = {"x86_64": "amd64", "aarch64": "arm64"}
 READELF_NAMES = {"x86_64": "X86-64", "aarch64": "AArch64"}
 PACKAGES = ("zk-agent", "zkctl", "libzkclient1", "libzkclient-compat")
 BINARIES = ("bin/zk-agent", "bin/zkctl", "libzkclient.so.1", "libzookeeper_mt.so.2", "libzookeeper_st.so.2")
+SHELL_PACKAGES = ("bash", "libtinfo6", "busybox", "netcat-openbsd", "libbsd0", "libmd0")
+KERBEROS_PACKAGES = ("libgssapi-krb5-2", "libkrb5-3", "libk5crypto3", "libkrb5support0", "libcom-err2", "libkeyutils1")
+IMAGE_BYTES_MAX = {"": 23_000_000, "-busybox": 31_000_000}
 
 
 def newest_glibc_minor(text: str) -> int:
@@ -38,7 +42,7 @@ def check_tree(tree: Path, machine: str) -> None:
     assert READELF_NAMES[machine] in run("readelf", "--file-header", only(tree, "**/libzkclient.a"))
 
 
-def check_packages(release: Path, machine: str, work: Path) -> None:
+def check_packages(release: Path, repositories: Path, machine: str, work: Path) -> None:
     trees = {kind: work / f"{kind}-{machine}" for kind in ("deb", "rpm", "tar")}
     for tree in trees.values():
         tree.mkdir()
@@ -53,9 +57,35 @@ def check_packages(release: Path, machine: str, work: Path) -> None:
     run("tar", "-xf", only(release, f"zk-agent-*-{machine}-linux.tar.gz"), "-C", trees["tar"])
     for tree in trees.values():
         check_tree(tree, machine)
-    index = release / f"apt/dists/stable/main/binary-{DEBIAN_NAMES[machine]}/Packages"
+    index = repositories / f"apt/dists/stable/main/binary-{DEBIAN_NAMES[machine]}/Packages"
     assert set(re.findall(r"Architecture: (\w+)", index.read_text())) == {DEBIAN_NAMES[machine]}
     print(f"ok: .deb, .rpm and tarball for {machine}")
+
+
+def check_notices(release: Path, image: Path, packages: set[str]) -> None:
+    sbom = image / "usr/share/doc/zk-agent/sbom.cdx.json"
+    release_sbom = only(release, "*.cdx.json")
+    for document in (sbom, release_sbom):
+        run(TOP / "tests/hosts/packages/sbom.sh", document, image / "usr/bin/zk-agent", image / "usr/bin/zkctl")
+    for program in ("zk-agent", "zkctl"):
+        assert (image / f"usr/share/licenses/{program}/LICENSE").read_text() == (TOP / "LICENSE").read_text()
+        assert "rustls" in (image / f"usr/share/licenses/{program}/THIRD-PARTIES").read_text()
+
+    components = json.loads(sbom.read_text())["components"]
+    released = json.loads(release_sbom.read_text())["components"]
+    assert all(component in released for component in components)
+    debian = {part["name"]: part for part in components if part.get("purl", "").startswith("pkg:deb/")}
+    assert set(debian) == packages, debian
+    sources = run("tar", "-tf", only(release, "*-image-sources.tar"))
+    for name, component in debian.items():
+        notice = (image / f"usr/share/doc/{name}/copyright").read_text()
+        for text in re.findall(r"usr/share/common-licenses/[\w.-]*\w", notice):
+            assert (image / text).is_file(), f"{name} refers to the missing {text}"
+        record = (image / "var/lib/dpkg/status.d" / name).read_text()
+        assert f"Version: {component['version']}\n" in record, record
+        if "GPL" in component["licenses"][0]["expression"]:
+            [(source, version)] = re.findall(r"Source: (\S+) \((?:\d+:)?(.*)\)", record)
+            assert f"/{source}_{version}.dsc" in sources and re.search(rf"/{source}_.*\.orig\.tar", sources), name
 
 
 def check_image(release: Path, suffix: str, machine: str, work: Path) -> None:
@@ -64,6 +94,7 @@ def check_image(release: Path, suffix: str, machine: str, work: Path) -> None:
     image = work / f"image{suffix}-{machine}"
     run("skopeo", "--override-arch", DEBIAN_NAMES[machine], "copy", f"oci-archive:{combined}", f"dir:{image}")
     (layer,) = json.loads((image / "manifest.json").read_text())["layers"]
+    assert layer["size"] <= IMAGE_BYTES_MAX[suffix], f"{single.name} has grown to {layer['size']} bytes"
     details = json.loads(run("skopeo", "inspect", f"docker-archive:{single}"))
     assert details["Architecture"] == DEBIAN_NAMES[machine], details
     assert details["Layers"] == [layer["digest"]], details
@@ -79,9 +110,10 @@ def check_image(release: Path, suffix: str, machine: str, work: Path) -> None:
     if suffix:
         assert run_inside("busybox", "uname", "-m").strip() == machine
         run_inside("nc", "-h")
-    else:
-        programs = [image / "usr/bin/zk-agent", image / "usr/bin/zkctl"]
-        run(TOP / "tests/hosts/packages/sbom.sh", only(release, "*.cdx.json"), *programs)
+        assert run_inside("bash", "-c", "echo $HOSTTYPE").strip() == machine
+        links = {path.name for path in (image / "usr/bin").iterdir() if path.resolve().name == "busybox"}
+        assert links | {"nc"} == {"busybox", *run_inside("busybox", "--list").split()}
+    check_notices(release, image, {"libc6", *(SHELL_PACKAGES + KERBEROS_PACKAGES if suffix else ())})
     print(f"ok: {combined.name} for {machine}")
 
 
@@ -102,14 +134,15 @@ def check_refusals(xtask: str, work: Path) -> None:
 
 
 def main() -> None:
-    if len(sys.argv) != 3:
+    if len(sys.argv) not in (3, 4):
         sys.exit(__doc__)
     release = Path(sys.argv[1])
+    repositories = Path(sys.argv[3]) if len(sys.argv) == 4 else release
     run("env", "--chdir", release, "sha256sum", "--check", "--strict", "SHA256SUMS")
     with tempfile.TemporaryDirectory() as directory:
         work = Path(directory)
         for machine in DEBIAN_NAMES:
-            check_packages(release, machine, work)
+            check_packages(release, repositories, machine, work)
             for suffix in ("", "-busybox"):
                 check_image(release, suffix, machine, work)
         static = work / "static"

@@ -32,7 +32,10 @@ impl KerberosLibrary {
     pub fn load() -> Result<KerberosLibrary, String> {
         let gss = gss::GssLibrary::load().map_err(|error| {
             let packages = "libgssapi-krb5-2 (Debian, Ubuntu) or krb5-libs (Fedora, Red Hat)";
-            format!("the Kerberos library is missing: install {packages}; {error}")
+            format!(
+                "the Kerberos library is missing: install {packages}, or in a container use \
+                 the image whose tag ends in -busybox; {error}"
+            )
         })?;
         Ok(KerberosLibrary { gss })
     }
