@@ -34,6 +34,12 @@ refuses() { # refuses WHAT COMMAND..: one thing that must not succeed
 is() { [ "$("${@:2}")" = "$1" ]; }           # is VALUE COMMAND..
 # grep reads everything: with -q the command could fail on a broken pipe.
 says() { "${@:2}" 2>&1 | grep -E -- "$1" > /dev/null; } # says PATTERN COMMAND..
+fails_with() { # fails_with PATTERN COMMAND..
+    local said
+    if said=$("${@:2}" 2>&1); then return 1; fi
+    echo "$said"
+    grep -qE -- "$1" <<< "$said"
+}
 now_ms() { date +%s%3N; }
 
 # Packages of a kind, of this version and of the next one, which differs by its number alone.
@@ -48,4 +54,21 @@ build_two() { # build_two deb|rpm
 root_of_hosts() { # root_of_hosts DIR
     need "$(hosts_tar)"
     mkdir -p "$1" && tar -C "$1" -xf "$(hosts_tar)"
+}
+
+# Gives rpm a database with one package, which provides what the root has.
+add_rpm_base() { # add_rpm_base ROOT
+    local root=$1
+    {
+        printf '%s\n' 'Name: base' 'Version: 1' 'Release: 1' 'Summary: what the root has' 'License: none' \
+            'Provides: /bin/sh' 'Provides: systemd' 'Provides: rtld(GNU_HASH)' 'Provides: system-release(releasever) = 38'
+        ls "$root"/usr/lib/*-linux-gnu/{libc.so.6,libm.so.6,libdl.so.2,libpthread.so.0,librt.so.1,libgcc_s.so.1,ld-linux*} |
+            /usr/lib/rpm/find-provides | sort -u | sed 's/^/Provides: /'
+        printf '%s\n' '%description' 'what the root has' '%files'
+    } > "$work/base.spec"
+    rpmbuild -bb --quiet --define "_topdir $work/base" --define "_rpmdir $root/srv" --define '_rpmfilename base.rpm' \
+        "$work/base.spec"
+    mkdir -p "$root"/etc/{rpm,yum.repos.d} "$root/var/lib/rpm"
+    echo '%_dbpath /var/lib/rpm' > "$root/etc/rpm/macros"
+    HOME=/tmp chroot "$root" sh -ec 'rpm --initdb; rpm --force-debian -i --nosignature /srv/base.rpm'
 }

@@ -30,12 +30,6 @@ xtask() { "$work/xtask" "$@"; }
 publish() { # publish ""|-next OPTION..
     xtask publish --binaries "$binaries" --debs "$built/deb$1" --rpms "$built/rpm$1" "${@:2}"
 }
-fails_with() { # fails_with PATTERN COMMAND..
-    local said
-    if said=$("${@:2}" 2>&1); then return 1; fi
-    echo "$said"
-    grep -qE -- "$1" <<< "$said"
-}
 
 is_prepared() {
     local kind
@@ -152,29 +146,13 @@ installs_by_apt() {
     check "apt installs without a key too" in_root "$add; $update; apt-get install -y libzkclient-dev --download-only"
 }
 
-# Gives rpm a database with one package, which provides what the root has.
-has_a_base() {
-    {
-        printf '%s\n' 'Name: base' 'Version: 1' 'Release: 1' 'Summary: what the root has' 'License: none' \
-            'Provides: /bin/sh' 'Provides: systemd' 'Provides: rtld(GNU_HASH)' 'Provides: system-release(releasever) = 38'
-        ls "$root"/usr/lib/*-linux-gnu/{libc.so.6,libm.so.6,libgcc_s.so.1,ld-linux*} | /usr/lib/rpm/find-provides |
-            sort -u | sed 's/^/Provides: /'
-        printf '%s\n' '%description' 'what the root has' '%files'
-    } > "$work/base.spec"
-    rpmbuild -bb --quiet --define "_topdir $work/base" --define "_rpmdir $root/srv" --define '_rpmfilename base.rpm' \
-        "$work/base.spec"
-    mkdir -p "$root"/etc/{rpm,yum.repos.d} "$root/var/lib/rpm"
-    echo '%_dbpath /var/lib/rpm' > "$root/etc/rpm/macros"
-    in_root 'rpm --initdb; rpm --force-debian -i --nosignature /srv/base.rpm'
-}
-
 installs_by_dnf() {
     root=$work/roots/dnf
     local add='fetch $URL/dnf/zk-agent.repo /etc/yum.repos.d/zk-agent.repo'
     local dnf='rm -rf /var/cache/dnf; dnf -y --setopt=skip_if_unavailable=false'
     local version=(chroot "$root" rpm -q --qf '%{VERSION}-%{RELEASE} ' zk-agent zkctl)
     serve first
-    has_a_base
+    add_rpm_base "$root"
     echo >> "$root/srv/www/dnf/repodata/repomd.xml"
     check "dnf refuses a changed index" fails_with 'Bad GPG signature' in_root "$add; $dnf install zk-agent"
     serve unsigned
