@@ -183,6 +183,15 @@ kafka() {
     folder kafka application "$here/clients/applications/kafka.xml"
 }
 
+helm3() { folder helm3 conda_forge kubernetes-helm=3.19.0; }
+
+# The oldest and the newest apt, and dnf.
+installation_roots() {
+    folder root-bullseye host_root bullseye locales
+    folder root-trixie host_root trixie locales
+    folder root-rpm host_root bookworm rpm,dnf,python3-dnf
+}
+
 gate() {
     apache
     packages iproute2 util-linux mount e2fsprogs systemd unzip openssl python3 python3-venv python3-pip node=nodejs \
@@ -191,7 +200,7 @@ gate() {
     folder c-source c_source
     folder site-venv venv "$here/../packaging/site/requirements.txt"
     folder schemas-venv venv "$here/hosts/schemas-requirements.txt"
-    folder helm3 conda_forge kubernetes-helm=3.19.0
+    helm3
 }
 
 kubernetes() {
@@ -214,7 +223,10 @@ release_toolchain() { "$1" "$PWD/env"; } # release_toolchain INSTALLER
 
 release() {
     packages gcc libc6-dev git make pkg-config python3 python3-venv python3-pip debhelper dpkg-dev rpm cpio debugedit \
-        elfutils apt-utils createrepo-c gnupg binutils-aarch64-linux-gnu qemu-user skopeo
+        elfutils apt-utils createrepo-c gnupg binutils-aarch64-linux-gnu qemu-user skopeo docker-registry apache2-utils \
+        curl openssl iproute2 debootstrap
+    helm3
+    installation_roots
     folder toolchain release_toolchain "$here/../packaging/toolchain.sh"
     folder glibc-2.34 conda_forge sysroot_linux-{64,aarch64}=2.34
     folder actionlint conda_forge actionlint=1.7.12
@@ -237,13 +249,11 @@ everything() {
     folder clickhouse-engine-venv venv "$here/clients/applications/clickhouse-engine-requirements.txt"
     folder examples-venv venv "$here/../docs/examples/python/requirements.txt"
     folder root-bookworm host_root bookworm locales
-    folder root-trixie host_root trixie locales
-    folder root-bullseye host_root bullseye locales
+    installation_roots
     for name in bullseye bookworm trixie; do folder needrestart-$name host_debs $name needrestart; done
     packages qemu-system-x86 xfsprogs
     folder kernel-trixie host_debs trixie linux-image-cloud-amd64
     folder root-ssh host_root bookworm openssh-server,openssh-client
-    folder root-rpm host_root bookworm rpm,dnf,python3-dnf
     # What Debian's zookeeper runs on, without the desktop that default-jre brings.
     folder root-java host_root bookworm adduser,lsb-base,ca-certificates-java,openjdk-17-jre-headless,libzookeeper-java
     folder zk38-debs debs zookeeper zookeeperd

@@ -39,7 +39,7 @@ class RealTable(unittest.TestCase):
 
     def test_the_nightly_workflow_runs_every_part_that_its_runners_can(self):
         workflow = (TOP / ".github/workflows/ci.yml").read_text()
-        parts = set(TABLE.parts) - {"kubernetes", "kubernetes-jobs"}
+        parts = set(TABLE.parts) - {"kubernetes", "kubernetes-jobs", "publishing"}
         for call in [f"full {part}" for part in parts] + TABLE.affected(["nightly"], None):
             self.assertIn(json.dumps(call), workflow)
 

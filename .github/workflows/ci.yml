@@ -1,5 +1,5 @@
-# Only calls .ci/run: the gate for each change, and the rest each night. The parts kubernetes and kubernetes-jobs are
-# left out: they need version 1 of control groups, which these runners lack.
+# Only calls .ci/run: the gate for each change and release, and the rest each night. The parts kubernetes,
+# kubernetes-jobs and publishing are left out: they need cgroup v1, which these runners lack.
 name: ci
 
 on:
@@ -9,6 +9,7 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
+  workflow_call:
 
 permissions:
   contents: read
@@ -40,7 +41,8 @@ jobs:
           rustup component add clippy rustfmt
       - run: .ci/run ${{ matrix.stages }}
         env:
-          CI_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+          # A tag is compared with itself, which selects the whole gate.
+          CI_BASE: ${{ github.ref_type == 'tag' && github.sha || github.event.pull_request.base.sha || github.event.before }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

@@ -1,4 +1,5 @@
-# Builds, tests and publishes the files of a release when a version tag is pushed. See packaging/README.md.
+# Publishes a release when a version tag is pushed. packaging/README.md describes the setup, and
+# tests/hosts/release/rehearse.sh runs the same scripts against servers on loopback.
 name: release
 
 on:
@@ -8,47 +9,99 @@ on:
 permissions:
   contents: read
 
+# A release takes the earlier packages from their release pages, so it must wait for the one before it.
+concurrency: release
+
 jobs:
-  build:
+  settings:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    container:
-      image: rust:1.95.0-bookworm
-      options: --init
-    env:
-      ZK_TOOLCHAIN: /opt/zkpeer/toolchain/env
-      KEY_FINGERPRINT: ${{ vars.RELEASE_KEY_FINGERPRINT }}
+    timeout-minutes: 5
     steps:
       - uses: actions/checkout@v4
         with:
+          persist-credentials: false
+      - run: packaging/release/settings.py "$GITHUB_REF_NAME"
+
+  gate:
+    needs: settings
+    uses: ./.github/workflows/ci.yml
+
+  build:
+    needs: gate
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: rust:1.95.0-bookworm
+      # The installation test creates namespaces.
+      options: --privileged --init
+    env:
+      ZK_TOOLCHAIN: /opt/zkpeer/toolchain/env
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
       - name: Install the tools
         run: |
           git config --global safe.directory "$PWD"
           tests/setup.sh release
+          # The static zkctl must contain the current glibc, whose source is part of the release.
+          apt-get install --yes libc6-dev
+          echo /opt/zkpeer/helm3/env/bin >> "$GITHUB_PATH"
           cargo fetch --locked
-      - name: Import the signing key
-        if: env.KEY_FINGERPRINT != ''
+      - name: Import the signing key from the secret RELEASE_KEY
         run: printenv KEY | gpg --batch --import
         env:
           KEY: ${{ secrets.RELEASE_KEY }}
       - name: Build
-        run: cargo xtask publish --arch amd64,arm64 --tag "$GITHUB_REF_NAME" ${KEY_FINGERPRINT:+--key "$KEY_FINGERPRINT"}
-      - name: Test the files
+        run: packaging/release/build.sh "$GITHUB_REF_NAME" target/public
+        env:
+          RELEASE_KEY_FINGERPRINT: ${{ vars.RELEASE_KEY_FINGERPRINT }}
+      - name: Test and install
         run: |
-          tests/hosts/release/files.py target/publish target/debug/xtask
-          tests/hosts/release/glibc.py target/publish x86_64 aarch64
-          tests/hosts/release/mixed.py target/publish
+          tests/hosts/release/programs.sh
+          tests/hosts/release/files.py target/public/files target/debug/xtask target/public/site
+          tests/hosts/release/glibc.py target/public/files x86_64 aarch64
+          tests/hosts/release/mixed.py target/public/files
+          tests/hosts/release/install.sh "$GITHUB_REF_NAME" target/public
       - uses: actions/upload-artifact@v4
         with:
-          name: release
-          path: target/publish
+          name: files
+          path: target/public/files
+          if-no-files-found: error
+      # actions/upload-pages-artifact would omit the site's .github directory, which has the security policy.
+      - run: tar --create --file target/artifact.tar --directory target/public/site .
+      - uses: actions/upload-artifact@v4
+        with:
+          name: github-pages
+          path: target/artifact.tar
           if-no-files-found: error
 
-  # Only this job can write to the repository, and it runs no code from the build.
-  publish:
+  # Each of the remaining jobs can write to one place, runs no compiled code, and can be repeated if it fails.
+  registry:
     needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: files
+          path: target/public/files
+      - run: packaging/release/push.sh "$GITHUB_REF_NAME" target/public
+        env:
+          REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+          GITHUB_TOKEN: ${{ github.token }}
+
+  release-page:
+    needs: registry
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
@@ -56,12 +109,21 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with:
-          name: release
-      - name: Create the release page
-        run: |
+          name: files
+      - run: |
           sha256sum --check --strict SHA256SUMS
-          rm -r apt dnf
           gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes ./*
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}
+
+  site:
+    needs: release-page
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: github-pages
+    permissions:
+      pages: write
+      id-token: write
+    steps:
+      - uses: actions/deploy-pages@v4

@@ -2,6 +2,8 @@
 # root. packaging/site/hooks.py adds the navigation, the redirects, the pages outside docs/ and the files that pages link to.
 site_name: zk-agent
 site_description: A ZooKeeper-compatible coordination server
+# The error page needs the site's address to find its styles and links.
+site_url: !ENV [SITE_URL, null]
 docs_dir: ../../docs
 site_dir: ../../target/site
 use_directory_urls: false

@@ -3,7 +3,7 @@
 replicas: 3
 
 image:
-  # Packed by cargo xtask oci; push it where the cluster pulls from.
+  # A published chart names the published image here. In a checkout, set this to where you have pushed your own build.
   repository: zk-agent
   # Default: the chart's appVersion.
   tag: ""
