@@ -104,8 +104,8 @@
 #include <stdint.h>
 
 #define ZKC_VERSION_MAJOR 0
-#define ZKC_VERSION_MINOR 1
-#define ZKC_VERSION_PATCH 1
+#define ZKC_VERSION_MINOR 2
+#define ZKC_VERSION_PATCH 0
 
 // ==========================================================================================
 // 1. Result codes
