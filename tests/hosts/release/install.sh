@@ -53,7 +53,7 @@ install_with_apt() { # install_with_apt SUITE
     new_root "$1" "$ZKPEER/root-$1/root.tar"
     rm -rf "$root"/etc/apt/sources.list "$root"/var/lib/apt/lists/*
     echo 'APT::Get::Assume-Yes "true";' > "$root/etc/apt/apt.conf.d/yes"
-    check "apt installs on $1" in_root "$(shown $page 'curl -fsSo /usr/share/keyrings' 3)"
+    check "apt installs on $1" in_root "$(shown $page 'curl -fsSLo /usr/share/keyrings' 3)"
     check "... the server works" serves -DdataDir=/tmp/data
     check "... the package names its owner" is "$authors $homepage/" \
         chroot "$root" dpkg-query --show --showformat '${Maintainer} ${Homepage}' zk-agent
@@ -68,7 +68,7 @@ install_with_dnf() {
     new_root dnf "$ZKPEER/root-rpm/root.tar"
     add_rpm_base "$root"
     printf '[main]\nassumeyes=1\n' > "$root/etc/dnf/dnf.conf"
-    check "dnf installs" in_root "$(shown $page 'curl -fsSo /etc/yum.repos.d' 2)"
+    check "dnf installs" in_root "$(shown $page 'curl -fsSLo /etc/yum.repos.d' 2)"
     check "... the server works" serves -DdataDir=/tmp/data
     check "... the package names its owner" is "$authors - $homepage/" \
         in_root "rpm -q --qf '%{CHANGELOGNAME}%{URL}' zk-agent | sed -E 's/$version-[0-9]+//'"
