@@ -12,6 +12,7 @@ services:
       - |
         [[ $$(hostname -s) =~ (.*)-([0-9]+)$$ ]]
         echo "$${BASH_REMATCH[2]}" | rev > /tmp/ordinal
+        [[ $$(bash -xc true 2>&1) != *ruok* ]]
         exec sh -c 'true && exec zkServer.sh start-foreground'
     healthcheck:
       test: [CMD, bash, -c, "exec 3<> /dev/tcp/127.0.0.1/2181 && echo ruok >&3 && grep imok <&3"]
