@@ -157,8 +157,13 @@ debs() { apt-get update -q && apt-get -o APT::Sandbox::User=root download -q "$@
 
 # The root file system of a host with systemd. debootstrap's mounts end with its namespace.
 host_root() { # host_root SUITE PACKAGES
-    unshare --mount debootstrap --variant=minbase --include="systemd,systemd-sysv,dbus,iproute2,python3,$2" \
-        "$1" "$work/root" ${HOSTS_MIRROR:+"$HOSTS_MIRROR"} > "$work/log" 2>&1 || fail "$(tail -n 20 "$work/log")"
+    local bootstrap=(unshare --mount debootstrap --variant=minbase
+        --include="systemd,systemd-sysv,dbus,iproute2,python3,$2" "$1" "$work/root")
+    if ! "${bootstrap[@]}" ${HOSTS_MIRROR:+"$HOSTS_MIRROR"} > "$work/log" 2>&1; then
+        # Debian moves a release to its archive after the end of support.
+        rm -rf "$work/root"
+        "${bootstrap[@]}" http://archive.debian.org/debian >> "$work/log" 2>&1 || fail "$(tail -n 20 "$work/log")"
+    fi
     rm -f "$work/root"/var/cache/apt/archives/*.deb
     : > "$work/root/etc/machine-id"
     tar -C "$work/root" -cf root.tar .
