@@ -37,6 +37,8 @@ def find_problems(settings: dict[str, str], tag: str) -> list[str]:
             problems.append(f"{key} is still the placeholder {settings[key]!r}; replace it with your own")
         elif not re.fullmatch(pattern, settings[key]):
             problems.append(f"{key} is {settings[key]!r}; write it as {description}")
+    if re.match(r"([\w-]+\.)?docker\.io(/|$)", settings["registry"]):
+        problems.append("Docker Hub does not allow the chart's nested name, charts/zk-agent; choose another registry")
     if tag != f"v{settings['version']}":
         problems.append(f"the version requires the tag v{settings['version']}, not {tag}")
     if "GITHUB_REPOSITORY" in os.environ:
