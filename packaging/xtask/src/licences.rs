@@ -47,9 +47,13 @@ pub fn third_party_notice(
 
 fn source_directory(linked: &LinkedCrate) -> Result<PathBuf, String> {
     let name = format!("{}-{}", linked.name, linked.version);
-    let places = builder::registries()?.into_iter().map(|registry| registry.join(&name));
-    places
-        .into_iter()
+    // If the crates are vendored, cargo may have no registry directory.
+    let registries = builder::registries().unwrap_or_default();
+    let vendor = crate::root().join("vendor");
+    registries
+        .iter()
+        .map(|registry| registry.join(&name))
+        .chain([vendor.join(&name), vendor.join(&linked.name)])
         .find(|place| place.is_dir())
         .ok_or_else(|| format!("{name} is not unpacked; run cargo fetch first"))
 }
