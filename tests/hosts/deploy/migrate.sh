@@ -116,6 +116,12 @@ wait_for on zkctl create /on-disks d || fail "ZooKeeper does not serve from its 
 migrate from-zookeeper --dry-run > "$work/dry" 2>&1 || fail "$(cat "$work/dry")"
 grep -q 'leave their disk.*may not enter /srv/log' "$work/dry" || fail "no warning: $(cat "$work/dry")"
 on chmod o+x /srv/log
+on mount -o remount,size=100m /srv/log
+migrate from-zookeeper --dry-run > "$work/dry" 2>&1 || fail "$(cat "$work/dry")"
+grep -q 'leave their disk.*lacks the space' "$work/dry" || fail "a small disk was chosen: $(cat "$work/dry")"
+on mount -o remount,size=2g /srv/log
+migrate from-zookeeper --dry-run --start true > "$work/dry" 2>&1 || fail "$(cat "$work/dry")"
+grep -q 'leave their disk.*--start' "$work/dry" || fail "--start got an unknown directory: $(cat "$work/dry")"
 ! on zkctl migrate from-zookeeper --dry-run --data-dir /var/tmp/zk > "$work/dry" 2>&1 || fail "a hidden directory was accepted"
 grep -q 'PrivateTmp=no' "$work/dry" || fail "$(cat "$work/dry")"
 ! on zkctl migrate from-zookeeper --yes --stop false > "$work/failed" 2>&1 || fail "a failed stop was ignored"

@@ -7,7 +7,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nix::unistd::{AccessFlags, User, access, geteuid};
+use nix::sys::statvfs::statvfs;
+use nix::unistd::{User, geteuid};
 use zk_config::names::{DATA_DIR, DATA_LOG_DIR};
 
 use super::args::FromZookeeperArgs;
@@ -24,6 +25,8 @@ use crate::commands::cluster::DEFAULT_DATA_DIR;
 /// The directory that is deleted when Debian's package is purged, and the script that deletes it.
 const DEBIAN_DATA_DIR: &str = "/var/lib/zookeeper";
 const DEBIAN_PURGE_SCRIPT: &str = "/var/lib/dpkg/info/zookeeper.postrm";
+/// The space that must remain after the copy, so that either server can start a new log file.
+const SPARE_BYTES: u64 = 128 << 20;
 
 /// The directories that zk-agent will use.
 pub struct AgentDirectories {
@@ -61,14 +64,18 @@ impl AgentDirectories {
         if args.common.data_dir.is_none()
             && !has_prepared_disk
             && ![default_disk, device(Path::new("/"))].contains(&data_disk)
-            && let Some(data) = chosen.on_same_disk(DATA_DIR, &source.data_dir, start)?
+            && let Some(data) = chosen.on_same_disk(DATA_DIR, source, start)?
         {
             chosen.data = data;
         }
 
         let log_disk = device(&source.log_dir.join("version-2"));
         if chosen.log.is_none() && ![data_disk, device(&chosen.data)].contains(&log_disk) {
-            chosen.log = chosen.on_same_disk(DATA_LOG_DIR, &source.log_dir, start)?;
+            chosen.log = if start.is_none() && log_disk == device(Path::new(DEFAULT_DATA_DIR)) {
+                Some(DEFAULT_DATA_DIR.into())
+            } else {
+                chosen.on_same_disk(DATA_LOG_DIR, source, start)?
+            };
         }
         chosen.log.take_if(|log| resolve(log) == resolve(&chosen.data));
         Ok(chosen)
@@ -136,15 +143,19 @@ impl AgentDirectories {
         Ok(())
     }
 
-    /// Returns a new directory on the disk of ZooKeeper's directory `old`, or records why there is
+    /// Returns a new directory on the disk of ZooKeeper's directory `key`, or records why there is
     /// none. Temporary directories are left without a warning.
     fn on_same_disk(
         &mut self,
         key: &'static str,
-        old: &Path,
+        source: &ServerInstallation,
         start: Option<&str>,
     ) -> Result<Option<PathBuf>> {
-        let old = resolve(old);
+        let (old, option) = if key == DATA_DIR {
+            (resolve(&source.data_dir), "--data-dir")
+        } else {
+            (resolve(&source.log_dir), "--data-log-dir")
+        };
         let disk = device(&old.join("version-2"));
         if ["/tmp", "/var/tmp"]
             .iter()
@@ -164,18 +175,19 @@ impl AgentDirectories {
                 "purging the zookeeper package would delete it; mount the disk elsewhere"
                     .to_owned(),
             )
-        } else if start.is_some_and(|command| command.contains("systemctl")) {
-            Some("the unit in --start may need ReadWritePaths= for it".to_owned())
-        } else if start.is_none() && !fits_in_unit(&new.to_string_lossy()) {
+        } else if new.starts_with("/dev") || new.starts_with("/run") {
+            Some("it would be deleted when the service stops or the host restarts".to_owned())
+        } else if start.is_some() {
+            Some("the command in --start may not give the server access to it".to_owned())
+        } else if !fits_in_unit(&new.to_string_lossy()) {
             Some("its name has special characters".to_owned())
-        } else if start.is_some() && access(nearest_existing(&new), AccessFlags::W_OK).is_err() {
-            Some("you may not create it".to_owned())
+        } else if !has_space_for_copy(source, &old) {
+            Some("the disk lacks the space for a copy of ZooKeeper's files".to_owned())
         } else {
             self.access_problem(&new)?
         };
         let Some(problem) = problem else { return Ok(Some(new)) };
 
-        let option = if key == DATA_DIR { "--data-dir" } else { "--data-log-dir" };
         let warning = format!(
             "the files leave their disk and go to {}, because {} cannot be used ({problem}); fix \
              this, or choose a directory with {option}",
@@ -219,6 +231,18 @@ impl AgentDirectories {
         }
         Ok(None)
     }
+}
+
+/// Returns whether the disk of `dir` can hold a second copy of the files that ZooKeeper has on it.
+fn has_space_for_copy(source: &ServerInstallation, dir: &Path) -> bool {
+    let Ok(space) = statvfs(dir) else { return true };
+    let mut originals = vec![source.data_dir.join("version-2"), source.log_dir.join("version-2")];
+    originals.dedup();
+    originals.retain(|original| device(original) == device(dir));
+    let files = originals.iter().flat_map(std::fs::read_dir).flatten().flatten();
+    // Log files are sparse, so their lengths would overstate the size of the copy.
+    let blocks: u64 = files.flat_map(|file| file.metadata()).map(|file| file.blocks()).sum();
+    space.blocks_available() * space.fragment_size() >= blocks * 512 + SPARE_BYTES
 }
 
 /// Returns a setting of the packaged service, taking its drop-ins into account.

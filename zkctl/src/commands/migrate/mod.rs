@@ -208,6 +208,10 @@ fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Res
     let copied = steps::prepare_migration(ctx, &source, &plan, &dirs, args)?;
     baseline.required = (source.inspection_error.is_none()).then(|| plan.required_settings());
     steps::start_and_check(ctx, &source, common, copied, &baseline, before.as_ref())?;
+    for (_, dir) in dirs.all() {
+        let reminder = format!("keep {} when you remove ZooKeeper", dir.display());
+        steps::print_progress(ctx, &reminder);
+    }
     let destination = format!("--to {} --data-dir {}", common.to.display(), dirs.data.display());
     steps::print_progress(
         ctx,

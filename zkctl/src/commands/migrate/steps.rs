@@ -371,7 +371,7 @@ fn stop_and_copy(
             move_aside(ctx, &dir.join(name), &stamp, undo)?;
         }
     }
-    let copied = copy_data(ctx, source, plan, dirs, &stamp, undo)?;
+    let copied = copy_data(ctx, source, plan, dirs, undo)?;
 
     move_aside(ctx, to, &stamp, undo)?;
     if let (Some(path), Some(members)) =
@@ -413,7 +413,6 @@ fn copy_data(
     source: &ServerInstallation,
     plan: &MigrationPlan,
     dirs: &AgentDirectories,
-    stamp: &str,
     undo: &mut UndoStack,
 ) -> Result<Option<Zxid>> {
     let data = &dirs.data;
@@ -431,7 +430,10 @@ fn copy_data(
     for (_, dir) in dirs.all() {
         let copy = dir.join("version-2");
         create_dirs(&copy, mode & 0o777).map_err(|error| file_failure(&copy, &error))?;
-        undo.rename(copy.clone(), with_suffix(&copy, &format!(".{stamp}.failed")));
+        // The copy must not take the disk space that ZooKeeper needs in order to run again.
+        undo.push(move || {
+            std::fs::remove_dir_all(&copy).map_err(|error| file_failure(&copy, &error))
+        });
     }
     let copied_logs = log.join("version-2");
     for from in &originals {
