@@ -432,7 +432,7 @@ fn little_is_read_ahead_of_a_paused_client() {
 /// Method: the log is held, so the write window fills up.
 #[test]
 fn a_quiet_write_overtakes_a_flood_of_writes() {
-    for (count, value_bytes) in [(3000, 100), (60, 500_000)] {
+    for (count, value_bytes) in [(8000, 100), (60, 500_000)] {
         for running in both(&[("globalOutstandingLimit", "100000")]) {
             let mut flooder = running.client();
             let mut quiet = running.client();
@@ -473,6 +473,10 @@ fn a_waiting_writer_that_hangs_up_is_read_to_the_end() {
     for running in both(&[]) {
         let mut client = running.client();
         running.visit(|server| server.registry_and_disk().1.defer_writes(true));
+        // Use up what an idle window accepts at once.
+        for number in 0..5 {
+            client.write_all(&create(&format!("/large{number}"), &vec![0; 500_000])).unwrap();
+        }
         let burst: Vec<u8> =
             (0..900).flat_map(|number| create(&format!("/{number}"), b"")).collect();
         client.write_all(&burst).unwrap();

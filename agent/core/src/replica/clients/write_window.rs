@@ -92,7 +92,9 @@ impl WriteWindow {
 
     #[inline]
     pub fn on_submitted(&mut self, bulk_cost: u32, now_ms: i64) {
-        self.is_burst |= self.used == 0 && now_ms >= self.idle_from_ms;
+        // Before the first unloaded round, a burst's latency would become the base latency.
+        let knows_base = self.unloaded_latency_ms != usize::MAX;
+        self.is_burst |= knows_base && self.used == 0 && now_ms >= self.idle_from_ms;
         self.used += bulk_cost as usize;
         let round = self
             .round
@@ -253,7 +255,7 @@ mod tests {
         let header = RequestHeader { xid: 1, op: Op::SET_DATA };
         let mut write = UnappliedWrite::new(None, header, Now::default());
         write.bulk_cost = 4 << 20;
-        let mut window = WriteWindow::new();
+        let mut window = WriteWindow { unloaded_latency_ms: 1, ..WriteWindow::new() };
         for (now_ms, is_full) in [(0, false), (1, true), (1 + IDLE_AFTER_MS, false)] {
             window.on_submitted(write.bulk_cost, now_ms);
             assert_eq!(window.is_full(), is_full, "at {now_ms} ms");
