@@ -8,11 +8,19 @@ refuse() {
     exit 2
 }
 
+# Selects the file named in the command, which takes precedence over ZOOCFGDIR and ZOOCFG.
 use_config() {
-    [ "${1##*/}" = zoo.cfg ] || refuse "mount $1 as /conf/zoo.cfg, and remove it from the command"
-    [ -f "$1" ] || refuse "$1 does not exist; mount it, or remove it from the command"
-    ZOO_CONF_DIR=$(realpath "$(dirname "$1")")
-    export ZOO_CONF_DIR
+    export ZOOCFG="$1"
+    case $1 in
+    # If the default file does not exist, the configuration is generated.
+    zoo.cfg | "${ZOO_CONF_DIR:-/conf}/zoo.cfg") return ;;
+    */*) file=$1 ;;
+    *) file=${ZOOCFGDIR:-${ZOO_CONF_DIR:-/conf}}/$1 ;;
+    esac
+    [ -f "$file" ] || refuse "$file does not exist; mount it, or remove it from the command"
+    directory=$(realpath "$(dirname "$file")")
+    ZOOCFG=$directory/${file##*/}
+    [ "${file##*/}" != zoo.cfg ] || export ZOO_CONF_DIR="$directory"
 }
 
 status() {
@@ -24,16 +32,20 @@ status() {
     echo "$report" | awk -F '\t' '$2 == "well" { print "Mode: " $3; next } { print }'
 }
 
-config=
 if [ "${1-}" = --config ] && [ $# -ge 2 ]; then
-    config=$2/zoo.cfg
+    ZOOCFGDIR=$(realpath "$2")
+    export ZOOCFGDIR
+    if [ -z "${4-}" ]; then
+        name=$(basename "${ZOOCFG:-zoo.cfg}")
+        # An existing server finds its data through zoo.cfg, even if ZOOCFG names another file.
+        if [ -f "$2/zoo.cfg" ] || [ ! -f "$2/$name" ]; then
+            use_config "$2/zoo.cfg"
+        fi
+        export ZOOCFG="$name"
+    fi
     shift 2
 fi
-config=${2:-$config}
-case $config in
-'' | zoo.cfg | "${ZOO_CONF_DIR:-/conf}/zoo.cfg") ;;
-*) use_config "$config" ;;
-esac
+[ -z "${2-}" ] || use_config "$2"
 
 # The image starts in /, so that bin/zkServer.sh resolves. Relative paths in the configuration must
 # mean the same as in the minimal image.

@@ -221,6 +221,16 @@ class ComposeTests(unittest.TestCase):
         self.edit("status", "--config, /other, status")
         self.start()
 
+    def test_zkserver_prefers_its_argument_to_the_variables(self) -> None:
+        self.use("official-java-env")
+        (self.directory / "conf/java.env").unlink()
+        (self.directory / "conf/zoo.cfg").rename(self.directory / "conf/zk.conf")
+        (self.directory / "conf/template.cfg").write_text("clientPort=PORT\n")
+        self.add_to_service("environment: [ZOOCFG=template.cfg]")
+        self.add_to_service("command: zkServer.sh start-foreground /conf/zk.conf")
+        self.edit("status", "status, zk.conf")
+        self.start()
+
     def test_busybox_comes_with_its_license_and_source(self) -> None:
         script = """
             cd /usr/share/doc/busybox
