@@ -14,6 +14,13 @@ use crate::settings::load::load_contents;
 use crate::settings::own_id::own_addresses;
 use crate::settings::values::{ErrorScope, SettingError};
 
+/// The access checks that apply by default, each with the values that turn it off.
+const RELAXING_SETTINGS: [(&str, &[&str]); 3] = [
+    ("skipACL", &["yes"]),
+    ("ssl.clientAuth", &["none", "want"]),
+    ("ssl.quorum.clientAuth", &["none", "want"]),
+];
+
 /// A configuration file, and the Java options that the server itself reads.
 pub struct ConfigWithJavaOptions {
     config: ServerConfig,
@@ -61,11 +68,33 @@ impl ConfigWithJavaOptions {
 
     /// Returns whether `key=value` enables a security feature whose key is missing here.
     pub fn lacks(&self, key: &str, value: &str) -> bool {
+        self.is_protection(key, value) && self.value(key).is_none()
+    }
+
+    /// Returns the key of a security feature of `other` that is explicitly turned off here.
+    pub fn disabled_protection(&self, other: &ConfigWithJavaOptions) -> Option<&'static str> {
+        for (key, relaxed) in RELAXING_SETTINGS {
+            let is_relaxed = |config: &ConfigWithJavaOptions| {
+                config
+                    .value(key)
+                    .is_some_and(|value| relaxed.contains(&value.to_lowercase().as_str()))
+            };
+            let is_in_use = !keys::tunes_disabled_feature(key, |key| other.value(key));
+            if is_in_use && is_relaxed(self) && !is_relaxed(other) {
+                return Some(key);
+            }
+        }
+        keys::all().map(|key| key.name).find(|key| {
+            other.value(key).is_some_and(|value| other.is_protection(key, value))
+                && self.value(key).is_some_and(|value| !keys::is_essential(key, value))
+        })
+    }
+
+    fn is_protection(&self, key: &str, value: &str) -> bool {
         let Some(row) = keys::find(key) else { return false };
         row.decides == Some(SettingRiskArea::Access)
             && keys::is_essential(key, value)
             && !keys::tunes_disabled_feature(key, |key| self.value(key))
-            && self.value(key).is_none()
     }
 
     /// Returns the key of the members or of a security feature that only `other` has.

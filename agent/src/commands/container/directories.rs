@@ -32,8 +32,13 @@ pub fn choose(requested: &mut EnvironmentSettings) -> Result<[PathBuf; 2], Strin
 
 /// Returns the path of the generated configuration file, if the variables are valid.
 pub fn generated_file(variables: &EnvVariables) -> Option<PathBuf> {
+    Some(data_directory(variables)?.join(GENERATED_FILE))
+}
+
+/// Returns the data directory of the generated configuration, if the variables are valid.
+pub fn data_directory(variables: &EnvVariables) -> Option<PathBuf> {
     let [data, _] = choose(&mut EnvironmentSettings::from_variables(variables, &[]).ok()?).ok()?;
-    Some(data.join(GENERATED_FILE))
+    Some(data)
 }
 
 /// Returns whether the operator has chosen the data directory over other images' volumes.

@@ -5,6 +5,7 @@
 
 use std::env;
 use std::io::Error;
+use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
@@ -39,7 +40,10 @@ pub fn target_options(variables: &EnvVariables) -> Option<[String; 2]> {
     {
         return None;
     }
-    let applied = ConfigWithJavaOptions::read(&config_file(variables)?, variables)?;
+    let selection = ConfigSelection::find(variables).ok()?;
+    let is_unused = selection.is_unused();
+    let file = selection.file.or_else(|| directories::generated_file(variables))?;
+    let applied = ConfigWithJavaOptions::read(&file, variables)?;
     let Some(plain) = applied.client_endpoints()?.plain else {
         let directory = configured_runtime_directory(variables)
             .or_else(|| fallback_runtime_directory(&applied, variables))?;
@@ -51,11 +55,14 @@ pub fn target_options(variables: &EnvVariables) -> Option<[String; 2]> {
         host if host.contains(':') => format!("[{host}]:{}", plain.port),
         host => format!("{host}:{}", plain.port),
     };
+    // An argument of zkServer.sh may have overridden the variables, which only the server sees.
+    if is_unused && TcpStream::connect(&server).is_err() {
+        let mut reduced = variables.clone();
+        reduced.remove("ZOOCFGDIR");
+        reduced.remove("ZOOCFG");
+        return target_options(&reduced);
+    }
     Some(["--servers".to_owned(), server])
-}
-
-fn config_file(variables: &EnvVariables) -> Option<PathBuf> {
-    ConfigSelection::find(variables).ok()?.file.or_else(|| directories::generated_file(variables))
 }
 
 /// Returns a directory for the sockets of a TLS-only server that has no runtime directory.

@@ -488,12 +488,20 @@ fn key_of(rest: &str) -> Option<String> {
 }
 
 /// Returns a warning for each variable that a mounted file overrides.
-pub fn overridden_variable_warnings(given: &EnvVariables, file: &Path) -> Vec<String> {
+///
+/// If the file is a copy in the data directory, the directory variables are needed to find it.
+pub fn overridden_variable_warnings(
+    given: &EnvVariables,
+    file: &Path,
+    is_copy: bool,
+) -> Vec<String> {
     const STILL_APPLIED: [&str; 4] =
         ["ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID", "ZOO_MY_ID", "ZOO_CONF_DIR"];
     let is_overridden = |(name, value): &(&String, &String)| {
         let is_given = !value.trim().is_empty() && !is_service_link(name, value);
+        let locates_data = is_copy && name.contains("_DATA_");
         is_given
+            && !locates_data
             && (has_image_prefix(name) || JAVA_OPTIONS.contains(&name.as_str()))
             && !STILL_APPLIED.contains(&name.as_str())
     };

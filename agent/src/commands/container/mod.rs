@@ -104,16 +104,18 @@ impl PreparedConfig {
     }
 }
 
-/// The host name and addresses that are used to find this server in the membership.
+/// The host name and addresses that identify this server in the membership, and its volumes.
 #[derive(Clone, Debug, Default)]
 pub struct ContainerHost {
     pub name: String,
     /// The host's addresses, excluding loopback addresses.
     pub addresses: Vec<std::net::IpAddr>,
+    /// The mount points of the volumes, including single files.
+    pub volumes: Vec<PathBuf>,
 }
 
 impl ContainerHost {
-    /// Returns the name and addresses of the local host.
+    /// Returns the name, addresses and volumes of the local host.
     pub fn current() -> ContainerHost {
         let name = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
         let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
@@ -123,7 +125,8 @@ impl ContainerHost {
             v4.or_else(|| address.as_sockaddr_in6().map(|socket| std::net::IpAddr::V6(socket.ip())))
         });
         let addresses = addresses.filter(|ip| !ip.is_loopback()).collect();
-        ContainerHost { name, addresses }
+        let volumes = unused_data::volumes(&volumes::read_mountinfo().unwrap_or_default());
+        ContainerHost { name, addresses, volumes }
     }
 
     /// Returns the StatefulSet ordinal, which is the number after the last dash in a pod's name.
@@ -278,6 +281,9 @@ fn generate(
     let mut lines = config_lines(&requested, &servers, [&data, &log], id, previous.as_deref());
     let mut text = lines.text();
     ignored_variables::check_generated(&text, &mut requested)?;
+    if id == 1 && !requested.has_members() {
+        requested.warnings.extend(single_server::check_default_id(variables, &data)?);
+    }
 
     // Loading the settings needs these files. They are removed again if the settings are refused.
     secure.write(&conf)?;
@@ -295,7 +301,9 @@ fn generate(
         && !requested.has_members()
         && let Some(applied) = ConfigWithJavaOptions::of(text.as_bytes(), given)
     {
-        if let Some(indication) = single_server::ensemble_indication(&requested, &applied) {
+        if let Some(indication) =
+            single_server::ensemble_indication(&requested, &applied, &host.volumes)
+        {
             refusal.reason += &format!(", and {indication} indicates an ensemble");
             refusal.remedy = "list all members in $ZOO_SERVERS, or correct the ID".to_owned();
         } else {

@@ -8,6 +8,7 @@ use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use nix::unistd::{AccessFlags, access};
 use zk_config::membership::stored_id;
 use zk_config::names;
 use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
@@ -15,8 +16,8 @@ use zk_wire::properties::PropertiesDocument;
 
 use super::applied_settings::{self, ConfigWithJavaOptions};
 use super::image_variables::EnvironmentSettings;
-use super::variables::{self, conf_dir, script_dir};
-use super::{EnvVariables, directories, ignored_variables, mounted_file, path_error};
+use super::variables::{self, conf_dir, selected_path};
+use super::{EnvVariables, directories, ignored_variables, mounted_file, path_error, unused_data};
 use crate::disk::files::{create_dirs, io_error, write_with_mode};
 use crate::settings::keys;
 
@@ -29,7 +30,9 @@ const RECORD_FILE: &str = "conf/selected.cfg";
 pub struct ConfigSelection {
     /// The file that the server loads, or `None` if the configuration is generated.
     pub file: Option<PathBuf>,
-    pub warning: Option<String>,
+    pub warnings: Vec<String>,
+    /// The explanation if the selected file does not exist.
+    missing: Option<String>,
     /// A selected file that the server does not use, and the explanation.
     rejected: Option<(PathBuf, String)>,
     /// The path and contents of the [`RECORD_FILE`].
@@ -44,7 +47,7 @@ impl ConfigSelection {
     pub fn find(variables: &EnvVariables) -> Result<ConfigSelection, String> {
         let default = conf_dir(variables).join("zoo.cfg");
         let name = variables::get(variables, "ZOOCFG");
-        let selected = script_dir(variables).join(name.unwrap_or("zoo.cfg"));
+        let selected = selected_path(variables);
         let fallback = ConfigSelection {
             file: mounted_file::exists(&default)?.then(|| default.clone()),
             ..ConfigSelection::default()
@@ -60,9 +63,9 @@ impl ConfigSelection {
         let variable = if name.is_some() { "ZOOCFG" } else { "ZOOCFGDIR" };
         let subject = format!("${variable} selects {}", selected.display());
         if !mounted_file::exists(&selected)? {
-            let warning =
-                format!("{subject}, which does not exist; mount it, or unset the variable");
-            return Ok(ConfigSelection { warning: Some(warning), ..fallback });
+            let missing = format!("{subject}, which does not exist");
+            let warnings = vec![format!("{missing}; mount it, or unset the variable")];
+            return Ok(ConfigSelection { warnings, missing: Some(missing), ..fallback });
         }
         let mut selection =
             ConfigSelection { file: Some(selected.clone()), ..ConfigSelection::default() };
@@ -70,20 +73,24 @@ impl ConfigSelection {
         let Some(config) = ConfigWithJavaOptions::read(&selected, variables) else {
             return Ok(selection);
         };
-        let existing = fallback.file.clone().or(generated).and_then(|file| {
-            ExistingServer::find(&file, fallback.file.is_some(), &config, variables)
+        let previous = fallback.file.clone().or(generated);
+        let existing = previous.as_ref().and_then(|file| {
+            ExistingServer::find(file, fallback.file.is_some(), &config, variables)
         });
+        let named_data = config.directories().map(|[data, _]| data);
         let Some(existing) = existing else {
+            let default_data = previous.and_then(|file| data_directory(&file, variables));
+            selection
+                .warnings
+                .extend(hidden_data_warning(named_data.as_deref(), default_data.as_deref()));
             let may_create = config.value("datadir.autocreate").is_none()
                 || config.enables_any(&["datadir.autocreate"]);
-            let data = config
-                .directories()
-                .map(|[data, _]| data)
-                .filter(|data| may_create || data.exists());
+            let data = named_data.filter(|data| may_create || data.exists());
             selection.record = data.map(|data| (data.join(RECORD_FILE), Vec::new()));
             return Ok(selection);
         };
 
+        selection.warnings.extend(hidden_data_warning(Some(&existing.data), named_data.as_deref()));
         let record = existing.data.join(RECORD_FILE);
         let text = existing
             .with_own_directories(&selected)
@@ -96,7 +103,11 @@ impl ConfigSelection {
         {
             let explanation =
                 format!("{subject}, but this existing server cannot switch to it ({reason})");
-            return Ok(ConfigSelection { rejected: Some((selected, explanation)), ..fallback });
+            return Ok(ConfigSelection {
+                rejected: Some((selected, explanation)),
+                warnings: selection.warnings,
+                ..fallback
+            });
         }
         if let Some(reason) = obstacle {
             return Err(format!("{subject}, but {reason}"));
@@ -105,7 +116,7 @@ impl ConfigSelection {
         if existing.shares_directories_with(&config) {
             selection.record = Some((record, Vec::new()));
         } else {
-            selection.warning = Some(format!(
+            selection.warnings.push(format!(
                 "{subject}, which names other directories than the ones with this server's data; \
                  using a copy of the file that keeps the data; {}",
                 existing.directory_remedy()
@@ -114,6 +125,66 @@ impl ConfigSelection {
             selection.record = Some((record, text));
         }
         Ok(selection)
+    }
+
+    /// Returns whether the server loads a copy of the selected file.
+    pub fn is_copy(&self) -> bool {
+        self.record.as_ref().is_some_and(|(path, _)| self.file.as_ref() == Some(path))
+    }
+
+    /// Returns whether a file is selected, but there is no record that the server has used it.
+    pub fn is_unused(&self) -> bool {
+        self.record.as_ref().is_some_and(|(path, _)| !path.exists())
+    }
+
+    /// Compares the selection with the [`RECORD_FILE`] of earlier runs. If the data directory is
+    /// new, that file may be in any of the `volumes`.
+    ///
+    /// # Errors
+    /// Fails if the server has lost its selected file, or the directory with its copy and its data.
+    pub fn check_history(
+        &self,
+        variables: &EnvVariables,
+        volumes: &[PathBuf],
+    ) -> Result<(), String> {
+        if self.missing.is_none() && self.record.is_none() {
+            return Ok(());
+        }
+        let data = match &self.file {
+            Some(_) if self.is_copy() => None,
+            Some(file) => data_directory(file, variables),
+            None => directories::data_directory(variables),
+        };
+        let Some(data) = data else { return Ok(()) };
+        let mut directories = vec![data.clone()];
+        if StoredDataFormat::of(DirectoryRole::Data, &data) != StoredDataFormat::ZkAgent {
+            directories.extend(unused_data::find(volumes));
+        }
+
+        for record in directories.iter().map(|directory| directory.join(RECORD_FILE)) {
+            if let Some(missing) = &self.missing
+                && record.exists()
+            {
+                return Err(format!(
+                    "{missing}, but {} shows that the server has used such a file; mount it, or \
+                     unset the variable to run without its members and security settings",
+                    record.display()
+                ));
+            }
+            if let Some(used) = data_directory(&record, &EnvVariables::new())
+                && !is_same_path(&used, &data)
+            {
+                return Err(format!(
+                    "the server would start in {}, without its data in {}; copy dataDir and \
+                     dataLogDir from {record} to {}, or delete {record} to start without that data",
+                    data.display(),
+                    used.display(),
+                    selected_path(variables).display(),
+                    record = record.display()
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Writes the [`RECORD_FILE`]. Returns a warning if that fails but the server does not load it.
@@ -132,7 +203,7 @@ impl ConfigSelection {
             write_with_mode(path, 0o600, |file| file.write_all(text)).map_err(io_error)
         });
         match written.map_err(|error| path_error(path, "ZOOCFGDIR", &error)) {
-            Err(error) if self.file.as_ref() == Some(path) => Err(error),
+            Err(error) if self.is_copy() => Err(error),
             written => Ok(written.err()),
         }
     }
@@ -235,8 +306,8 @@ impl ExistingServer {
         Some(format!("{reason}; {}", self.directory_remedy()))
     }
 
-    /// Returns why the settings in `text` would stop the server, or change its members or drop a
-    /// protection.
+    /// Returns why the settings in `text` would stop the server, change its members, drop a
+    /// protection or lock out its clients.
     fn settings_conflict(
         &self,
         file: &Path,
@@ -257,6 +328,20 @@ impl ExistingServer {
         {
             return Some(format!("it lacks {key}; add that setting to the file"));
         }
+        if let Some(key) = selected.disabled_protection(&self.config) {
+            return Some(format!(
+                "it relaxes {key}; start once with the previous value in the file"
+            ));
+        }
+        if selected.has_members()
+            && selected.enables_any(&["reconfigEnabled"])
+            && file.parent().is_some_and(|directory| access(directory, AccessFlags::W_OK).is_err())
+        {
+            return Some("it sets reconfigEnabled; make its directory writable".to_owned());
+        }
+        if let Some(reason) = self.client_conflict(&selected) {
+            return Some(reason);
+        }
 
         // The generated file is outdated if the operator has removed the variables since.
         let is_current = self.is_mounted
@@ -267,9 +352,81 @@ impl ExistingServer {
         (is_current && changes_members)
             .then(|| "it lists different members; correct its server.N lines".to_owned())
     }
+
+    /// Returns why the server's current clients could no longer log in or connect.
+    fn client_conflict(&self, selected: &ConfigWithJavaOptions) -> Option<String> {
+        let user_keys = [names::JAAS_FILE, names::SASL_USERS];
+        if !selected.enables_any(&user_keys)
+            && let Some(key) = user_keys.iter().find(|key| self.config.value(key).is_some())
+        {
+            return Some(format!("it lacks {key}; add that setting to the file"));
+        }
+        // A file that adds members or a protection cannot be ignored, so its ports apply too.
+        if self.config.missing_essential_key(selected).is_some() {
+            return None;
+        }
+        let before = self.config.client_endpoints()?;
+        let after = selected.client_endpoints()?;
+        [(before.plain, after.plain), (before.secure, after.secure)].into_iter().find_map(
+            |(old, new)| {
+                let port = old?.port;
+                new.is_none_or(|new| new.port != port).then(|| {
+                    format!("it closes client port {port}; start once with that port in the file")
+                })
+            },
+        )
+    }
+}
+
+fn data_directory(file: &Path, variables: &EnvVariables) -> Option<PathBuf> {
+    ConfigWithJavaOptions::read(file, variables)?.directories().map(|[data, _]| data)
+}
+
+/// Returns a warning if the directory that the server does not use holds data too.
+fn hidden_data_warning(used: Option<&Path>, unused: Option<&Path>) -> Option<String> {
+    let (used, unused) = used.zip(unused)?;
+    let has_data = StoredDataFormat::of(DirectoryRole::Data, unused) != StoredDataFormat::None;
+    (has_data && !is_same_path(used, unused)).then(|| {
+        format!(
+            "the server uses {}, but {} holds data too; check which data your clients need, and \
+             move the other data and its transaction log out of the volumes",
+            used.display(),
+            unused.display()
+        )
+    })
 }
 
 fn is_same_path(left: &Path, right: &Path) -> bool {
     let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     resolve(left) == resolve(right)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reconfig_needs_a_writable_directory() {
+        let volume = tempfile::tempdir().unwrap();
+        let data = volume.path();
+        fs::write(data.join("myid"), "1").unwrap();
+        let text = format!(
+            "dataDir={}\nclientPort=2181\ninitLimit=5\nsyncLimit=2\nreconfigEnabled=true\n\
+             server.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4\n",
+            data.display()
+        );
+        let variables = EnvVariables::new();
+        let server = ExistingServer {
+            config: ConfigWithJavaOptions::of(text.as_bytes(), &variables).unwrap(),
+            is_mounted: true,
+            data: data.to_owned(),
+            log: data.to_owned(),
+            has_other_id: false,
+        };
+        let conflict =
+            |file| server.settings_conflict(&data.join(file), text.as_bytes(), &variables);
+        assert_eq!(conflict("zoo.cfg"), None);
+        // Unlike a read-only directory, a missing one is unwritable for root too.
+        assert!(conflict("missing/zoo.cfg").unwrap().contains("make its directory writable"));
+    }
 }

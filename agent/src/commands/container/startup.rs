@@ -21,7 +21,7 @@ pub fn prepare(variables: &EnvVariables, host: &ContainerHost) -> Result<Prepare
     let mut prepared = configure(variables, host)?;
     let applied = ConfigWithJavaOptions::read(&prepared.config, variables);
     if let Some(directories) = applied.and_then(|applied| applied.directories()) {
-        prepared.warnings.extend(unused_data::warning(&directories));
+        prepared.warnings.extend(unused_data::warning(&directories, &host.volumes));
     }
     Ok(prepared)
 }
@@ -89,15 +89,16 @@ fn write_and_check(
     host: &ContainerHost,
 ) -> Result<PreparedConfig, String> {
     let selection = ConfigSelection::find(variables)?;
+    selection.check_history(variables, &host.volumes)?;
     let is_mounted = selection.file.is_some();
     let mut prepared = match &selection.file {
         Some(file) => PreparedConfig::new(
             file.clone(),
-            image_variables::overridden_variable_warnings(variables, file),
+            image_variables::overridden_variable_warnings(variables, file, selection.is_copy()),
         ),
         None => generate(variables, host, &[])?,
     };
-    prepared.warnings.extend(selection.warning.clone());
+    prepared.warnings.extend(selection.warnings.clone());
     prepared.warnings.extend(selection.save()?);
 
     // The server itself reports an invalid file, invalid directories and a missing ID.

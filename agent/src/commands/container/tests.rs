@@ -28,8 +28,11 @@ impl TestVolume {
             variables
                 .insert(name.to_owned(), self.0.path().join(subdirectory).display().to_string());
         }
-        let host =
-            ContainerHost { name: host.to_owned(), addresses: vec!["10.0.0.7".parse().unwrap()] };
+        let host = ContainerHost {
+            name: host.to_owned(),
+            addresses: vec!["10.0.0.7".parse().unwrap()],
+            volumes: vec![self.0.path().join("v"), self.0.path().join("mounted.cfg")],
+        };
         let prepared = startup::configure(&variables, &host)?;
         if let Some(created) = &prepared.runtime_directory {
             assert!(created.starts_with(&self.0), "{created:?} is outside the test's directory");
@@ -676,6 +679,7 @@ fn an_existing_server_keeps_its_settings_if_the_selected_file_does_not_fit() {
     let members = &*format!("ZOO_SERVERS={THREE_SERVERS}");
     for (given, lines) in [
         ("", "tickTime=x"),
+        ("ZOO_CFG_EXTRA=audit.enable=true", "audit.enable=false"),
         ("ZOO_CFG_EXTRA=audit.enable=true", ""),
         (members, ""),
         (members, "server.1=localhost:1:2"),
@@ -691,6 +695,119 @@ fn an_existing_server_keeps_its_settings_if_the_selected_file_does_not_fit() {
         volume.write("e/zoo.cfg", &format!("{text}{DIGEST_LOGIN}"));
         assert!(volume.prepare_from(&given).unwrap_err().contains("without its enforce.auth"));
     }
+}
+
+#[test]
+fn a_selected_file_does_not_change_which_clients_an_existing_server_accepts() {
+    const BASE: &str = "dataDir=~/d\ndataLogDir=~/l\nclientPort=2181\n";
+    for (previous, selected, reason) in [
+        (DIGEST_LOGIN, &*DIGEST_LOGIN.replace("true", "false"), "relaxes enforce.auth.enabled"),
+        ("", "skipACL=yes", "relaxes skipACL"),
+        ("java.security.auth.login.config=~/jaas", "", "lacks java.security"),
+        ("", "clientPort=2182", "closes client port 2181"),
+    ] {
+        for default in ["c/unused", "c/zoo.cfg"] {
+            let volume = used_volume("");
+            volume.write("jaas", JAAS);
+            volume.write(default, &format!("{BASE}{previous}"));
+            volume.write("e/zoo.cfg", &format!("{BASE}{selected}"));
+            let given = format!("ZOO_CFG_EXTRA={previous}");
+            let before = volume.prepare_from(&given).unwrap();
+            let after = volume.prepare_from(&format!("{given}|ZOOCFGDIR=~/e")).unwrap();
+            assert_eq!(after.config, before.config);
+            assert!(after.warnings.concat().contains(reason), "{after:?}");
+        }
+    }
+}
+
+#[test]
+fn a_server_that_has_lost_its_selected_file_is_refused() {
+    for data in ["d", "v/zk"] {
+        let volume = TestVolume::new();
+        volume.write("e/zoo.cfg", &format!("dataDir=~/{data}\nclientPort=2181\n"));
+        volume.prepare_from("ZOOCFGDIR=~/e").unwrap();
+        volume.store(&format!("{data}/zk-agent/identity"));
+        fs::remove_file(volume.expand("~/e/zoo.cfg")).unwrap();
+        assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap_err().contains("does not exist"));
+        volume.prepare_from("").unwrap();
+    }
+}
+
+#[test]
+fn a_server_on_a_copy_does_not_start_without_its_data() {
+    let volume = TestVolume::new();
+    volume.store("v/zk-agent/identity");
+    volume.write("c/zoo.cfg", "dataDir=~/v\nclientPort=2181\n");
+    volume.write("e/zoo.cfg", "dataDir=~/other\nclientPort=2181\n");
+    let warnings = volume.prepare_from("ZOOCFGDIR=~/e").unwrap().warnings.concat();
+    assert!(!warnings.contains("ZOO_DATA"), "{warnings}");
+    fs::remove_file(volume.expand("~/c/zoo.cfg")).unwrap();
+    assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap_err().contains("without its data"));
+    volume.write("e/zoo.cfg", "dataDir=~/v\nclientPort=2181\n");
+    volume.prepare_from("ZOOCFGDIR=~/e").unwrap();
+}
+
+#[test]
+fn the_health_check_skips_a_selected_file_that_the_server_does_not_use() {
+    let volume = TestVolume::new();
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let open = listener.local_addr().unwrap();
+    // The local port of a connection is reserved, but accepts no connections.
+    let connection = std::net::TcpStream::connect(open).unwrap();
+    let closed = connection.local_addr().unwrap();
+    volume.write("c/zoo.cfg", "dataDir=~/d\nclientPort=2181\n");
+    let variables = [("ZOO_CONF_DIR", "~/c"), ("ZOOCFGDIR", "~/e")]
+        .map(|(name, value)| (name.to_owned(), volume.expand(value)));
+    let target = |port: u16| {
+        let text = format!("dataDir=~/d\nclientPortAddress=127.0.0.1\nclientPort={port}\n");
+        volume.write("e/zoo.cfg", &text);
+        let [_, server] = health::target_options(&variables.clone().into()).unwrap();
+        server
+    };
+    assert_eq!(target(open.port()), open.to_string());
+    assert_eq!(target(closed.port()), "localhost:2181");
+    volume.prepare_from("ZOOCFGDIR=~/e").unwrap();
+    assert_eq!(target(closed.port()), closed.to_string());
+}
+
+#[test]
+fn data_in_both_directories_causes_a_warning() {
+    let volume = used_volume("");
+    volume.write("e/zoo.cfg", "dataDir=~/v\nclientPort=2181\n");
+    let warnings = || volume.prepare_from("ZOOCFGDIR=~/e").unwrap().warnings.concat();
+    assert!(!warnings().contains("holds data too"));
+    volume.store("v/version-2/snapshot.0");
+    assert!(warnings().contains("/v holds data too"));
+    volume.store("v/zk-agent/identity");
+    volume.store("v/conf/selected.cfg");
+    assert!(warnings().contains("/d holds data too"));
+}
+
+#[test]
+fn unsupported_member_variables_stop_only_a_new_server_with_another_id() {
+    for members in ["SERVER_COUNT=3", "SERVERS=a,b,c", "ZOOKEEPER_SERVER_1=a:2888:3888"] {
+        let second = format!("{members}|MYID=2");
+        let volume = TestVolume::new();
+        assert!(volume.prepare_from(&second).unwrap_err().contains("$MYID"));
+        assert_eq!(volume.id(), None);
+        for prepared in [volume.prepare_from(members), used_volume("").prepare_from(&second)] {
+            assert!(prepared.unwrap().warnings.concat().contains("indicates an ensemble"));
+        }
+    }
+    let single = "SERVER_ID=2|SERVER_COUNT=1|SERVERS=a|BOOTSTRAP_SERVERS=a:9092,b:9092";
+    assert!(TestVolume::new().prepare_from(single).unwrap().warnings.is_empty());
+}
+
+#[test]
+fn a_member_with_a_misplaced_mount_is_refused() {
+    let volume = TestVolume::new();
+    volume.store("v/data/version-2/snapshot.0");
+    volume.store("v/data/version-2/currentEpoch");
+    volume.write("v/data/myid", "2");
+    assert!(volume.prepare_from("ZOO_MY_ID=2").unwrap_err().contains("currentEpoch indicates"));
+    volume.prepare_from("ZOO_MY_ID=7").unwrap();
+    volume.store("c/zoo.cfg/file");
+    assert!(volume.prepare_from("ZOO_MY_ID=7").unwrap_err().contains("the missing file"));
 }
 
 #[test]
@@ -714,6 +831,8 @@ fn a_member_without_a_server_list_is_refused() {
         "ZOOKEEPER_SERVERS=a:2181,b:2181",
         "ZK_SERVERS=a:2888:3888",
         "ZK_REPLICAS=3",
+        "ZOOKEEPER_SERVER_3_ENDPOINT=c",
+        "ZOOCFGDIR=~/missing",
         "PEER=server.1=a:2888:3888",
     ] {
         let volume = TestVolume::new();
@@ -721,9 +840,15 @@ fn a_member_without_a_server_list_is_refused() {
         volume.prepare_from(&format!("ZOO_MY_ID=2|{given}")).expect_err(given);
         assert_eq!(volume.id(), None);
     }
-    for file in
-        ["d/conf/zoo.cfg", "c/zoo.cfg.dynamic", "d/zk-agent/members", "d/version-2/currentEpoch"]
-    {
+    for file in [
+        "d/conf/zoo.cfg",
+        "c/zoo.cfg.dynamic",
+        "d/zk-agent/members",
+        "d/version-2/currentEpoch",
+        "mounted.cfg",
+        "v/zoo.cfg",
+        "v/conf/zoo.cfg",
+    ] {
         let volume = TestVolume::new();
         volume.write(file, &THREE_SERVERS.replace(' ', "\n"));
         let refusal = volume.prepare_from("ZOO_MY_ID=2").unwrap_err();

@@ -1,7 +1,7 @@
 //! Looks for ZooKeeper's data on the mounted volumes when the server is about to start empty.
 //!
-//! Images keep their data in many places, such as `/opt/zookeeper-3.4.13/data`. The search only
-//! produces warnings, because the data may be a backup or belong to another server.
+//! Images keep their data in many places, such as `/opt/zookeeper-3.4.13/data`. Such data alone
+//! causes only a warning, because it may be a backup or belong to another server.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::DirEntry;
@@ -11,26 +11,26 @@ use std::time::{Duration, Instant};
 
 use zk_config::stored_data::{DirectoryRole, StoredDataFormat, ZOOKEEPER_SUBDIRECTORY};
 
-use super::volumes::{mount_points, read_mountinfo};
+use super::volumes::mount_points;
 use crate::disk::directory::paths::DataPaths;
 
 /// How many levels below a mount point a data directory can be.
 const DEPTH_MAX: usize = 2;
 /// The number of directory entries after which the search of one volume lists no more directories.
-const ENTRIES_MAX: usize = 20_000;
+pub const ENTRIES_MAX: usize = 20_000;
 /// The time for the whole search. Each volume gets an equal share of the remaining time.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(2);
 /// The number of directories that the warning names. The rest are omitted.
 const REPORTED_MAX: usize = 5;
 
 /// Returns a warning if the server has no data, but a mounted volume does.
-pub fn warning([data, log]: &[PathBuf; 2]) -> Option<String> {
+pub fn warning([data, log]: &[PathBuf; 2], volumes: &[PathBuf]) -> Option<String> {
     if StoredDataFormat::of(DirectoryRole::Data, data) != StoredDataFormat::None
         || StoredDataFormat::of(DirectoryRole::Log, log) != StoredDataFormat::None
     {
         return None;
     }
-    let found = search(&read_mountinfo()?, SEARCH_TIME_MAX);
+    let found = find(volumes);
     let names: Vec<_> =
         found.iter().take(REPORTED_MAX).map(|path| path.to_string_lossy()).collect();
     (!names.is_empty()).then(|| {
@@ -44,13 +44,22 @@ pub fn warning([data, log]: &[PathBuf; 2]) -> Option<String> {
     })
 }
 
-fn search(mountinfo: &str, time: Duration) -> BTreeSet<PathBuf> {
-    let deadline = Instant::now() + time;
+/// Returns the directories in `volumes` that hold ZooKeeper's or zk-agent's data.
+pub fn find(volumes: &[PathBuf]) -> BTreeSet<PathBuf> {
+    search(volumes, SEARCH_TIME_MAX)
+}
+
+/// Returns the mount points in `mountinfo`, without the system's own.
+pub fn volumes(mountinfo: &str) -> Vec<PathBuf> {
     let is_volume = |mount: &&Path| {
         *mount != Path::new("/")
             && !["/proc", "/sys", "/dev"].iter().any(|top| mount.starts_with(top))
     };
-    let volumes: Vec<_> = mount_points(mountinfo).filter(is_volume).map(unescape).collect();
+    mount_points(mountinfo).filter(is_volume).map(unescape).collect()
+}
+
+fn search(volumes: &[PathBuf], time: Duration) -> BTreeSet<PathBuf> {
+    let deadline = Instant::now() + time;
     let mut found = BTreeSet::new();
     for (index, volume) in volumes.iter().enumerate() {
         let now = Instant::now();
@@ -129,8 +138,8 @@ mod tests {
         let file = root.path().join(file);
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(&file, "").unwrap();
-        let found = search(&format!("2 1 8:1 /v {}/{mount} rw\n", root.path().display()), time);
-        found.contains(file.ancestors().nth(2).unwrap())
+        let mounted = volumes(&format!("2 1 8:1 /v {}/{mount} rw\n", root.path().display()));
+        search(&mounted, time).contains(file.ancestors().nth(2).unwrap())
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Recognizes Kubernetes service links, and reads the server ID and the configuration directories.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::{CONF_DIR, EnvVariables};
 
@@ -17,6 +17,11 @@ pub fn conf_dir(variables: &EnvVariables) -> &Path {
 /// Returns the directory in which `zkServer.sh` would look for its scripts and configuration file.
 pub fn script_dir(variables: &EnvVariables) -> &Path {
     get(variables, "ZOOCFGDIR").map_or(conf_dir(variables), Path::new)
+}
+
+/// Returns the configuration file that `zkServer.sh` would load.
+pub fn selected_path(variables: &EnvVariables) -> PathBuf {
+    script_dir(variables).join(get(variables, "ZOOCFG").unwrap_or("zoo.cfg"))
 }
 
 /// Returns whether Kubernetes generated the variable for a Service. For a Service named `zoo` or
