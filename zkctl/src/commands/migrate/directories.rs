@@ -11,7 +11,7 @@ use nix::sys::statvfs::statvfs;
 use nix::unistd::{User, geteuid};
 use zk_config::names::{DATA_DIR, DATA_LOG_DIR};
 
-use super::args::FromZookeeperArgs;
+use super::args::{CommonMigrateArgs, FromZookeeperArgs};
 use super::installation::ServerInstallation;
 use super::plan::{MigrationPlan, SettingDisposition};
 use crate::base::durable_file::sync_directory;
@@ -27,6 +27,8 @@ const DEBIAN_DATA_DIR: &str = "/var/lib/zookeeper";
 const DEBIAN_PURGE_SCRIPT: &str = "/var/lib/dpkg/info/zookeeper.postrm";
 /// The space that must remain after the copy, so that either server can start a new log file.
 const SPARE_BYTES: u64 = 128 << 20;
+/// The number of further snapshots that must fit: two of zk-agent's, and the export of a rollback.
+const SPARE_SNAPSHOTS: u64 = 3;
 
 /// The directories that zk-agent will use.
 pub struct AgentDirectories {
@@ -64,7 +66,7 @@ impl AgentDirectories {
         if args.common.data_dir.is_none()
             && !has_prepared_disk
             && ![default_disk, device(Path::new("/"))].contains(&data_disk)
-            && let Some(data) = chosen.on_same_disk(DATA_DIR, source, start)?
+            && let Some(data) = chosen.on_same_disk(DATA_DIR, source, &args.common)?
         {
             chosen.data = data;
         }
@@ -74,7 +76,9 @@ impl AgentDirectories {
             chosen.log = if start.is_none() && log_disk == device(Path::new(DEFAULT_DATA_DIR)) {
                 Some(DEFAULT_DATA_DIR.into())
             } else {
-                chosen.on_same_disk(DATA_LOG_DIR, source, start)?
+                // ZooKeeper's data disk is no fallback, because it may be too small for the log.
+                let log = chosen.on_same_disk(DATA_LOG_DIR, source, &args.common)?;
+                log.or_else(|| Some(args.common.data_dir_or_default().to_owned()))
             };
         }
         chosen.log.take_if(|log| resolve(log) == resolve(&chosen.data));
@@ -149,7 +153,7 @@ impl AgentDirectories {
         &mut self,
         key: &'static str,
         source: &ServerInstallation,
-        start: Option<&str>,
+        common: &CommonMigrateArgs,
     ) -> Result<Option<PathBuf>> {
         let (old, option) = if key == DATA_DIR {
             (resolve(&source.data_dir), "--data-dir")
@@ -177,7 +181,7 @@ impl AgentDirectories {
             )
         } else if new.starts_with("/dev") || new.starts_with("/run") {
             Some("it would be deleted when the service stops or the host restarts".to_owned())
-        } else if start.is_some() {
+        } else if common.start.is_some() {
             Some("the command in --start may not give the server access to it".to_owned())
         } else if !fits_in_unit(&new.to_string_lossy()) {
             Some("its name has special characters".to_owned())
@@ -191,7 +195,7 @@ impl AgentDirectories {
         let warning = format!(
             "the files leave their disk and go to {}, because {} cannot be used ({problem}); fix \
              this, or choose a directory with {option}",
-            self.data.display(),
+            common.data_dir_or_default().display(),
             new.display()
         );
         self.warnings.push((key, warning));
@@ -239,10 +243,18 @@ fn has_space_for_copy(source: &ServerInstallation, dir: &Path) -> bool {
     let mut originals = vec![source.data_dir.join("version-2"), source.log_dir.join("version-2")];
     originals.dedup();
     originals.retain(|original| device(original) == device(dir));
-    let files = originals.iter().flat_map(std::fs::read_dir).flatten().flatten();
-    // Log files are sparse, so their lengths would overstate the size of the copy.
-    let blocks: u64 = files.flat_map(|file| file.metadata()).map(|file| file.blocks()).sum();
-    space.blocks_available() * space.fragment_size() >= blocks * 512 + SPARE_BYTES
+    let mut copy_bytes = 0;
+    let mut snapshot_bytes = 0;
+    for file in originals.iter().flat_map(std::fs::read_dir).flatten().flatten() {
+        // Log files are sparse, so their lengths would overstate the size of the copy.
+        let bytes = file.metadata().map_or(0, |metadata| metadata.blocks() * 512);
+        copy_bytes += bytes;
+        if file.file_name().to_string_lossy().starts_with("snapshot.") {
+            snapshot_bytes = snapshot_bytes.max(bytes);
+        }
+    }
+    let free_bytes = space.blocks_available() * space.fragment_size();
+    free_bytes >= copy_bytes + SPARE_SNAPSHOTS * snapshot_bytes + SPARE_BYTES
 }
 
 /// Returns a setting of the packaged service, taking its drop-ins into account.

@@ -370,6 +370,16 @@ fn stop_and_copy(
         for name in ["version-2", "zk-agent", "myid"] {
             move_aside(ctx, &dir.join(name), &stamp, undo)?;
         }
+        // A failed start may create this directory, which must make way for the earlier one.
+        let created = dir.join("zk-agent");
+        let aside = with_suffix(&created, &format!(".{stamp}.failed"));
+        undo.push(move || {
+            if created.exists() {
+                std::fs::rename(&created, &aside)
+                    .map_err(|error| file_failure(&created, &error))?;
+            }
+            Ok(())
+        });
     }
     let copied = copy_data(ctx, source, plan, dirs, undo)?;
 
