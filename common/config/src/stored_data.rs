@@ -12,6 +12,9 @@ use crate::names;
 pub const AGENT_SUBDIRECTORY: &str = "zk-agent";
 /// The corresponding subdirectory of ZooKeeper.
 pub const ZOOKEEPER_SUBDIRECTORY: &str = "version-2";
+/// Records in a container's data directory that the server has used the file that `ZOOCFGDIR` or
+/// `ZOOCFG` selects. The record is empty, unless it is the copy of that file that the server loads.
+pub const SELECTION_RECORD: &str = "conf/selected.cfg";
 /// The file name prefix of zk-agent's log segments.
 pub const AGENT_LOG_PREFIX: &str = "log-";
 /// The file name prefix of ZooKeeper's log files.

@@ -282,7 +282,8 @@ fn generate(
     let mut text = lines.text();
     ignored_variables::check_generated(&text, &mut requested)?;
     if id == 1 && !requested.has_members() {
-        requested.warnings.extend(single_server::check_default_id(variables, &data)?);
+        let warning = single_server::check_default_id(variables, &data, given_id.is_some())?;
+        requested.warnings.extend(warning);
     }
 
     // Loading the settings needs these files. They are removed again if the settings are refused.

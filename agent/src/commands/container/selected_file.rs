@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use nix::unistd::{AccessFlags, access};
 use zk_config::membership::stored_id;
 use zk_config::names;
-use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
+use zk_config::stored_data::{DirectoryRole, SELECTION_RECORD, StoredDataFormat};
 use zk_wire::properties::PropertiesDocument;
 
 use super::applied_settings::{self, ConfigWithJavaOptions};
@@ -20,10 +20,6 @@ use super::variables::{self, conf_dir, selected_path};
 use super::{EnvVariables, directories, ignored_variables, mounted_file, path_error, unused_data};
 use crate::disk::files::{create_dirs, io_error, write_with_mode};
 use crate::settings::keys;
-
-/// Records in the data directory that the server has used a selected file, so that it never falls
-/// back to the default configuration again. The file is empty unless the server runs on a copy.
-const RECORD_FILE: &str = "conf/selected.cfg";
 
 /// The outcome of the search for a mounted configuration file.
 #[derive(Default)]
@@ -35,7 +31,7 @@ pub struct ConfigSelection {
     missing: Option<String>,
     /// A selected file that the server does not use, and the explanation.
     rejected: Option<(PathBuf, String)>,
-    /// The path and contents of the [`RECORD_FILE`].
+    /// The path and contents of the [`SELECTION_RECORD`].
     record: Option<(PathBuf, Vec<u8>)>,
 }
 
@@ -86,12 +82,12 @@ impl ConfigSelection {
             let may_create = config.value("datadir.autocreate").is_none()
                 || config.enables_any(&["datadir.autocreate"]);
             let data = named_data.filter(|data| may_create || data.exists());
-            selection.record = data.map(|data| (data.join(RECORD_FILE), Vec::new()));
+            selection.record = data.map(|data| (data.join(SELECTION_RECORD), Vec::new()));
             return Ok(selection);
         };
 
         selection.warnings.extend(hidden_data_warning(Some(&existing.data), named_data.as_deref()));
-        let record = existing.data.join(RECORD_FILE);
+        let record = existing.data.join(SELECTION_RECORD);
         let text = existing
             .with_own_directories(&selected)
             .map_err(|error| format!("{subject}: {error}"))?;
@@ -137,7 +133,7 @@ impl ConfigSelection {
         self.record.as_ref().is_some_and(|(path, _)| !path.exists())
     }
 
-    /// Compares the selection with the [`RECORD_FILE`] of earlier runs. If the data directory is
+    /// Compares the selection with the [`SELECTION_RECORD`] of earlier runs. If the data directory is
     /// new, that file may be in any of the `volumes`.
     ///
     /// # Errors
@@ -161,7 +157,8 @@ impl ConfigSelection {
             directories.extend(unused_data::find(volumes));
         }
 
-        for record in directories.iter().map(|directory| directory.join(RECORD_FILE)) {
+        for directory in &directories {
+            let record = directory.join(SELECTION_RECORD);
             if let Some(missing) = &self.missing
                 && record.exists()
             {
@@ -171,14 +168,14 @@ impl ConfigSelection {
                     record.display()
                 ));
             }
-            if let Some(used) = data_directory(&record, &EnvVariables::new())
-                && !is_same_path(&used, &data)
-            {
+            // The paths inside a copy are outdated if the operator has moved the data.
+            let is_copy = record.metadata().is_ok_and(|file| file.len() > 0);
+            if is_copy && !is_same_path(directory, &data) {
                 return Err(format!(
-                    "the server would start in {}, without its data in {}; copy dataDir and \
-                     dataLogDir from {record} to {}, or delete {record} to start without that data",
+                    "the server would start in {}, without its data in {}; set dataDir and \
+                     dataLogDir in {} to use that data, or delete {record} to start without it",
                     data.display(),
-                    used.display(),
+                    directory.display(),
                     selected_path(variables).display(),
                     record = record.display()
                 ));
@@ -187,7 +184,7 @@ impl ConfigSelection {
         Ok(())
     }
 
-    /// Writes the [`RECORD_FILE`]. Returns a warning if that fails but the server does not load it.
+    /// Writes the [`SELECTION_RECORD`]. Returns a warning if that fails but the server does not load it.
     ///
     /// # Errors
     /// Fails if the copy on which the server runs cannot be written.
@@ -256,7 +253,7 @@ impl ExistingServer {
             has_other_id = stored_id(&named_data).is_some_and(|id| Some(id) != stored_id(&data));
             // Several containers may share a volume, each with its own file and directory.
             let has_run_there = has_files(DirectoryRole::Data, &named_data)
-                && named_data.join(RECORD_FILE).exists();
+                && named_data.join(SELECTION_RECORD).exists();
             if has_run_there && !is_same_path(&named_data, &data) {
                 return None;
             }

@@ -34,14 +34,19 @@ const UNSUPPORTED_ID_VARIABLES: [&str; 7] =
 /// That variable alone may be meant for another container that shares the environment file.
 ///
 /// # Errors
-/// Fails if the server is new, and an unsupported variable gives it an ID other than 1.
-pub fn check_default_id(variables: &EnvVariables, data: &Path) -> Result<Option<String>, String> {
+/// Fails if the server is new, and only an unsupported variable gives it an ID other than 1.
+pub fn check_default_id(
+    variables: &EnvVariables,
+    data: &Path,
+    has_explicit_id: bool,
+) -> Result<Option<String>, String> {
     const REMEDY: &str = "set $ZOO_SERVERS and $ZOO_MY_ID, or unset the variable";
     let Some(listing) = member_variable(variables) else { return Ok(None) };
     let is_other_id = |name: &&str| {
         variables::get(variables, name).is_some_and(|id| id.parse::<i64>().is_ok_and(|id| id != 1))
     };
     if StoredDataFormat::of(DirectoryRole::Data, data) != StoredDataFormat::ZkAgent
+        && !has_explicit_id
         && let Some(id) = UNSUPPORTED_ID_VARIABLES.into_iter().find(is_other_id)
     {
         return Err(format!(

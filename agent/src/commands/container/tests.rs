@@ -748,6 +748,15 @@ fn a_server_on_a_copy_does_not_start_without_its_data() {
 }
 
 #[test]
+fn a_server_on_a_copy_starts_after_its_data_has_moved() {
+    let volume = used_volume("");
+    volume.write("e/zoo.cfg", "dataDir=~/other\ndataLogDir=~/l\nclientPort=2181\n");
+    assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap().config.ends_with("selected.cfg"));
+    fs::rename(volume.expand("~/d"), volume.expand("~/other")).unwrap();
+    assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap().config.ends_with("e/zoo.cfg"));
+}
+
+#[test]
 fn the_health_check_skips_a_selected_file_that_the_server_does_not_use() {
     let volume = TestVolume::new();
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -790,7 +799,10 @@ fn unsupported_member_variables_stop_only_a_new_server_with_another_id() {
         let volume = TestVolume::new();
         assert!(volume.prepare_from(&second).unwrap_err().contains("$MYID"));
         assert_eq!(volume.id(), None);
-        for prepared in [volume.prepare_from(members), used_volume("").prepare_from(&second)] {
+        let explicit = TestVolume::new().prepare_from(&format!("{second}|ZOO_MY_ID=1"));
+        for prepared in
+            [explicit, volume.prepare_from(members), used_volume("").prepare_from(&second)]
+        {
             assert!(prepared.unwrap().warnings.concat().contains("indicates an ensemble"));
         }
     }

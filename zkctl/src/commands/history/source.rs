@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use zk_config::client::DEFAULT_PORT;
+use zk_config::stored_data::SELECTION_RECORD;
 use zkclient::session::hosts::ConnectString;
 
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -203,16 +204,18 @@ fn installed_configs() -> Vec<PathBuf> {
     let conf_dir = env_path("ZOO_CONF_DIR", "/conf");
     let data_dir = env_path("ZOO_DATA_DIR", "/data");
     let selected_dir = std::env::var_os("ZOOCFGDIR").map_or(conf_dir.clone(), PathBuf::from);
-    let container_configs = [
-        // This file is empty unless the container runs on a copy of the selected file.
-        data_dir.join("conf/selected.cfg"),
-        selected_dir.join(env_path("ZOOCFG", "zoo.cfg")),
-        conf_dir.join("zoo.cfg"),
-        data_dir.join("conf/zoo.cfg"),
-    ];
-    let has_contents = |path: &PathBuf| path.metadata().is_ok_and(|file| file.len() > 0);
-    configs.extend(container_configs.into_iter().find(has_contents));
+    let selected =
+        [data_dir.join(SELECTION_RECORD), selected_dir.join(env_path("ZOOCFG", "zoo.cfg"))];
+    let defaults = [conf_dir.join("zoo.cfg"), data_dir.join("conf/zoo.cfg")];
+    let used = selected.into_iter().find(|path| was_selected(path));
+    configs.extend(used.or_else(|| defaults.into_iter().find(|path| path.exists())));
     configs
+}
+
+/// Returns whether a container has accepted `conf` as the file that its variables select.
+fn was_selected(conf: &Path) -> bool {
+    let Ok(config) = zoo_cfg::load(conf) else { return false };
+    matches!(config.data_dir(), Ok(Some(data)) if data.join(SELECTION_RECORD).exists())
 }
 
 /// Returns all client ports in a configuration file, including the ports of other members.
