@@ -186,7 +186,7 @@ impl AgentDirectories {
         } else if !fits_in_unit(&new.to_string_lossy()) {
             Some("its name has special characters".to_owned())
         } else if !has_space_for_copy(source, &old) {
-            Some("the disk lacks the space for a copy of ZooKeeper's files".to_owned())
+            Some("the disk lacks the space for a copy of the files and for new ones".to_owned())
         } else {
             self.access_problem(&new)?
         };
