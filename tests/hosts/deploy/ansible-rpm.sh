@@ -50,7 +50,8 @@ raise() { # raise RPM
 }
 
 # Their addresses are among the facts.
-ADDRESSES_FOUND=1 hosts_three "zk_agent_rpms: ['$agent', '$ctl']"
+ADDRESSES_FOUND=1 hosts_three "zk_agent_rpms: ['$agent', '$ctl']" \
+    'zk_agent_data_dir: /srv/zk-data' 'zk_agent_config: {dataLogDir: /srv/zk-log}'
 
 mkdir "$work/libraries"
 host_exec zk1 sh -c 'tar -C /usr/lib/x86_64-linux-gnu -ch libc.so.6 libm.so.6' | tar -C "$work/libraries" -x
@@ -97,6 +98,7 @@ play make site.yml || fail "it was not made"
 "$zkctl" -s "$servers" --timeout "$DEADLINE_S" health > "$work/health" || fail "$(cat "$work/health")"
 is_at "$(of "$agent" '%{VERSION}-%{RELEASE}')"
 same_settings
+host_exec zk1 sh -c 'ls /srv/zk-log/zk-agent/log-*' > /dev/null || fail "the log is not in its directory"
 # dnf's history records the transactions.
 host_exec zk1 dnf -q history info last | grep 'Install  *zk-agent-' > /dev/null || fail "dnf knows nothing of it: $(host_exec zk1 dnf history info last)"
 say "three hosts are an ensemble after $((SECONDS - began)) s"

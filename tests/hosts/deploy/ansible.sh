@@ -69,9 +69,11 @@ secure() { # secure NAME STEP ARGUMENT..
         \"zk_agent_tls_certificate\": \"{{ zk_agent_tls_dir }}/{{ zk_agent_address }}.pem\"}" "${@:3}"
 }
 began=$SECONDS
-secure change accept -e '{"zk_agent_config": {"snapCount": 7777}}' || fail "the settings were not changed"
+secure change accept -e '{"zk_agent_config": {"snapCount": 7777, "ssl.trustStore.password": "unused"}}' ||
+    fail "the settings were not changed"
 for n in 1 2 3; do
     host_exec zk$n grep -qx snapCount=7777 /etc/zk-agent/zoo.cfg || fail "zk$n has the old settings"
+    [ "$(host_exec zk$n stat -c %a /etc/zk-agent/zoo.cfg)" = 640 ] || fail "all users of zk$n can read the password"
     ! started zk$n | cmp -s - "$work/before.$n" || fail "zk$n runs with the old settings"
 done
 one_by_one change:
@@ -123,6 +125,9 @@ refuses() { # refuses REASON ARGUMENT..
     ! grep 'changed=[1-9]' "$work/refused.log" || fail "something was changed before: $1"
 }
 refuses 'reconfigEnabled: a server would rewrite' -e '{"zk_agent_config": {"reconfigEnabled": true}}'
+host_exec zk2 sed -i '1s/Made/Not made/' /etc/zk-agent/zoo.cfg
+refuses 'would turn off .*sslQuorum'
+host_exec zk2 sed -i '1s/Not made/Made/' /etc/zk-agent/zoo.cfg
 without 1
 refuses 'it is server 2, and would become 1'
 without 3

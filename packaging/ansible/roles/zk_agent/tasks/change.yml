@@ -18,6 +18,10 @@
 - name: TLS
   ansible.builtin.include_tasks: tls.yml
 
+- name: Prepare custom directories
+  ansible.builtin.include_tasks: directories.yml
+  when: zk_agent_custom_dirs | difference([zk_agent_is.data_dir, zk_agent_is.log_dir]) | length > 0
+
 # The unit would create it at its first start, but an rpm does not start the unit.
 - name: Create the data directory
   ansible.builtin.file:
@@ -36,10 +40,14 @@
   when: zk_agent_new_id
 
 - name: Settings
+  vars:
+    has_secret: "{{ zk_agent_config | select('search', '(?i)(password|superDigest)$') | list | length > 0 }}"
   ansible.builtin.template:
     src: zoo.cfg.j2
     dest: /etc/zk-agent/zoo.cfg
-    mode: "0644"
+    group: "{{ 'zk-agent' if has_secret else omit }}"
+    mode: "{{ '0640' if has_secret else '0644' }}"
+    backup: "{{ zk_agent_is.migrated != '' and not zk_agent_manages_config }}"
     validate: zk-agent check-config %s
   register: zk_agent_settings
   when: zk_agent_new_config

@@ -19,6 +19,19 @@
     quiet: true
   when: zk_agent_is.migrated != '' and zk_agent_is.data_dir != ''
 
+- name: Keep the protections in a file that the role did not write
+  vars:
+    dropped: >-
+      {{ zk_agent_is.settings | b64decode | regex_findall(zk_agent_protections)
+         | difference(lookup('ansible.builtin.template', 'zoo.cfg.j2') | regex_findall(zk_agent_protections)) }}
+  ansible.builtin.assert:
+    that: dropped | length == 0
+    fail_msg: >-
+      the new zoo.cfg would turn off {{ dropped | join(', ') }}: add the security settings of /etc/zk-agent/zoo.cfg
+      to the inventory, or remove them from that file
+    quiet: true
+  when: not zk_agent_manages_config
+
 - name: Keep the id of a member
   ansible.builtin.assert:
     that: zk_agent_is.myid == zk_agent_id | string

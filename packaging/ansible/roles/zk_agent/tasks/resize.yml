@@ -9,7 +9,6 @@
   ansible.builtin.copy:
     content: "{{ zk_agent_is.settings | b64decode }}"
     dest: /etc/zk-agent/zoo.cfg
-    mode: "0644"
     validate: zk-agent check-config %s
 
 - name: Reload the server

@@ -26,3 +26,13 @@ zk_agent_resizes: >-
   {{ zk_agent_now | length > 0 and zk_agent_now | map('regex_replace', '=[^=]*$', '') | sort != zk_agent_wanted }}
 # Finds the address and the client port in this host's line.
 zk_agent_own_line: "(?m)^server[.]{{ zk_agent_id }}=(.*):(?:participant|observer);(.*)$"
+zk_agent_manages_config: "{{ (zk_agent_is.settings | b64decode).startswith('# Made by ansible.') }}"
+# Finds the names of the settings that turn on TLS, revocation or a required login.
+zk_agent_protections: >-
+  (?mx) ^[ \t]* ( secureClientPort | sslQuorum | ssl[.](?:quorum[.])?crlFile | enforce[.]auth[.]enabled
+  | sessionRequireClientSASLAuth | quorum[.]auth[.]serverRequireSasl | admin[.](?:forceHttps|needClientAuth|authRequired) )
+  [ \t=:]+ (?! [\s=:] | (?i:false) )
+# The data and log directories that the packaged unit cannot write to.
+zk_agent_custom_dirs: >-
+  {{ [zk_agent_data_dir, zk_agent_config.dataLogDir | default('')] | select('match', '/')
+     | reject('match', '/var/lib/zk-agent(/|$)') | list }}
