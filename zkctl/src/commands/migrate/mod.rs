@@ -24,6 +24,7 @@ mod installation;
 mod args;
 mod directories;
 mod copy_check;
+mod undo;
 mod steps;
 mod in_place;
 

@@ -19,6 +19,7 @@ use super::file_access;
 use super::installation::{ServerInstallation, ServingStatus};
 use super::newest_data::{MigrationDataDirs, ServerProgram};
 use super::plan::MigrationPlan;
+use super::undo::UndoStack;
 use crate::base::durable_file::{create_dirs, sync_directory};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, file_failure, find_agent, run_checked, wait_for, with_suffix};
@@ -271,46 +272,6 @@ pub fn start_and_check(
             Err(CommandFailure::new(failure.exit_code, format!("migrate: {failure}; {warning}")))
         }
         None => Err(undo.revert_after(failure, target.other())),
-    }
-}
-
-/// The actions that undo the changes so far, newest last.
-#[derive(Default)]
-pub struct UndoStack {
-    steps: Vec<Box<dyn FnOnce() -> Result<()>>>,
-    /// Whether the old server was stopped by a custom command, so that no undo step restarts it.
-    stays_stopped: bool,
-}
-
-impl UndoStack {
-    fn push(&mut self, step: impl FnOnce() -> Result<()> + 'static) {
-        self.steps.push(Box::new(step));
-    }
-
-    fn rename(&mut self, from: PathBuf, to: PathBuf) {
-        self.push(move || std::fs::rename(&from, &to).map_err(|error| file_failure(&from, &error)));
-    }
-
-    /// Reverts all changes, starting with the newest.
-    pub fn run(self) -> Result<()> {
-        self.steps.into_iter().rev().try_for_each(|step| step())
-    }
-
-    /// Reverts all changes, and appends the outcome to `failure`.
-    fn revert_after(self, failure: CommandFailure, old: ServerProgram) -> CommandFailure {
-        let outcome = match (self.stays_stopped, self.run()) {
-            (true, Ok(())) => {
-                "all changes were reverted, but the server is stopped; start it again".to_owned()
-            }
-            (false, Ok(())) => "all changes were reverted".to_owned(),
-            (_, Err(cleanup_failure)) => {
-                format!("the changes could not be reverted: {cleanup_failure}")
-            }
-        };
-        CommandFailure::new(
-            failure.exit_code,
-            format!("migrate: {failure}; {} has the newest data; {outcome}", old.name()),
-        )
     }
 }
 
