@@ -299,10 +299,62 @@ mod our_releases {
             );
         }
     }
-}
 
-/// The commit of 0.1.1, which is the last release without `agent.keeperFeatures`.
-const WITHOUT_KEEPER: ServerKind = ServerKind::Earlier("ea414aaa");
+    /// The commit of 0.1.1, which is the last release without `agent.keeperFeatures`.
+    const WITHOUT_KEEPER: ServerKind = ServerKind::Earlier("ea414aaa");
+
+    #[test]
+    fn an_earlier_release_applies_keeper_writes() {
+        follows_keeper_writes(WITHOUT_KEEPER);
+    }
+
+    #[test]
+    fn an_earlier_leader_ends_keeper_connections_and_keeps_the_others() {
+        let mut ensemble = keeper_ensemble([OURS, OURS, WITHOUT_KEEPER]);
+        // With equal logs, the highest ID wins. On a busy machine, its vote may be late.
+        let (follower, mut clickhouse, mut ordinary) = wait::value("an earlier leader", || {
+            let leader = ensemble.wait_serving(3);
+            let follower = 1 - leader;
+            let clickhouse = keeper::open(ensemble.address(follower));
+            let ordinary = RawSession::open(ensemble.address(follower));
+            compare::assert_equal_trees(&[0, 1, 2].map(|index| ensemble.address(index)));
+            ensemble.servers[leader].kill();
+            let next_leader = ensemble.wait_serving(2);
+            ensemble.respawn(leader);
+            (next_leader == 2).then_some((follower, clickhouse, ordinary))
+        });
+        assert_eq!(ordinary.code(Op::GET_DATA, &keeper::flags_record()), Code::NO_NODE);
+        clickhouse.send(Op::PING, &[]);
+        assert!(clickhouse.receive_or_end().is_none());
+        ensemble.servers[follower].wait_line("keeper_features_withheld");
+
+        ensemble.wait_serving(3);
+        ensemble.servers[2].kill();
+        ensemble.wait_serving(2);
+        keeper::write_all(&mut keeper::open(ensemble.address(follower)), "/a");
+    }
+
+    #[test]
+    fn a_downgrade_closes_keeper_connections_and_opens_their_data() {
+        let options = TestServerOptions::new(OURS).managed();
+        let mut server = TestServer::start(options.lines(&[keeper::ENABLED, "agent.holdMs=60000"]));
+        let mut session = keeper::open(server.address());
+        keeper::write_all(&mut session, "/a");
+        let large =
+            ["/b", "/c", "/d"].map(|path| keeper::create_if_not_exists(path, &vec![7; 500_000], 0));
+        assert_eq!(keeper::multi_code(&mut session, &large), Code::OK);
+        let paths = ["/", "/a", "/a/owned", "/d"];
+        let before = paths.map(|path| session.data(path));
+
+        server.terminate();
+        server.install(WITHOUT_KEEPER);
+        server.restart();
+        server.wait_line("agent.keeperFeatures has changed");
+        session.raw.assert_closed();
+        let mut resumed = RawSession::reattach(server.address(), &session.session, 30_000).unwrap();
+        assert!(paths.map(|path| resumed.data(path)) == before);
+    }
+}
 
 /// Starts members with `agent.keeperFeatures`, and repeats the election until one of ours leads.
 fn keeper_ensemble(kinds: [ServerKind; 3]) -> TestEnsemble {
@@ -357,56 +409,4 @@ fn zookeeper_3_8_applies_keeper_writes() {
 #[test]
 fn zookeeper_3_9_applies_keeper_writes() {
     follows_keeper_writes(A39);
-}
-
-#[test]
-fn an_earlier_release_applies_keeper_writes() {
-    follows_keeper_writes(WITHOUT_KEEPER);
-}
-
-#[test]
-fn an_earlier_leader_ends_keeper_connections_and_keeps_the_others() {
-    let mut ensemble = keeper_ensemble([OURS, OURS, WITHOUT_KEEPER]);
-    // With equal logs, the highest ID wins. On a busy machine, its vote may be late.
-    let (follower, mut clickhouse, mut ordinary) = wait::value("an earlier leader", || {
-        let leader = ensemble.wait_serving(3);
-        let follower = 1 - leader;
-        let clickhouse = keeper::open(ensemble.address(follower));
-        let ordinary = RawSession::open(ensemble.address(follower));
-        compare::assert_equal_trees(&[0, 1, 2].map(|index| ensemble.address(index)));
-        ensemble.servers[leader].kill();
-        let next_leader = ensemble.wait_serving(2);
-        ensemble.respawn(leader);
-        (next_leader == 2).then_some((follower, clickhouse, ordinary))
-    });
-    assert_eq!(ordinary.code(Op::GET_DATA, &keeper::flags_record()), Code::NO_NODE);
-    clickhouse.send(Op::PING, &[]);
-    assert!(clickhouse.receive_or_end().is_none());
-    ensemble.servers[follower].wait_line("keeper_features_withheld");
-
-    ensemble.wait_serving(3);
-    ensemble.servers[2].kill();
-    ensemble.wait_serving(2);
-    keeper::write_all(&mut keeper::open(ensemble.address(follower)), "/a");
-}
-
-#[test]
-fn a_downgrade_closes_keeper_connections_and_opens_their_data() {
-    let options = TestServerOptions::new(OURS).managed();
-    let mut server = TestServer::start(options.lines(&[keeper::ENABLED, "agent.holdMs=60000"]));
-    let mut session = keeper::open(server.address());
-    keeper::write_all(&mut session, "/a");
-    let large =
-        ["/b", "/c", "/d"].map(|path| keeper::create_if_not_exists(path, &vec![7; 500_000], 0));
-    assert_eq!(keeper::multi_code(&mut session, &large), Code::OK);
-    let paths = ["/", "/a", "/a/owned", "/d"];
-    let before = paths.map(|path| session.data(path));
-
-    server.terminate();
-    server.install(WITHOUT_KEEPER);
-    server.restart();
-    server.wait_line("agent.keeperFeatures has changed");
-    session.raw.assert_closed();
-    let mut resumed = RawSession::reattach(server.address(), &session.session, 30_000).unwrap();
-    assert!(paths.map(|path| resumed.data(path)) == before);
 }
