@@ -89,7 +89,7 @@ def start(binary, home, port):
     with open(config, "w") as file:
         file.write(f"dataDir={home}/data\nclientPort={port}\nclientPortAddress=127.0.0.1\n")
         # With a long tick no session expires, and a slow run has no more ticks than a fast one.
-        file.write("admin.enableServer=false\nforceSync=no\ntickTime=60000\n")
+        file.write("admin.enableServer=false\nforceSync=no\ntickTime=600000\n")
     command = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={home}/counts", "--vgdb=no"]
     command += ["--dump-before=accept4"]
     command += [f"--toggle-collect=*Replica*::{name}" for name in ("step", "warm")]
