@@ -120,7 +120,7 @@ on mount -o remount,size=100m /srv/log
 migrate from-zookeeper --dry-run > "$work/dry" 2>&1 || fail "$(cat "$work/dry")"
 grep -q 'leave their disk.*lacks the space' "$work/dry" || fail "a small disk was chosen: $(cat "$work/dry")"
 on mount -o remount,size=2g /srv/log
-migrate from-zookeeper --dry-run --start true > "$work/dry" 2>&1 || fail "$(cat "$work/dry")"
+on zkctl migrate from-zookeeper --dry-run --start true > "$work/dry" 2>&1 || fail "$(cat "$work/dry")"
 grep -q 'leave their disk.*--start' "$work/dry" || fail "--start got an unknown directory: $(cat "$work/dry")"
 ! on zkctl migrate from-zookeeper --dry-run --data-dir /var/tmp/zk > "$work/dry" 2>&1 || fail "a hidden directory was accepted"
 grep -q 'PrivateTmp=no' "$work/dry" || fail "$(cat "$work/dry")"
