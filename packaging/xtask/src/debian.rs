@@ -81,7 +81,7 @@ impl DebianPackages {
         let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
         let version =
             field("Version: ").ok_or_else(|| format!("Debian has no package {package}"))?;
-        // Debian omits the source's name and version where they equal those of the package.
+        // Debian omits the source's name and version if the binary package has the same values.
         let source = field("Source: ").unwrap_or(package).trim_end_matches(')');
         let (source, source_version) = source.split_once(" (").unwrap_or((source, version));
         Ok(PackageRecord {
