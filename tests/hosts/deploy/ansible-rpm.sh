@@ -107,6 +107,14 @@ play again site.yml || fail "it did not run again"
 unchanged again
 for n in 1 2 3; do started zk$n | cmp -s - "$work/before.$n" || fail "a run without a change has restarted zk$n"; done
 
+# The role keeps the directories in a file that somebody else wrote.
+host_exec zk1 sed -i '1s/ansible/hand/' /etc/zk-agent/zoo.cfg
+for change in zk_agent_data_dir=/srv/other '{"zk_agent_config": {"dataLogDir": "/srv/other"}}'; do
+    ! play moved site.yml --limit zk1 -e "$change" 2> /dev/null || fail "the role accepted $change"
+    grep -q 'would restart without its data' "$work/moved.log" || fail "$(tail -n 20 "$work/moved.log")"
+done
+host_exec zk1 sed -i '1s/hand/ansible/' /etc/zk-agent/zoo.cfg
+
 raise "$agent"
 raise "$ctl"
 writer_starts w

@@ -18,19 +18,14 @@
 - name: TLS
   ansible.builtin.include_tasks: tls.yml
 
-- name: Prepare custom directories
-  ansible.builtin.include_tasks: directories.yml
-  when: zk_agent_custom_dirs | difference([zk_agent_is.data_dir, zk_agent_is.log_dir]) | length > 0
+# The unit would create the default directory at its first start, but an rpm does not start the unit.
+- name: Create the data and log directories
+  ansible.builtin.file: {path: "{{ item }}", state: directory, owner: zk-agent, group: zk-agent, mode: "0750"}
+  loop: "{{ zk_agent_new_dirs | union([zk_agent_data_dir] if zk_agent_new_id else []) }}"
 
-# The unit would create it at its first start, but an rpm does not start the unit.
-- name: Create the data directory
-  ansible.builtin.file:
-    path: "{{ zk_agent_data_dir }}"
-    state: directory
-    owner: zk-agent
-    group: zk-agent
-    mode: "0750"
-  when: zk_agent_new_id
+- name: Let the service use custom directories
+  ansible.builtin.include_tasks: directories.yml
+  when: zk_agent_new_dirs | length > 0
 
 - name: Write myid
   ansible.builtin.copy:
@@ -41,7 +36,7 @@
 
 - name: Settings
   vars:
-    has_secret: "{{ zk_agent_config | select('search', '(?i)(password|superDigest)$') | list | length > 0 }}"
+    has_secret: "{{ zk_agent_config | select('search', '(?i)pass?w|passphrase|superDigest') | list | length > 0 }}"
   ansible.builtin.template:
     src: zoo.cfg.j2
     dest: /etc/zk-agent/zoo.cfg

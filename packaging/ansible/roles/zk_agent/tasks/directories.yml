@@ -1,8 +1,4 @@
 # Lets the server use data and log directories outside /var/lib/zk-agent.
-- name: Create the custom directories
-  ansible.builtin.file: {path: "{{ item }}", state: directory, owner: zk-agent, group: zk-agent, mode: "0750"}
-  loop: "{{ zk_agent_custom_dirs }}"
-
 - name: Create the directory for drop-ins
   ansible.builtin.file: {path: /etc/systemd/system/zk-agent.service.d, state: directory, mode: "0755"}
 

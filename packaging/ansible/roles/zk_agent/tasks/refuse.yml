@@ -8,16 +8,24 @@
     quiet: true
   when: zk_agent_is.mode == 'standalone' and zk_agent_is.znodes | int > 0
 
-- name: Keep the directories of a migrated server
+- name: Keep the directories of a server that the role did not set up
+  vars:
+    is_new_host: >-
+      {{ not zk_agent_is.listed and zk_agent_is.znodes | int < 1
+         and zk_agent_is.data_dir == '/var/lib/zk-agent' and not zk_agent_is.log_dir }}
   ansible.builtin.assert:
     that:
       - zk_agent_is.data_dir.rstrip('/') == (zk_agent_config.dataDir | default(zk_agent_data_dir)).rstrip('/')
-      - zk_agent_is.log_dir in ['', zk_agent_is.data_dir] or 'dataLogDir' in zk_agent_config
+      - >-
+        zk_agent_is.log_dir in ['', zk_agent_is.data_dir]
+        or zk_agent_is.log_dir.rstrip('/') == (zk_agent_config.dataLogDir | default('')).rstrip('/')
     fail_msg: >-
       the server would restart without its data: set zk_agent_data_dir to {{ zk_agent_is.data_dir
       }}{{ ', and dataLogDir in zk_agent_config to ' ~ zk_agent_is.log_dir if zk_agent_is.log_dir else '' }}
     quiet: true
-  when: zk_agent_is.migrated != '' and zk_agent_is.data_dir != ''
+  when:
+    - zk_agent_is.data_dir != ''
+    - zk_agent_is.migrated != '' or not (zk_agent_manages_config or is_new_host)
 
 - name: Keep the protections in a file that the role did not write
   vars:

@@ -36,3 +36,4 @@ zk_agent_protections: >-
 zk_agent_custom_dirs: >-
   {{ [zk_agent_data_dir, zk_agent_config.dataLogDir | default('')] | select('match', '/')
      | reject('match', '/var/lib/zk-agent(/|$)') | list }}
+zk_agent_new_dirs: "{{ zk_agent_custom_dirs | difference([zk_agent_is.data_dir, zk_agent_is.log_dir]) }}"
