@@ -9,6 +9,9 @@ use std::collections::BinaryHeap;
 
 /// The maximum total cost of the later items that overtake an item.
 const OVERTAKING_COST_MAX: u64 = 128 << 20;
+/// The same limit as a multiple of the item's own cost. A client's batch grows while it waits, so
+/// without this limit, each wait behind many clients would make its next wait longer.
+const OVERTAKING_FACTOR_MAX: u64 = 32;
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct QueuedItem<T> {
@@ -37,7 +40,10 @@ impl<T: Ord> FairQueue<T> {
     #[inline]
     pub fn push(&mut self, item: T, cost: usize) {
         let delay = 2 * (self.items.len() as u64 + 1) * cost as u64;
-        let due = self.clock + delay.min(self.total_cost + OVERTAKING_COST_MAX);
+        // In a standing queue, the last item is due after twice the total cost.
+        let delay_max = (2 * self.total_cost + OVERTAKING_FACTOR_MAX * cost as u64)
+            .min(self.total_cost + OVERTAKING_COST_MAX);
+        let due = self.clock + delay.min(delay_max);
         self.total_cost += cost as u64;
         self.items.push(Reverse(QueuedItem { due, cost, item }));
     }
@@ -61,6 +67,8 @@ impl<T: Ord> FairQueue<T> {
 
 #[cfg(test)]
 mod tests {
+    use zk_core::hash::SeededRng;
+
     use super::*;
 
     #[test]
@@ -77,6 +85,32 @@ mod tests {
                     queue.push(0, 10_000);
                     assert_eq!(queue.pop(), Some(0), "step {step} with {flooders} flooders");
                 }
+            }
+        }
+    }
+
+    /// Goal: a client that sends at a fixed rate waits for about one round, although its batch grows
+    /// while it waits. Method: make each batch proportional to the previous wait.
+    #[test]
+    fn a_growing_batch_does_not_keep_lengthening_its_own_wait() {
+        for seed in 0..20 {
+            let mut rng = SeededRng::new(seed);
+            let flooders = 500 + rng.below(1000) as usize;
+            let flood_cost = 20_000 + rng.below(40_000) as usize;
+            let cost_per_round = flood_cost + rng.below(flood_cost as u64) as usize;
+            let mut queue = FairQueue::default();
+            for _ in 0..flooders {
+                queue.push("flood", flood_cost);
+            }
+            let mut waited = flooders;
+            for _ in 0..10 {
+                queue.push("steady", 8000 + cost_per_round * waited / flooders);
+                waited = 0;
+                while queue.pop() == Some("flood") {
+                    waited += 1;
+                    queue.push("flood", flood_cost);
+                }
+                assert!(2 * waited < 3 * flooders, "seed {seed}: {waited} of {flooders}");
             }
         }
     }
