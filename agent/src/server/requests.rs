@@ -10,9 +10,12 @@ use crate::net::ClientInput;
 use crate::net::clients::BATCHES_MAX;
 use crate::net::clients::batch::ReadBatch;
 
-/// The work after which a turn serves no further client, and a visit handles no further request. It
-/// corresponds to about 900 small reads, 200 small writes or 1 MiB of replies.
+/// The work after which a turn serves no further client, and a visit handles no further request. A
+/// turn fits about 900 small reads, 500 small writes or 1 MiB of replies.
 const TURN_COST_MAX: usize = 1 << 20;
+/// The part of a write's cost that does not count towards the turn, unless the write has waited for
+/// the window. The writes of a turn share a log sync, so short turns would cost them throughput.
+const WRITE_DISCOUNT: usize = 3500;
 /// The limit for a visit to a client that has hung up. Its last requests often close its session,
 /// and would be discarded as soon as a reply cannot be sent.
 const HUNG_UP_COST_MAX: usize = 8 * TURN_COST_MAX;
@@ -135,17 +138,22 @@ impl RunningServer {
         Some(cost)
     }
 
-    /// Handles a client's requests, up to the limit for one visit, and returns their cost.
+    /// Handles a client's requests, up to the limit for one visit, and returns their cost to the
+    /// turn.
     fn serve_client(&mut self, slot: u32, mut batch: ReadBatch, has_waited: bool) -> usize {
         let conn = ConnId(slot);
         let keeper_length_max = self.core.replica.keeper_request_bytes_max(conn);
         let length_max = keeper_length_max.unwrap_or(self.clients.table.limits().request_bytes_max);
         let mut effects_seen = 0;
+        let mut discount = 0;
         while self.clients.table.is_served(slot) {
             if let Some(request) = batch.peek_request(length_max) {
                 let Some(cost) = self.admit_request(slot, &batch, request, has_waited) else {
                     break;
                 };
+                if is_write(request.0) && !has_waited {
+                    discount += WRITE_DISCOUNT;
+                }
                 batch.cost += cost;
             }
 
@@ -207,7 +215,7 @@ impl RunningServer {
 
         self.carry_out();
         self.admin.meters.frames += batch.frames() as u64;
-        let cost = batch.cost;
+        let cost = batch.cost.saturating_sub(discount);
         self.clients.table.finish(slot, batch);
         cost
     }
