@@ -1,4 +1,4 @@
-"""Installs, secures and upgrades the ensemble as the manual describes."""
+"""Installs, secures, upgrades and downgrades the ensemble as the manual describes."""
 
 from pathlib import Path
 
@@ -21,7 +21,7 @@ def copy_packages(source: Path, directory: str) -> None:
 
 
 def install_packages(host: Host, directory: str) -> str:
-    options = "--yes --option Dpkg::Options::=--force-confold"
+    options = "--yes --allow-downgrades --option Dpkg::Options::=--force-confold"
     return host.shell(f"DEBIAN_FRONTEND=noninteractive apt-get install {options} /srv/{directory}/*.deb 2>&1")
 
 
@@ -79,6 +79,17 @@ def check_security() -> None:
         host.shell(f"grep -x sslQuorum=true {CONFIG}; zkctl tls check {CONFIG}")
 
 
-def upgrade(host: Host) -> None:
-    output = install_packages(host, "current")
+def change_version(host: Host, directory: str) -> None:
+    before = host.metrics()["zk_version"]
+    output = install_packages(host, directory)
     assert not host.shell("find /run -maxdepth 1 -name zk-agent-restart-required"), output
+    host.wait_until_synced()
+    assert host.metrics()["zk_version"] != before, f"{host} still runs {before}"
+
+
+def upgrade(host: Host) -> None:
+    change_version(host, "current")
+
+
+def downgrade(host: Host) -> None:
+    change_version(host, "previous")

@@ -1,7 +1,7 @@
 """The release soak test. Start it with run.sh.
 
-Goal: three packaged servers with TLS and logins run under ClickHouse and Solr through an upgrade, faults and backups.
-They lose nothing, and their memory, file descriptors and disk usage stay bounded.
+Goal: three packaged servers with TLS and logins run under ClickHouse and Solr through upgrades, a rollback, faults
+and backups. They lose nothing, and their memory, file descriptors and disk usage stay bounded.
 Method: the clients write continuously, and must make progress after each step of a seeded schedule. At the end, the
 test reads every acknowledged write from every replica, compares the members' trees, and restores a backup.
 """

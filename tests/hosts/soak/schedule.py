@@ -7,7 +7,7 @@ from typing import Literal
 
 from faults import freeze, kill, partition, reboot, restart, wipe
 from hosts import HOSTS, PATIENCE_S, Host, leader
-from install import upgrade
+from install import downgrade, upgrade
 
 Role = Literal["leader", "follower"]
 ROLES: tuple[Role, ...] = ("leader", "follower")
@@ -41,10 +41,15 @@ def ends_process(action: Callable[[Host], None]) -> bool:
 
 
 def plan(seed: int, minutes: float) -> tuple[Host, list[Step]]:
-    """Returns the survivor, whose server keeps running after its upgrade, and the steps."""
+    """Returns the survivor, whose server keeps running after its last upgrade, and the steps."""
     generator = random.Random(seed)
     survivor, *others = generator.sample(HOSTS, len(HOSTS))
     steps = [
+        Step(action, host, "leader" if host == survivor else "follower")
+        for action in (upgrade, downgrade)
+        for host in (*others, survivor)
+    ]
+    steps += [
         Step(upgrade, survivor, "follower"),
         Step(kill, others[0], "leader"),
         Step(upgrade, others[0], "follower"),
