@@ -277,6 +277,15 @@ replacement_jobs() {
     job 'Replace a failed server'
     unchanged host_states steps 'Replace a failed server'
     has_members 'zk1 zk2 zk4' '1 2 4'
+
+    # The replaced server returns with its old membership, which may or may not include the leader.
+    local leader
+    on zk3 'systemctl start zk-agent ssh'
+    for leader in 4 1; do
+        on zk1 "zkctl cluster move-leader $leader"
+        on admin 'zkctl -s zk3:2281 ensemble renew --dry-run | grep "zk4: install"'
+    done
+    on zk3 'systemctl stop zk-agent ssh'
 }
 
 per_host_procedures() {

@@ -146,17 +146,38 @@ pub fn configured_hosts(settings: &PropertiesDocument) -> Result<Vec<String>> {
     Ok(membership.servers.values().map(|server| server.addresses[0].host.clone()).collect())
 }
 
+fn ask_for_membership(job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
+    let script = format!("{REQUIREMENTS_SCRIPT}; {}", zkctl(&["members"]));
+    query(&job.args.remote.host(name)?, &script, |rows| {
+        rows.as_array()?.iter().map(|row| ListedMember::from_json(row, name)).collect()
+    })
+}
+
+/// Returns a host's membership, unless a serving member contradicts it. A replaced server that has
+/// come back still reports its old membership, which would make a job skip the new member.
+fn confirmed_membership(job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
+    let listed = ask_for_membership(job, name)?;
+    let serving = listed.iter().filter(|member| member.is_serving);
+    let witness = serving.max_by_key(|member| (member.host == name, member.is_leader));
+    if let Some(witness) = witness.filter(|witness| witness.host != name) {
+        let current = ask_for_membership(job, &witness.host)?;
+        let current_hosts = current.iter().map(|member| &member.host);
+        if current_hosts.ne(listed.iter().map(|member| &member.host)) {
+            return refuse(format!(
+                "{name} and {} list different members; select a current member with --context or -s",
+                witness.host
+            ));
+        }
+    }
+    Ok(listed)
+}
+
 /// Asks `hosts` for the membership, and prefers the answer of a server that has a leader.
 pub fn list_from(job: &EnsembleJob<'_, '_>, hosts: &[String]) -> Result<Vec<ListedMember>> {
     let mut answer = refuse("no member could be asked; select the ensemble with --context or -s");
-    let script = format!("{REQUIREMENTS_SCRIPT}; {}", zkctl(&["members"]));
     for name in hosts {
         job.ctx.check_interrupt()?;
-        let listed: Result<Vec<ListedMember>> =
-            query(&job.args.remote.host(name)?, &script, |rows| {
-                rows.as_array()?.iter().map(|row| ListedMember::from_json(row, name)).collect()
-            });
-        match listed {
+        match confirmed_membership(job, name) {
             Ok(listed) if listed.iter().any(|member| member.is_leader) => return Ok(listed),
             _ if answer.is_ok() => {}
             Ok(listed) if listed.is_empty() => {
