@@ -38,6 +38,8 @@ pub struct AdminClient {
     /// The `user:password` from `--user`, if it may be sent to this port. See [`sasl_login`].
     user: Option<Vec<u8>>,
     security: ClientSecurity,
+    /// Whether connections to this port offer a client certificate.
+    has_certificate: bool,
     limit: Duration,
     names_address_in_errors: bool,
 }
@@ -49,6 +51,15 @@ struct RequestHead {
     path: String,
     authenticates: bool,
     body_bytes: u64,
+}
+
+/// The identity that a request names in its `Authorization` header.
+#[derive(Clone, Copy)]
+enum Identity<'a> {
+    /// A `user:password` pair.
+    Login(&'a [u8]),
+    Address,
+    Certificate,
 }
 
 /// A TCP, TLS or Unix socket connection.
@@ -101,6 +112,8 @@ impl AdminClient {
 
         Ok(AdminClient {
             user: sasl_login(target.sasl.as_ref(), &address, is_named),
+            has_certificate: matches!(address, AdminAddress::Port { tls: true, .. })
+                && target.tls().is_some_and(|tls| tls.certificate.is_some()),
             address,
             digest,
             security: target.security.loaded().clone(),
@@ -116,6 +129,7 @@ impl AdminClient {
             address,
             digest: None,
             user: None,
+            has_certificate: false,
             security: ClientSecurity::default(),
             limit,
             names_address_in_errors: true,
@@ -231,8 +245,8 @@ impl AdminClient {
         let (code, remedy) = match status {
             401 | 403 => (
                 exit::NO_AUTH,
-                "; authenticate with --auth, --cert or --user (which requires --admin), or use the \
-                 server's unix socket",
+                "; authenticate with --auth, --cert or --user (which requires TLS or --admin), or \
+                 use the server's unix socket",
             ),
             404 if is_no_session(&reason) => (exit::FAILED, ""),
             404 => (exit::FAILED, "; this endpoint exists only on zk-agent's admin port"),
@@ -280,21 +294,33 @@ impl AdminClient {
     ///
     /// A request can carry only one identity. The order of preference is `--auth`, `--user`, and
     /// then the client's IP address. If `--user` is set, a rejected request is retried with the
-    /// second choice, because the ACL may grant access to that identity instead.
+    /// second choice, because the ACL may grant access to that identity instead. The client
+    /// certificate is tried last.
     fn open<R: Read>(
         &self,
         request: &RequestHead,
         wrap: impl Fn(Box<dyn HttpStream>) -> R,
     ) -> io::Result<(ResponseHead, BufReader<R>)> {
-        let attempt = |login: Option<&[u8]>| -> io::Result<(ResponseHead, BufReader<R>)> {
-            let mut reader = BufReader::new(wrap(self.start(request, login)?));
+        let attempt = |identity| -> io::Result<(ResponseHead, BufReader<R>)> {
+            let mut reader = BufReader::new(wrap(self.start(request, identity)?));
             Ok((http::head(&mut reader)?, reader))
         };
+        let is_rejected =
+            |head: &ResponseHead| request.authenticates && matches!(head.status, 401 | 403);
         let mut logins = self.digest.as_deref().into_iter().chain(self.user.as_deref());
-        let (head, reader) = attempt(logins.next())?;
-        if matches!(head.status, 401 | 403) && request.authenticates && self.user.is_some() {
+        let mut next_choice = || logins.next().map_or(Identity::Address, Identity::Login);
+
+        let (mut head, mut reader) = attempt(next_choice())?;
+        if is_rejected(&head) && self.user.is_some() {
             drop(reader);
-            return attempt(logins.next());
+            (head, reader) = attempt(next_choice())?;
+        }
+        if is_rejected(&head) && self.has_certificate {
+            let (last_head, last_reader) = attempt(Identity::Certificate)?;
+            // The earlier refusal says more if the port does not ask for certificates.
+            if !is_rejected(&last_head) {
+                return Ok((last_head, last_reader));
+            }
         }
         Ok((head, reader))
     }
@@ -303,20 +329,20 @@ impl AdminClient {
     fn start(
         &self,
         request: &RequestHead,
-        login: Option<&[u8]>,
+        identity: Identity<'_>,
     ) -> io::Result<Box<dyn HttpStream>> {
         let (head, mut stream): (_, Box<dyn HttpStream>) = match &self.address {
             AdminAddress::Socket(path) => {
                 let stream = UnixStream::connect(path)?;
                 stream.set_read_timeout(Some(self.limit))?;
                 stream.set_write_timeout(Some(self.limit))?;
-                (request.encode(login, "localhost", "", true), Box::new(stream))
+                (request.encode(identity, "localhost", "", true), Box::new(stream))
             }
             AdminAddress::Port { server, tls, prefix } => {
                 let security = if *tls { self.security.clone() } else { ClientSecurity::default() };
                 let stream = four_letter::open(server, &security, self.limit)?;
                 let is_local = stream.socket.peer_addr()?.ip().to_canonical().is_loopback();
-                (request.encode(login, server, prefix, *tls || is_local), Box::new(stream))
+                (request.encode(identity, server, prefix, *tls || is_local), Box::new(stream))
             }
         };
         stream.write_all(&head)?;
@@ -363,7 +389,13 @@ impl AdminClient {
 }
 
 impl RequestHead {
-    fn encode(&self, login: Option<&[u8]>, host: &str, prefix: &str, is_private: bool) -> Vec<u8> {
+    fn encode(
+        &self,
+        identity: Identity<'_>,
+        host: &str,
+        prefix: &str,
+        is_private: bool,
+    ) -> Vec<u8> {
         static REMARK: Once = Once::new();
         let RequestHead { method, path, authenticates, body_bytes } = self;
         let mut head = format!(
@@ -378,13 +410,14 @@ impl RequestHead {
             head.extend(b"Content-Type: application/octet-stream\r\nExpect: 100-continue\r\n");
         }
 
-        match login {
+        match identity {
             _ if !authenticates => {}
-            Some(digest) if is_private => {
+            Identity::Certificate => head.extend_from_slice(b"Authorization: x509\r\n"),
+            Identity::Login(digest) if is_private => {
                 head.extend([b"Authorization: digest ", digest, b"\r\n"].concat());
             }
-            withheld => {
-                if withheld.is_some() {
+            Identity::Login(_) | Identity::Address => {
+                if matches!(identity, Identity::Login(_)) {
                     REMARK.call_once(|| {
                         eprintln!("zkctl: the password is not sent to {host} without TLS")
                     });
@@ -498,7 +531,8 @@ mod tests {
         let head = |authenticates, is_private| {
             let request =
                 RequestHead { method: "GET", path: "/x".to_owned(), authenticates, body_bytes: 0 };
-            String::from_utf8(request.encode(Some(b"a:pw"), "h:1", "/zk", is_private)).unwrap()
+            String::from_utf8(request.encode(Identity::Login(b"a:pw"), "h:1", "/zk", is_private))
+                .unwrap()
         };
         assert!(head(true, true).starts_with("GET /zk/x HTTP/1.1\r\nHost: h:1\r\n"));
         assert!(head(true, true).ends_with("\r\nAuthorization: digest a:pw\r\n\r\n"));
