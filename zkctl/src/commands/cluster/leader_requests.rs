@@ -173,7 +173,7 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
     let host = &removed.addresses[0].host;
     let text = format!(
         "server {id} was removed. It no longer votes but may still serve clients; on {host}, run \
-         systemctl disable --now zk-agent"
+         systemctl disable --now zk-agent zk-agent-backup.timer zk-agent-verify.timer"
     );
     print_progress(ctx, &text);
 

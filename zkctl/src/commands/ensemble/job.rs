@@ -37,7 +37,11 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
         work(&mut job).map_err(|failure| {
             // Ctrl-C also ends ssh, whose error would be misleading.
             let failure = job.ctx.check_interrupt().err().unwrap_or(failure);
-            CommandFailure { message: format!("{failure}. {}", job.describe_changes()), ..failure }
+            let period = if failure.message.ends_with('?') { "" } else { "." };
+            CommandFailure {
+                message: format!("{failure}{period} {}", job.describe_changes()),
+                ..failure
+            }
         })
     }
 

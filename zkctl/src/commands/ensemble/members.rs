@@ -207,7 +207,18 @@ pub fn list(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMember>> {
 pub fn reach(job: &EnsembleJob<'_, '_>, listed: Vec<ListedMember>) -> Result<Vec<ManagedMember>> {
     let members = listed
         .into_iter()
-        .map(|member| ManagedMember::read(job, member))
+        .map(|member| {
+            let ListedMember { id, is_serving, .. } = member;
+            ManagedMember::read(job, member).map_err(|mut failure| {
+                if !is_serving {
+                    failure.message += &format!(
+                        "; if server {id} has failed permanently, first run zkctl cluster remove \
+                         {id} on a member"
+                    );
+                }
+                failure
+            })
+        })
         .collect::<Result<Vec<_>>>()?;
     // Another port may belong to a demo or a tunnel, and thus to another ensemble.
     let named = &addresses(&job.ctx.target.servers)?[0];

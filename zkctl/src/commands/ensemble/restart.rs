@@ -4,7 +4,9 @@
 //! checks, so that a repeated job can still revert the change of an interrupted one.
 
 use zk_config::keys::is_membership_key;
-use zk_config::names::{DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE};
+use zk_config::names::{
+    CLIENT_PORT, DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE, SECURE_CLIENT_PORT,
+};
 use zk_wire::Code;
 use zk_wire::properties::{PropertiesDocument, is_secret};
 
@@ -15,13 +17,19 @@ use crate::base::failure::{CommandFailure, Result};
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::ensemble::rollout::restart_rank;
 use crate::ensemble::servers::CONFIG_ZNODE;
+use crate::output::printer::print_notice;
 use crate::session::client_session::ClientSession;
 
 /// Runs `ensemble restart`.
 pub fn restart(job: &mut EnsembleJob<'_, '_>, args: &RestartArgs) -> Result<()> {
     let changes = SettingChanges::from_args(args)?;
+    let changes_port =
+        changes.0.iter().any(|(key, _)| key == CLIENT_PORT || key == SECURE_CLIENT_PORT);
     let members = members::reach_all(job)?;
     RollingRestart::prepare(job, &members, changes)?.run(job)?;
+    if changes_port {
+        print_notice("check the port in your context and in the clients' connection strings");
+    }
     job.finish("All members have restarted and are in sync.")
 }
 

@@ -223,8 +223,13 @@ fn renew(ctx: &mut CommandContext<'_>, args: &RenewArgs) -> Result<()> {
 
 /// Checks that a name can be used as a file name.
 pub fn validate_name(name: &str) -> Result<String> {
+    if name == "ca" {
+        return Err(CommandFailure::usage(
+            "tls: \"ca\" is not a valid certificate name, because ca.pem belongs to the CA",
+        ));
+    }
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
-    if name.is_empty() || name.starts_with('.') || !name.chars().all(is_allowed) || name == "ca" {
+    if name.is_empty() || name.starts_with('.') || !name.chars().all(is_allowed) {
         return Err(CommandFailure::usage(format!(
             "tls: {name:?} is not a valid certificate name; use letters, digits, dots and dashes"
         )));
