@@ -330,8 +330,8 @@ groups:
             The server's certificate, or one of its issuers, expires in less than 3 days. After the expiration date, new
             TLS connections will fail.
 
-            Renew the certificate. If you created the certificate with `zkctl`, use `zkctl tls renew`. The server loads
-            the new file within 10 seconds.
+            Renew the certificate. On packaged hosts with certificates from `zkctl`, run `zkctl ensemble renew`.
+            Otherwise, install the new file yourself. The server loads the file within 10 seconds.
           manual: docs/guides/renew-certificates.md
 
       - alert: ZkAgentCertificateRefused
