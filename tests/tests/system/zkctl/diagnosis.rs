@@ -120,6 +120,18 @@ fn only_the_administrator_sees_the_logins_on_all_members() {
 }
 
 #[test]
+fn a_certificate_with_full_access_can_download_a_backup() {
+    let secured = SecuredEnsemble::start();
+    assert_eq!(secured.run("bob", "backup denied").exit, 6);
+
+    let identities = secured.succeed("bob", "whoami").out;
+    let subject = identities.lines().find_map(|line| line.strip_prefix("x509\t")).unwrap();
+    secured.succeed("admin", &format!("acl set / x509:{subject}:cdrwa"));
+    wait::until("the backup", || secured.run("bob", "backup allowed").exit == 0);
+    assert!(secured.files.home().join("allowed").exists());
+}
+
+#[test]
 fn ui_lists_sessions_without_cons() {
     let secured = SecuredEnsemble::start();
     let mut ui = Terminal::run(&format!(
