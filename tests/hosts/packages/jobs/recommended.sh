@@ -287,6 +287,8 @@ replacement_jobs() {
         on zk1 "zkctl cluster move-leader $leader"
         on admin 'zkctl -s zk3:2281 ensemble renew --dry-run | grep "zk4: install"'
     done
+    on admin 'zkctl ensemble revoke zk3'
+    on admin 'zkctl -s zk3.example.net:2281 ensemble renew --dry-run | grep "zk4: install"'
     on zk3 'systemctl stop zk-agent ssh'
 }
 

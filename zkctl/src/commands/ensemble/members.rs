@@ -153,21 +153,31 @@ fn ask_for_membership(job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<Liste
     })
 }
 
-/// Returns a host's membership, unless a serving member contradicts it. A replaced server that has
+/// Returns a host's membership, unless other members contradict it. A replaced server that has
 /// come back still reports its old membership, which would make a job skip the new member.
 fn confirmed_membership(job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
     let listed = ask_for_membership(job, name)?;
-    let serving = listed.iter().filter(|member| member.is_serving);
-    let witness = serving.max_by_key(|member| (member.host == name, member.is_leader));
-    if let Some(witness) = witness.filter(|witness| witness.host != name) {
-        let current = ask_for_membership(job, &witness.host)?;
-        let current_hosts = current.iter().map(|member| &member.host);
-        if current_hosts.ne(listed.iter().map(|member| &member.host)) {
-            return refuse(format!(
-                "{name} and {} list different members; select a current member with --context or -s",
-                witness.host
-            ));
+    let is_any_serving = listed.iter().any(|member| member.is_serving);
+    if listed.iter().any(|member| member.is_serving && member.host == name) {
+        return Ok(listed);
+    }
+    // A host whose certificate is revoked or has expired sees no serving member.
+    let witnesses = listed
+        .iter()
+        .filter(|member| member.host != name && (member.is_serving || !is_any_serving));
+    let mut is_contradicted = false;
+    for witness in witnesses {
+        let Ok(other) = ask_for_membership(job, &witness.host) else { continue };
+        let other_hosts = other.iter().map(|member| &member.host);
+        if other_hosts.eq(listed.iter().map(|member| &member.host)) {
+            return Ok(listed);
         }
+        is_contradicted |= !other.is_empty();
+    }
+    if is_contradicted {
+        return refuse(format!(
+            "{name} has an outdated membership; select a current member with --context or -s"
+        ));
     }
     Ok(listed)
 }
@@ -205,12 +215,13 @@ pub fn list(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMember>> {
 
 /// Reaches each of the listed members.
 pub fn reach(job: &EnsembleJob<'_, '_>, listed: Vec<ListedMember>) -> Result<Vec<ManagedMember>> {
+    let has_leader = listed.iter().any(|member| member.is_leader);
     let members = listed
         .into_iter()
         .map(|member| {
             let ListedMember { id, is_serving, .. } = member;
             ManagedMember::read(job, member).map_err(|mut failure| {
-                if !is_serving {
+                if has_leader && !is_serving {
                     failure.message += &format!(
                         "; if server {id} has failed permanently, first run zkctl cluster remove \
                          {id} on a member"

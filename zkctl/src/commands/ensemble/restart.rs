@@ -26,10 +26,13 @@ pub fn restart(job: &mut EnsembleJob<'_, '_>, args: &RestartArgs) -> Result<()> 
     let changes_port =
         changes.0.iter().any(|(key, _)| key == CLIENT_PORT || key == SECURE_CLIENT_PORT);
     let members = members::reach_all(job)?;
-    RollingRestart::prepare(job, &members, changes)?.run(job)?;
+    let restart = RollingRestart::prepare(job, &members, changes)?;
     if changes_port {
-        print_notice("check the port in your context and in the clients' connection strings");
+        print_notice(
+            "after a port change, update your context and the clients' connection strings",
+        );
     }
+    restart.run(job)?;
     job.finish("All members have restarted and are in sync.")
 }
 

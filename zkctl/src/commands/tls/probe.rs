@@ -70,7 +70,8 @@ pub fn with_expiry_check(info: CertificateInfo, fault: Option<String>) -> Certif
         days_left @ 0..=EXPIRY_WARNING_DAYS => Some(format!("it ends in {days_left} days")),
         _ => None,
     };
-    Ok((info, fault.or(expiry_warning.map(|text| text + "; issue a new one by zkctl tls renew"))))
+    let remedy = "; run zkctl ensemble renew, or install a new one from zkctl tls renew";
+    Ok((info, fault.or(expiry_warning.map(|text| text + remedy))))
 }
 
 /// Connects with TLS, sends `word`, and returns the server's certificate.
