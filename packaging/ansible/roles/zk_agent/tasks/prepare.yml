@@ -26,6 +26,9 @@
     configured() { sed -En "s/^$1[ =:]+//p" /etc/zk-agent/zoo.cfg | tr -d '\r' | tail -n 1; }
     echo data_dir "$(configured dataDir)"
     echo log_dir "$(configured dataLogDir)"
+    echo stored "$(ls -d "$(configured dataDir)/zk-agent")"
+    echo tls_only "$(grep -qE '^(clientPort[ =:]|server[.].*;)' /etc/zk-agent/zoo.cfg "$(configured dynamicConfigFile)" ||
+        configured secureClientPort)"
     echo waits "$(ls /run/zk-agent-restart-required)"
     echo installed $(installed)
     echo settings "$(base64 -w 0 /etc/zk-agent/zoo.cfg)"

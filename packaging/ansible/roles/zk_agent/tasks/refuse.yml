@@ -8,24 +8,33 @@
     quiet: true
   when: zk_agent_is.mode == 'standalone' and zk_agent_is.znodes | int > 0
 
-- name: Keep the directories of a server that the role did not set up
+- name: Keep the data and log directories
   vars:
-    is_new_host: >-
-      {{ not zk_agent_is.listed and zk_agent_is.znodes | int < 1
-         and zk_agent_is.data_dir == '/var/lib/zk-agent' and not zk_agent_is.log_dir }}
+    data_dir: "{{ zk_agent_config.dataDir | default(zk_agent_data_dir) }}"
+    log_dir: "{{ zk_agent_config.dataLogDir | default(data_dir, true) }}"
+    # The number of znodes is unknown while the server is stopped.
+    is_empty: "{{ zk_agent_is.znodes | int < 1 if zk_agent_is.znodes else not zk_agent_is.stored }}"
   ansible.builtin.assert:
     that:
-      - zk_agent_is.data_dir.rstrip('/') == (zk_agent_config.dataDir | default(zk_agent_data_dir)).rstrip('/')
-      - >-
-        zk_agent_is.log_dir in ['', zk_agent_is.data_dir]
-        or zk_agent_is.log_dir.rstrip('/') == (zk_agent_config.dataLogDir | default('')).rstrip('/')
+      - zk_agent_is.data_dir.rstrip('/') == data_dir.rstrip('/')
+      - (zk_agent_is.log_dir or zk_agent_is.data_dir).rstrip('/') == log_dir.rstrip('/')
     fail_msg: >-
-      the server would restart without its data: set zk_agent_data_dir to {{ zk_agent_is.data_dir
-      }}{{ ', and dataLogDir in zk_agent_config to ' ~ zk_agent_is.log_dir if zk_agent_is.log_dir else '' }}
+      the server would restart without its data: set zk_agent_data_dir to {{ zk_agent_is.data_dir }}, and
+      {{ 'set dataLogDir in zk_agent_config to ' ~ zk_agent_is.log_dir if zk_agent_is.log_dir else 'omit dataLogDir' }}.
+      To change a directory, first edit the host's zoo.cfg and run zk-agent move-data
     quiet: true
   when:
     - zk_agent_is.data_dir != ''
-    - zk_agent_is.migrated != '' or not (zk_agent_manages_config or is_new_host)
+    - zk_agent_is.migrated != '' or zk_agent_is.listed != '' or not is_empty
+
+- name: Keep the plaintext port of a TLS-only server closed
+  ansible.builtin.assert:
+    that: zk_agent_is.tls_only == ''
+    fail_msg: >-
+      the server accepts only TLS, but the role opens the plaintext port: manage this ensemble with zkctl ensemble, or
+      add clientPort to /etc/zk-agent/zoo.cfg to accept that
+    quiet: true
+  when: not zk_agent_manages_config
 
 - name: Keep the protections in a file that the role did not write
   vars:
