@@ -89,8 +89,8 @@ mod tests {
         }
     }
 
-    /// Goal: a client that sends at a fixed rate waits for about one round, although its batch grows
-    /// while it waits. Method: make each batch proportional to the previous wait.
+    /// Goal: a client that sends at a fixed rate waits for about one round, although its batch
+    /// grows while it waits. Method: make each batch proportional to the previous wait.
     #[test]
     fn a_growing_batch_does_not_keep_lengthening_its_own_wait() {
         for seed in 0..20 {
