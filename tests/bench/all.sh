@@ -31,7 +31,7 @@ suites jobs --suites 'jobs tls kafka' --job-rounds 3
 # Each of the two runs draws only its own panel, so draw the chart again from both results.
 tests/bench/run.sh --report "$target"/bench/{cloud,jobs}.txt > /dev/null || failed+=(chart)
 suites neighbors --suites neighbors --job-rounds 3
-part clickhouse tests/bench/clickhouse/run.py
+part clickhouse tests/bench/clickhouse/run.py --rounds 3
 suites full-load --rounds 3 --configs 'ours zk39 nullsync' \
     --rows 'get 100 1|get 1 100|get 100 10|set 100 10|multi 10 10|create 100 10'
 suites resources --suites 'disk memory sessions library'
@@ -43,6 +43,6 @@ part upgrade env ZK_TEST="$target/release/zk-test" tests/bench/large_tree/upgrad
 part threads tests/bench/threads/bench.sh 2 3 2
 part large-requests tests/bench/stalls.py
 part many-sessions "$target/release/zk-test" many-sessions --nice --rest-ms 50000
-part failover "$target/release/zk-test" failover 5 1000000
+part failover "$target/release/zk-test" failover 3 1000000
 part hold "$target/release/zk-test" hold 10000 5
 [ ${#failed[@]} = 0 ] || fail "these parts failed: ${failed[*]}"
