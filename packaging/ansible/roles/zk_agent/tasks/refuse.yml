@@ -10,14 +10,14 @@
 
 - name: Keep the data and log directories
   vars:
-    data_dir: "{{ zk_agent_config.dataDir | default(zk_agent_data_dir) }}"
-    log_dir: "{{ zk_agent_config.dataLogDir | default(data_dir, true) }}"
+    zk_agent_next_data_dir: "{{ zk_agent_config.dataDir | default(zk_agent_data_dir) }}"
+    zk_agent_next_log_dir: "{{ zk_agent_config.dataLogDir | default(zk_agent_next_data_dir, true) }}"
     # The number of znodes is unknown while the server is stopped.
-    is_empty: "{{ zk_agent_is.znodes | int < 1 if zk_agent_is.znodes else not zk_agent_is.stored }}"
+    zk_agent_is_empty: "{{ zk_agent_is.znodes | int < 1 if zk_agent_is.znodes else not zk_agent_is.stored }}"
   ansible.builtin.assert:
     that:
-      - zk_agent_is.data_dir.rstrip('/') == data_dir.rstrip('/')
-      - (zk_agent_is.log_dir or zk_agent_is.data_dir).rstrip('/') == log_dir.rstrip('/')
+      - zk_agent_is.data_dir.rstrip('/') == zk_agent_next_data_dir.rstrip('/')
+      - (zk_agent_is.log_dir or zk_agent_is.data_dir).rstrip('/') == zk_agent_next_log_dir.rstrip('/')
     fail_msg: >-
       the server would restart without its data: set zk_agent_data_dir to {{ zk_agent_is.data_dir }}, and
       {{ 'set dataLogDir in zk_agent_config to ' ~ zk_agent_is.log_dir if zk_agent_is.log_dir else 'omit dataLogDir' }}.
@@ -25,7 +25,7 @@
     quiet: true
   when:
     - zk_agent_is.data_dir != ''
-    - zk_agent_is.migrated != '' or zk_agent_is.listed != '' or not is_empty
+    - zk_agent_is.migrated != '' or zk_agent_is.listed != '' or not zk_agent_is_empty
 
 - name: Keep the plaintext port of a TLS-only server closed
   ansible.builtin.assert:
