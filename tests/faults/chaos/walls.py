@@ -47,7 +47,7 @@ class Curtain(Workload):
 
     def set_acl(self, name):
         try:
-            self.client.set_acls(self.PATH, self.acl(name))
+            self.ordered_client().set_acls(self.PATH, self.acl(name))
             self.done += 1
         except LOST:
             self.unknown += 1
@@ -57,10 +57,10 @@ class Curtain(Workload):
         if self.random.random() < 0.5:
             return self.peep()
         self.number += 1
-        self.client.set(self.PATH, b"nobody %d" % self.number)
+        self.ordered_client().set(self.PATH, b"nobody %d" % self.number)
         name = self.random.choice(self.NAMES)
         self.set_acl(name)
-        self.client.set(self.PATH, b"%s %d" % (name.encode(), self.number))
+        self.ordered_client().set(self.PATH, b"%s %d" % (name.encode(), self.number))
         self.all.count("curtains")
         self.show(name)
 
@@ -229,7 +229,7 @@ class Giants(Workload):
         if self.random.random() < 0.05:
             return self.too_big()
         size = self.random.choice([10, 1_000, 100_000, 500_000, self.LIMIT - 500])
-        self.client.set(self.PATH, self.value(self.number, size))
+        self.ordered_client().set(self.PATH, self.value(self.number, size))
         self.all.count("giants")
         reader = self.random.choice(self.readers)
         if reader.connected:

@@ -93,6 +93,18 @@ class Workload(threading.Thread):
         super().__init__(daemon=True, name=type(self).__name__.lower())
         self.all = run
         self.random = random.Random(f"{self.name} {seed}")
+        self.global_session = None
+
+    def ordered_client(self) -> KazooClient:
+        """Returns the client, after upgrading its session to a global one.
+
+        An unanswered write from a local session may be applied after the client's next session has
+        written, as on ZooKeeper. The leader rejects such a late write from a global session.
+        """
+        while (session := self.client.client_id) != self.global_session or session is None:
+            self.client.create(f"{ROOT}/upgrade-", ephemeral=True, sequence=True)
+            self.global_session = session
+        return self.client
 
     def prepare(self):
         pass
