@@ -107,12 +107,14 @@ play again site.yml || fail "it did not run again"
 unchanged again
 for n in 1 2 3; do started zk$n | cmp -s - "$work/before.$n" || fail "a run without a change has restarted zk$n"; done
 
-# The role neither leaves the data behind nor opens the plaintext port of a TLS-only server.
+# The role neither leaves the data behind nor opens the plaintext port of a TLS-only server, even if the file
+# is indented and has Windows line endings.
+host_exec zk1 sed -i.saved 's/.*/\t& \r/' /etc/zk-agent/zoo.cfg
 for change in zk_agent_data_dir=/srv/other '{"zk_agent_config": {"dataLogDir": "/srv/other"}}'; do
     ! play moved site.yml --limit zk1 -e "$change" 2> /dev/null || fail "the role accepted $change"
     grep -q 'would restart without its data' "$work/moved.log" || fail "$(tail -n 20 "$work/moved.log")"
 done
-host_exec zk1 sed -i.saved -e '1c secureClientPort=2281' -e 's/;.*//' /etc/zk-agent/zoo.cfg
+host_exec zk1 sed -i -e '1s/.*/ secureClientPort = 2281/' -e 's/;.*//' /etc/zk-agent/zoo.cfg
 ! play opened site.yml --limit zk1 2> /dev/null || fail "the role took over a TLS-only server"
 grep -q 'accepts only TLS' "$work/opened.log" || fail "$(tail -n 20 "$work/opened.log")"
 host_exec zk1 mv /etc/zk-agent/zoo.cfg{.saved,}

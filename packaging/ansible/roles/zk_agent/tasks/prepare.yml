@@ -23,11 +23,13 @@
         sed -En 's/^server[.]([0-9]+)=(.*):(participant|observer).*/\1=\3=\2/p' | xargs)"
     echo unit "$(systemctl is-active zk-agent.service) $(systemctl is-enabled zk-agent.service)"
     echo migrated "$(cat /etc/zk-agent/zoo.cfg.migrated-from)"
-    configured() { sed -En "s/^$1[ =:]+//p" /etc/zk-agent/zoo.cfg | tr -d '\r' | tail -n 1; }
+    # The guards must also work on a file that check-config rejects, for example because a key store is missing.
+    trimmed() { sed -E '1s/^\xef\xbb\xbf//; s/^\s+|\s+$//g' /etc/zk-agent/zoo.cfg "$@"; }
+    configured() { trimmed | sed -En "s/^$1[[:blank:]=:]+//p" | tail -n 1; }
     echo data_dir "$(configured dataDir)"
     echo log_dir "$(configured dataLogDir)"
     echo stored "$(ls -d "$(configured dataDir)/zk-agent")"
-    echo tls_only "$(grep -qE '^(clientPort[ =:]|server[.].*;)' /etc/zk-agent/zoo.cfg "$(configured dynamicConfigFile)" ||
+    echo tls_only "$(trimmed "$(configured dynamicConfigFile)" | grep -qE '^(clientPort[[:blank:]=:]|server[.].*;)' ||
         configured secureClientPort)"
     echo waits "$(ls /run/zk-agent-restart-required)"
     echo installed $(installed)
