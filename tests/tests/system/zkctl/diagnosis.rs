@@ -12,14 +12,14 @@ use zk_tests::credentials::TestCredentials;
 use zk_tests::ensemble::{TestEnsemble, TestMember};
 use zk_tests::fixture::RawSession;
 use zk_tests::ports::free_address;
-use zk_tests::server::ServerKind;
+use zk_tests::server::{ServerKind, TestServer};
 use zk_tests::{record, wait};
 use zk_wire::Op;
 use zkclient::{Client, Sasl, Settings};
 
 use super::terminal::Terminal;
 use super::{Ran, binary, command, fed, finish, good, zkctl};
-use crate::admin::http::{BY_ADDRESS, standalone};
+use crate::admin::http::{BY_ADDRESS, options, standalone};
 
 struct SecuredEnsemble {
     ensemble: TestEnsemble,
@@ -129,6 +129,29 @@ fn a_certificate_with_full_access_can_download_a_backup() {
     secured.succeed("admin", &format!("acl set / x509:{subject}:cdrwa"));
     wait::until("the backup", || secured.run("bob", "backup allowed").exit == 0);
     assert!(secured.files.home().join("allowed").exists());
+}
+
+#[test]
+fn a_certificate_with_full_access_can_restore_a_backup() {
+    let files = TestCredentials::new();
+    let (options, address) =
+        files.enable_tls(options(&["admin.forceHttps=true", "admin.needClientAuth=true"]));
+    let _server = TestServer::start(options);
+    let succeed = |line: &str| {
+        let mut command = command(&address.to_string(), &[]);
+        command.arg("--ca").arg(&files.ca).arg("--cert").arg(&files.client);
+        command.args(line.split(' ')).current_dir(files.home());
+        let ran = finish(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
+        assert_eq!(ran.exit, 0, "{line}: {ran:?}");
+        ran.out
+    };
+    succeed("acl set / auth::cdrwa");
+    succeed("create /value old");
+    succeed("backup saved");
+    succeed("set /value new");
+
+    succeed("restore -y saved");
+    assert_eq!(succeed("get /value").trim_end(), "old");
 }
 
 #[test]
