@@ -117,6 +117,10 @@ done
 host_exec zk1 sed -i -e '1s/.*/ secureClientPort = 2281/' -e 's/;.*//' /etc/zk-agent/zoo.cfg
 ! play opened site.yml --limit zk1 2> /dev/null || fail "the role took over a TLS-only server"
 grep -q 'accepts only TLS' "$work/opened.log" || fail "$(tail -n 20 "$work/opened.log")"
+# A byte order mark does not hide a protection on the first line.
+host_exec zk1 sed -i '1s/.*/\xef\xbb\xbfsessionRequireClientSASLAuth=true/' /etc/zk-agent/zoo.cfg
+! play dropped site.yml --limit zk1 2> /dev/null || fail "the role dropped a required login"
+grep -q 'would turn off sessionRequire' "$work/dropped.log" || fail "$(tail -n 20 "$work/dropped.log")"
 host_exec zk1 mv /etc/zk-agent/zoo.cfg{.saved,}
 
 raise "$agent"

@@ -39,7 +39,7 @@
 - name: Keep the protections in a file that the role did not write
   vars:
     dropped: >-
-      {{ zk_agent_is.settings | b64decode | regex_findall(zk_agent_protections)
+      {{ zk_agent_is.trimmed | b64decode | regex_findall(zk_agent_protections)
          | difference(lookup('ansible.builtin.template', 'zoo.cfg.j2') | regex_findall(zk_agent_protections)) }}
   ansible.builtin.assert:
     that: dropped | length == 0
@@ -80,7 +80,7 @@
       otherwise: "a server is too old to change them safely: first upgrade with the old list of hosts"
     - holds: >-
         {{ not zk_agent_is.listed or zk_agent_list | regex_findall(zk_agent_own_line)
-           == zk_agent_is.settings | b64decode | regex_findall(zk_agent_own_line) }}
+           == zk_agent_is.trimmed | b64decode | regex_findall(zk_agent_own_line) }}
       otherwise: "this host's line changes too: first run with the old list of hosts"
   loop_control: {label: check}
   when: zk_agent_resizes

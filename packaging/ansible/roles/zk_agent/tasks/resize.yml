@@ -3,7 +3,7 @@
   ansible.builtin.set_fact:
     zk_agent_is: "{{ zk_agent_is | combine({'settings': (rest ~ zk_agent_list) | b64encode}) }}"
   vars:
-    rest: "{{ zk_agent_is.settings | b64decode | regex_replace('(?m)^(server[.]|standaloneEnabled=).*\\s*', '') }}"
+    rest: "{{ zk_agent_is.trimmed | b64decode | regex_replace('(?m)^(server[.]|standaloneEnabled=).*\\s*', '') }}"
 
 - name: Write the list
   ansible.builtin.copy:
