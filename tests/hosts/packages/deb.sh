@@ -145,7 +145,7 @@ is_upgraded() {
     check "... leaves it stopped" is inactive property h1 ActiveState
     on h1 systemctl start zk-agent
     # Simulate data of the next format.
-    sh_on h1 'mkdir -p /srv/zk/zk-agent; echo dataDir=/srv/zk > /etc/zk-agent/two.cfg
+    sh_on h1 'mkdir -p /srv/zk/zk-agent; printf "\357\273\277dataDir = /srv/zk \r\n" > /etc/zk-agent/two.cfg
         printf "zk-agent identity\nformat=9\n" > /srv/zk/zk-agent/identity'
     refuses "a version that cannot read the data is refused" apt_on h1 first
     check "... with the reason" grep -q 'has format 9, which a newer version has written' "$packages_before"

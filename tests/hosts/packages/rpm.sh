@@ -59,15 +59,18 @@ runs() {
 }
 
 is_upgraded() {
-    echo 'maxClientCnxns=7' >> "$root/etc/zk-agent/zoo.cfg"
+    printf '%s\r\n' maxClientCnxns=7 ' reconfigEnabled = true' 'dataDir = /srv/zk' >> "$root/etc/zk-agent/zoo.cfg"
     check "rpm -U" rpm_ -U "$next"/*.rpm
     check "... is the new version" is "$packages_version-2" rpm_ -q --qf '%{VERSION}-%{RELEASE}' zk-agent
     check "... and keeps what was set" grep -q maxClientCnxns=7 "$root/etc/zk-agent/zoo.cfg"
-    mkdir -p "$root/var/lib/zk-agent/zk-agent"
-    printf 'zk-agent identity\nformat=9\n' > "$root/var/lib/zk-agent/zk-agent/identity"
-    refuses "a version that cannot read the data is refused" rpm_ -U --oldpackage "$first"/*.rpm
-    check "... with the reason" grep -q 'format 9, which a newer version has written' "$packages_before"
-    rm -r "$root/var/lib/zk-agent/zk-agent"
+    check "... and lets the server write its dynamic file" is zk-agent in_root stat -c %U /etc/zk-agent
+    for data in /var/lib/zk-agent /srv/zk; do
+        mkdir -p "$root$data/zk-agent"
+        printf 'zk-agent identity\nformat=9\n' > "$root$data/zk-agent/identity"
+        refuses "a version that cannot read $data is refused" rpm_ -U --oldpackage --replacepkgs "$first"/*.rpm
+        check "... with the reason" grep -q 'format 9, which a newer version has written' "$packages_before"
+        rm -r "$root$data/zk-agent"
+    done
     # The other packages are already downgraded: rpm continues when one package is refused.
     check "rpm -U --oldpackage, to the version before" rpm_ -U --oldpackage --replacepkgs "$first"/*.rpm
     mkdir -p "$root/var/lib/zk-agent/zk-agent"
