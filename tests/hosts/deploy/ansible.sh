@@ -101,7 +101,7 @@ without() { sed "/^    zk[$1]:/d" "$work/three.yml" > "$work/inventory.yml"; } #
 began=$SECONDS
 without 23
 # The role also finds the members in a file with indentation and Windows line endings.
-host_exec zk1 sed -i '2,$s/.*/ &\r/' /etc/zk-agent/zoo.cfg
+host_exec zk1 sed -Ei 's/^(server[^=]*)=(.*)/ \1 = \2\r/' /etc/zk-agent/zoo.cfg
 # The leader is removed, so it must verify that the edit comes from the real zk1.
 host_exec zk1 zkctl cluster move-leader 3 > /dev/null
 secure shrink only || fail "it did not shrink"

@@ -34,8 +34,7 @@
     echo waits "$(ls /run/zk-agent-restart-required)"
     echo installed $(installed)
     echo settings "$(base64 -w 0 /etc/zk-agent/zoo.cfg)"
-    # awk adds a missing final newline.
-    echo trimmed "$(trimmed | awk '{ print }' | base64 -w 0)"
+    echo trimmed "$(trimmed | base64 -w 0)"
     echo myid "$(cat '{{ zk_agent_data_dir }}/myid')"
     {% if zk_agent_files %}
     cd /var/cache/zk-agent && echo wanted $(version {{ zk_agent_cached | map('quote') | join(' ') }})

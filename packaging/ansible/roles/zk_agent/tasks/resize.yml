@@ -3,7 +3,9 @@
   ansible.builtin.set_fact:
     zk_agent_is: "{{ zk_agent_is | combine({'settings': (rest ~ zk_agent_list) | b64encode}) }}"
   vars:
-    rest: "{{ zk_agent_is.trimmed | b64decode | regex_replace('(?m)^(server[.]|standaloneEnabled=).*\\s*', '') }}"
+    list_line: '(?m)^[\ufeff \t]*(server[.]|standaloneEnabled\b).*\n*'
+    missing_newline: '(?<=.)\Z'
+    rest: "{{ zk_agent_is.settings | b64decode | regex_replace(list_line, '') | regex_replace(missing_newline, '\\n') }}"
 
 - name: Write the list
   ansible.builtin.copy:

@@ -25,7 +25,7 @@ zk_agent_now: >-
 zk_agent_resizes: >-
   {{ zk_agent_now | length > 0 and zk_agent_now | map('regex_replace', '=[^=]*$', '') | sort != zk_agent_wanted }}
 # Finds the address and the client port in this host's line.
-zk_agent_own_line: "(?m)^server[.]{{ zk_agent_id }}=(.*):(?:participant|observer);(.*)$"
+zk_agent_own_line: "(?m)^server[.]{{ zk_agent_id }} *= *(.*):(?:participant|observer);(.*)$"
 zk_agent_manages_config: "{{ (zk_agent_is.settings | b64decode).startswith('# Made by ansible.') }}"
 # Finds the names of the settings that turn on TLS, revocation or a required login.
 zk_agent_protections: >-
