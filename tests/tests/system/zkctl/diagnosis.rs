@@ -134,8 +134,11 @@ fn a_certificate_with_full_access_can_download_a_backup() {
 #[test]
 fn a_certificate_with_full_access_can_restore_a_backup() {
     let files = TestCredentials::new();
-    let (options, address) =
-        files.enable_tls(options(&["admin.forceHttps=true", "admin.needClientAuth=true"]));
+    let (options, address) = files.enable_tls(options(&[
+        &format!("admin.serverPort={}", free_address().port()),
+        "admin.forceHttps=true",
+        "admin.needClientAuth=true",
+    ]));
     let _server = TestServer::start(options);
     let succeed = |line: &str| {
         let mut command = command(&address.to_string(), &[]);
