@@ -107,20 +107,22 @@ play again site.yml || fail "it did not run again"
 unchanged again
 for n in 1 2 3; do started zk$n | cmp -s - "$work/before.$n" || fail "a run without a change has restarted zk$n"; done
 
+zk1_is_refused() { # zk1_is_refused REASON ARGUMENT..
+    ! play refused site.yml --limit zk1 "${@:2}" 2> /dev/null || fail "this was not refused: $*"
+    grep -q "$1" "$work/refused.log" || fail "$(tail -n 20 "$work/refused.log")"
+}
+
 # The role neither leaves the data behind nor opens the plaintext port of a TLS-only server, even if the file
 # is indented and has Windows line endings.
 host_exec zk1 sed -i.saved 's/.*/\t& \r/' /etc/zk-agent/zoo.cfg
 for change in zk_agent_data_dir=/srv/other '{"zk_agent_config": {"dataLogDir": "/srv/other"}}'; do
-    ! play moved site.yml --limit zk1 -e "$change" 2> /dev/null || fail "the role accepted $change"
-    grep -q 'would restart without its data' "$work/moved.log" || fail "$(tail -n 20 "$work/moved.log")"
+    zk1_is_refused 'would restart without its data' -e "$change"
 done
 host_exec zk1 sed -i -e '1s/.*/ secureClientPort = 2281/' -e 's/;.*//' /etc/zk-agent/zoo.cfg
-! play opened site.yml --limit zk1 2> /dev/null || fail "the role took over a TLS-only server"
-grep -q 'accepts only TLS' "$work/opened.log" || fail "$(tail -n 20 "$work/opened.log")"
+zk1_is_refused 'accepts only TLS'
 # A byte order mark does not hide a protection on the first line.
 host_exec zk1 sed -i '1s/.*/\xef\xbb\xbfsessionRequireClientSASLAuth=true/' /etc/zk-agent/zoo.cfg
-! play dropped site.yml --limit zk1 2> /dev/null || fail "the role dropped a required login"
-grep -q 'would turn off sessionRequire' "$work/dropped.log" || fail "$(tail -n 20 "$work/dropped.log")"
+zk1_is_refused 'would turn off sessionRequire'
 host_exec zk1 mv /etc/zk-agent/zoo.cfg{.saved,}
 
 raise "$agent"

@@ -140,21 +140,20 @@ fn a_certificate_with_full_access_can_restore_a_backup() {
         "admin.needClientAuth=true",
     ]));
     let _server = TestServer::start(options);
-    let succeed = |line: &str| {
-        let mut command = command(&address.to_string(), &[]);
-        command.arg("--ca").arg(&files.ca).arg("--cert").arg(&files.client);
-        command.args(line.split(' ')).current_dir(files.home());
-        let ran = finish(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
-        assert_eq!(ran.exit, 0, "{line}: {ran:?}");
+    let backup = files.home().join("saved");
+    let [ca, cert, backup] = [&files.ca, &files.client, &backup].map(|path| path.to_str().unwrap());
+    let succeed = |words: &[&str]| {
+        let ran = zkctl(address, &[&["--ca", ca, "--cert", cert], words].concat());
+        assert_eq!(ran.exit, 0, "{words:?}: {ran:?}");
         ran.out
     };
-    succeed("acl set / auth::cdrwa");
-    succeed("create /value old");
-    succeed("backup saved");
-    succeed("set /value new");
+    succeed(&["acl", "set", "/", "auth::cdrwa"]);
+    succeed(&["create", "/value", "old"]);
+    succeed(&["backup", backup]);
+    succeed(&["set", "/value", "new"]);
 
-    succeed("restore -y saved");
-    assert_eq!(succeed("get /value").trim_end(), "old");
+    succeed(&["restore", "-y", backup]);
+    assert_eq!(succeed(&["get", "/value"]).trim_end(), "old");
 }
 
 #[test]
