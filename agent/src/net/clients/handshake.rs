@@ -251,7 +251,7 @@ impl ClientTable {
         conn.stage = HandshakeStage::Handshaking;
         let Some(stream) = conn.owner.stream() else { return };
         if stream.tls().is_none() {
-            stream.set_tls(Box::new(tls.tls.open_with_deferred_outcome()));
+            stream.set_tls(Box::new(tls.tls.open_for_handover()));
         }
 
         let (socket, Some(tls_stream)) = stream.parts() else { return };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::{self, Ticketer, kx_group};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
@@ -16,13 +16,14 @@ use sha2::{Digest, Sha256};
 
 use crate::certificate;
 use crate::crypto::{P521Group, signature_algorithms, signing_key};
-use crate::trust::{RevocationList, TrustStore};
+use crate::trust::{RevocationList, TlsPeerRole, TrustStore};
 
-use super::engine::TlsRecordEngine;
-use super::error::quoted;
+use super::engine::{CertificateChain, TlsRecordEngine};
+use super::error::{Error, quoted, seconds};
+use super::record_layer::RecordLayer;
 use super::settings::{ClientCertificatePolicy, HostnameVerification, TlsConfig};
 use super::stats::{HandshakeTracker, TlsStats};
-use super::stream::TlsStream;
+use super::stream::{SavedTlsStream, TlsStream};
 use super::verify::PeerVerifier;
 
 /// The capacity of a client's session resumption cache.
@@ -95,9 +96,14 @@ impl std::error::Error for TlsConfigError {}
 #[derive(Clone, Debug)]
 pub struct TlsServer {
     config: Arc<ServerConfig>,
+    versions: Vec<&'static SupportedProtocolVersion>,
     verifier: Option<Arc<PeerVerifier>>,
     stats: Arc<TlsStats>,
 }
+
+/// A client's certificate chain that [`TlsServer::admit`] has accepted.
+#[derive(Clone, Debug)]
+pub struct AdmittedClient(CertificateChain);
 
 impl TlsServer {
     /// Validates the settings and builds a server endpoint from them.
@@ -108,8 +114,9 @@ impl TlsServer {
         };
 
         let provider = provider(settings, false);
+        let versions = versions(settings)?;
         let builder = ServerConfig::builder_with_provider(provider.clone())
-            .with_protocol_versions(&versions(settings)?)
+            .with_protocol_versions(&versions)
             .map_err(setup_failure)?;
         let verifier = if settings.client_certificates == ClientCertificatePolicy::None {
             None
@@ -135,7 +142,7 @@ impl TlsServer {
             earliest_expiry_s(&settings.chain[1..]),
             earliest_expiry_s(&settings.trusted),
         ]);
-        Ok(TlsServer { config: Arc::new(config), verifier, stats: Arc::new(stats) })
+        Ok(TlsServer { config: Arc::new(config), versions, verifier, stats: Arc::new(stats) })
     }
 
     /// Creates the stream for an accepted connection.
@@ -147,16 +154,63 @@ impl TlsServer {
         )
     }
 
-    /// Creates a stream like [`Self::open`], for callers that run further checks on the client. A
-    /// completed handshake is not counted until they call [`TlsStream::count_as`].
-    pub fn open_with_deferred_outcome(&self) -> TlsStream {
+    /// Creates a stream like [`Self::open`] that can be saved for another process.
+    ///
+    /// The caller may run further checks on the client, so a completed handshake is not counted
+    /// until it calls [`TlsStream::count_as`].
+    pub fn open_for_handover(&self) -> TlsStream {
+        let engine = TlsRecordEngine::savable_server(&self.config);
         let mut handshake = HandshakeTracker::new(&self.stats, false);
         handshake.is_outcome_deferred = true;
-        TlsStream::new(
-            TlsRecordEngine::server(self.config.clone()),
-            self.verifier.clone(),
-            handshake,
-        )
+        TlsStream::new(engine, self.verifier.clone(), handshake)
+    }
+
+    /// Checks that a handshake with this chain would succeed now, and would identify the client by
+    /// that chain.
+    pub fn admit(&self, chain: CertificateChain) -> Result<AdmittedClient, Error> {
+        match (&self.verifier, chain.split_first()) {
+            (Some(verifier), Some((leaf, issuers))) => {
+                let now_s = seconds(UnixTime::now());
+                verifier.trust.check(leaf, issuers, TlsPeerRole::Client, now_s)?;
+            }
+            (Some(verifier), None) if verifier.clients == ClientCertificatePolicy::Need => {
+                return Err(Error::new("the server now requires a client certificate"));
+            }
+            (None, Some(_)) => {
+                return Err(Error::new("the server no longer asks for client certificates"));
+            }
+            (_, None) => {}
+        }
+        Ok(AdmittedClient(chain))
+    }
+
+    /// Continues a connection that another process has saved.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the connection's TLS version or cipher suite is no longer enabled, or if the saved
+    /// keys are malformed.
+    pub fn adopt(
+        &self,
+        saved: SavedTlsStream,
+        client: &AdmittedClient,
+    ) -> Result<TlsStream, Error> {
+        let suites = self.config.crypto_provider().cipher_suites.iter();
+        let suite = suites
+            .filter(|suite| self.versions.contains(&suite.version()))
+            .find(|suite| u16::from(suite.suite()) == saved.records.suite)
+            .ok_or_else(|| Error::new("the TLS version or cipher suite is no longer enabled"))?;
+        let records = RecordLayer::new(*suite, saved.records)
+            .ok_or_else(|| Error::new("the saved TLS keys are malformed"))?;
+        let engine = TlsRecordEngine::Adopted(Box::new(records), client.0.clone());
+        Ok(TlsStream::adopted(engine, &saved.buffers))
+    }
+
+    /// Checks a connected client's chain against the revocation lists, and against nothing else.
+    pub fn check_revocation(&self, chain: &[CertificateDer<'_>]) -> Result<(), Error> {
+        let Some(verifier) = &self.verifier else { return Ok(()) };
+        let now_s = seconds(UnixTime::now());
+        Ok(verifier.trust.check_revocation(chain, TlsPeerRole::Client, now_s)?)
     }
 
     /// Returns the statistics in which this endpoint counts its handshakes.

@@ -1,22 +1,37 @@
-//! Drives rustls's unbuffered API to decrypt and encrypt records. This module performs no I/O.
+//! Decrypts and encrypts records with rustls's unbuffered API, or with our own record layer if the
+//! connection was adopted. This module performs no I/O.
 
 use std::sync::Arc;
 
 use rustls::client::{ClientConnectionData, UnbufferedClientConnection};
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::{ServerConnectionData, UnbufferedServerConnection};
 use rustls::unbuffered::{
     ConnectionState, EncodeError, EncodeTlsData, EncryptError, UnbufferedConnectionCommon,
     UnbufferedStatus, WriteTraffic,
 };
-use rustls::{ClientConfig, CommonState, Error as RustlsError, ServerConfig};
+use rustls::{
+    ClientConfig, CommonState, Error as RustlsError, HandshakeKind, ProtocolVersion, ServerConfig,
+    SupportedCipherSuite,
+};
 
 use super::queue::ByteQueue;
+use super::record_layer::{RecordContent, RecordLayer, SavedRecordLayer};
+use super::traffic_keys::{FirstSecrets, RecordCipher};
+use crate::trust::TlsPeerRole;
 
-/// A rustls connection, which has different types for servers and clients.
+const NOT_EXPORTABLE: &str = "the TLS keys cannot be exported";
+
+/// A peer's certificates, leaf first. The chain is empty if the peer presented no certificate.
+pub type CertificateChain = Arc<[CertificateDer<'static>]>;
+
+/// The cryptographic state of a connection.
 pub(super) enum TlsRecordEngine {
-    Server(Box<UnbufferedServerConnection>),
+    /// A server's connection in rustls. It has its secrets only if it can be saved.
+    Server(Box<UnbufferedServerConnection>, Option<Arc<FirstSecrets>>),
     Client(Box<UnbufferedClientConnection>),
+    /// A server's connection that another process has saved.
+    Adopted(Box<RecordLayer>, CertificateChain),
 }
 
 /// The destination for decrypted data. Whatever does not fit in the caller's buffer goes into the
@@ -71,11 +86,17 @@ pub(super) fn frame_bytes(bytes: &[u8]) -> usize {
 
 impl TlsRecordEngine {
     pub fn server(config: Arc<ServerConfig>) -> TlsRecordEngine {
-        let connection = UnbufferedServerConnection::new(config);
-        // This fails only for an invalid maximum record size, and we never set one.
-        TlsRecordEngine::Server(Box::new(
-            connection.expect("the server configuration sets no record size limit"),
-        ))
+        TlsRecordEngine::Server(server_connection(config), None)
+    }
+
+    /// Creates a server's engine that supports [`Self::save`].
+    pub fn savable_server(config: &ServerConfig) -> TlsRecordEngine {
+        let secrets = Arc::new(FirstSecrets::default());
+        // rustls drops this copy of the configuration when the handshake ends.
+        let mut config = config.clone();
+        config.enable_secret_extraction = true;
+        config.key_log = secrets.clone();
+        TlsRecordEngine::Server(server_connection(Arc::new(config)), Some(secrets))
     }
 
     pub fn client(
@@ -85,10 +106,57 @@ impl TlsRecordEngine {
         Ok(TlsRecordEngine::Client(Box::new(UnbufferedClientConnection::new(config, server)?)))
     }
 
-    pub fn state(&self) -> &CommonState {
+    /// Returns the state of the connection in rustls, or `None` if it was adopted.
+    fn state(&self) -> Option<&CommonState> {
         match self {
-            TlsRecordEngine::Server(connection) => connection,
-            TlsRecordEngine::Client(connection) => connection,
+            TlsRecordEngine::Server(connection, _) => Some(connection),
+            TlsRecordEngine::Client(connection) => Some(connection),
+            TlsRecordEngine::Adopted(..) => None,
+        }
+    }
+
+    pub fn peer_role(&self) -> TlsPeerRole {
+        match self {
+            TlsRecordEngine::Client(_) => TlsPeerRole::Server,
+            _ => TlsPeerRole::Client,
+        }
+    }
+
+    pub fn is_handshaking(&self) -> bool {
+        self.state().is_some_and(CommonState::is_handshaking)
+    }
+
+    pub fn was_resumed(&self) -> bool {
+        self.state().and_then(CommonState::handshake_kind) == Some(HandshakeKind::Resumed)
+    }
+
+    pub fn version(&self) -> Option<ProtocolVersion> {
+        match self {
+            TlsRecordEngine::Adopted(records, _) => Some(records.suite().version().version),
+            _ => self.state()?.protocol_version(),
+        }
+    }
+
+    pub fn suite(&self) -> Option<SupportedCipherSuite> {
+        match self {
+            TlsRecordEngine::Adopted(records, _) => Some(records.suite()),
+            _ => self.state()?.negotiated_cipher_suite(),
+        }
+    }
+
+    pub fn peer_certificates(&self) -> Option<&[CertificateDer<'static>]> {
+        match self {
+            TlsRecordEngine::Adopted(_, chain) => (!chain.is_empty()).then_some(chain),
+            _ => self.state()?.peer_certificates(),
+        }
+    }
+
+    /// Consumes the engine and returns its keys, or the reason why they cannot be exported.
+    pub fn save(self) -> Result<SavedRecordLayer, &'static str> {
+        match self {
+            TlsRecordEngine::Server(connection, Some(secrets)) => export(*connection, &secrets),
+            TlsRecordEngine::Adopted(records, _) => Ok(records.save()),
+            _ => Err(NOT_EXPORTABLE),
         }
     }
 
@@ -101,8 +169,11 @@ impl TlsRecordEngine {
         out: &mut ByteQueue,
     ) -> (usize, TlsEngineStopReason) {
         match self {
-            TlsRecordEngine::Server(connection) => run(&mut ***connection, records, plaintext, out),
+            TlsRecordEngine::Server(connection, _) => {
+                run(&mut ***connection, records, plaintext, out)
+            }
             TlsRecordEngine::Client(connection) => run(&mut ***connection, records, plaintext, out),
+            TlsRecordEngine::Adopted(layer, _) => run_adopted(layer, records, plaintext),
         }
     }
 
@@ -119,13 +190,80 @@ impl TlsRecordEngine {
         out: &mut ByteQueue,
     ) -> Result<usize, RustlsError> {
         match self {
-            TlsRecordEngine::Server(connection) => {
+            TlsRecordEngine::Server(connection, _) => {
                 seal(&mut ***connection, outgoing, leftover, ciphertext, out)
             }
             TlsRecordEngine::Client(connection) => {
                 seal(&mut ***connection, outgoing, leftover, ciphertext, out)
             }
+            TlsRecordEngine::Adopted(layer, _) => seal_adopted(layer, outgoing, ciphertext),
         }
+    }
+}
+
+fn server_connection(config: Arc<ServerConfig>) -> Box<UnbufferedServerConnection> {
+    let connection = UnbufferedServerConnection::new(config);
+    // This fails only for an invalid maximum record size, and we never set one.
+    Box::new(connection.expect("the server configuration sets no record size limit"))
+}
+
+fn export(
+    connection: UnbufferedServerConnection,
+    secrets: &FirstSecrets,
+) -> Result<SavedRecordLayer, &'static str> {
+    let cipher = connection.negotiated_cipher_suite().and_then(RecordCipher::of);
+    let cipher = cipher.ok_or(NOT_EXPORTABLE)?;
+    let (keys, _) = connection.dangerous_into_kernel_connection().map_err(|_| NOT_EXPORTABLE)?;
+    let sending = cipher.save_exported(keys.tx, secrets.server.get()).ok_or(NOT_EXPORTABLE)?;
+    let receiving = cipher.save_exported(keys.rx, secrets.client.get()).ok_or(NOT_EXPORTABLE)?;
+    // When the peer asks for a key update, rustls switches keys at once, but keeps its KeyUpdate
+    // message until the next write. The export would drop that message.
+    if cipher.is_tls13() && sending.sequence == 0 {
+        return Err("a TLS key update is in progress");
+    }
+    let suite = cipher.suite.suite().into();
+    Ok(SavedRecordLayer { suite, sending, receiving, owes_key_update: false })
+}
+
+fn run_adopted(
+    layer: &mut RecordLayer,
+    records: &mut [u8],
+    plaintext: &mut PlaintextSink<'_>,
+) -> (usize, TlsEngineStopReason) {
+    let mut consumed = 0;
+    while !plaintext.is_full() {
+        match layer.open(&mut records[consumed..]) {
+            Ok(Some((length, RecordContent::Data(data)))) => {
+                plaintext.put(data);
+                consumed += length;
+            }
+            Ok(Some((length, RecordContent::CloseNotify))) => {
+                return (consumed + length, TlsEngineStopReason::Ended);
+            }
+            Ok(None) => return (consumed, TlsEngineStopReason::NeedsInput),
+            Err(cause) => return (consumed, TlsEngineStopReason::Failed(cause)),
+        }
+    }
+    (consumed, TlsEngineStopReason::BufferFull)
+}
+
+fn seal_adopted(
+    layer: &mut RecordLayer,
+    outgoing: &OutgoingData<'_>,
+    ciphertext: &mut Vec<u8>,
+) -> Result<usize, RustlsError> {
+    match *outgoing {
+        OutgoingData::Data(data) => layer.seal_data(data, ciphertext, 0),
+        OutgoingData::Frames(mut frames) => {
+            let mut length = 0;
+            while !frames.is_empty() {
+                let (frame, rest) = frames.split_at(frame_bytes(frames));
+                length = layer.seal_data(frame, ciphertext, length)?;
+                frames = rest;
+            }
+            Ok(length)
+        }
+        OutgoingData::CloseNotify => layer.seal_close_notify(ciphertext),
     }
 }
 

@@ -15,17 +15,23 @@ mod stats;
 mod error;
 mod settings;
 mod verify;
+mod traffic_keys;
+mod record_layer;
 mod engine;
 mod stream;
 mod endpoint;
 mod trial_handshake;
 
-pub use endpoint::{TlsClient, TlsConfigError, TlsServer};
+pub use endpoint::{AdmittedClient, TlsClient, TlsConfigError, TlsServer};
+pub use engine::CertificateChain;
 pub use error::Error;
 pub use outcome::Outcome;
+pub use record_layer::SavedRecordLayer;
+pub use rustls::pki_types::CertificateDer;
 pub use settings::{
     CipherSuites, ClientCertificatePolicy, HostnameVerification, TlsConfig, TlsVersions,
 };
 pub use stats::TlsStats;
-pub use stream::TlsStream;
+pub use stream::{SavedTlsBuffers, SavedTlsStream, TlsStream};
+pub use traffic_keys::SavedKeys;
 pub use trial_handshake::trial;

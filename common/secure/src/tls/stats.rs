@@ -214,14 +214,22 @@ pub(super) struct HandshakeTracker {
 impl HandshakeTracker {
     /// Starts timing a handshake. `is_client` is true if this side initiates it.
     pub fn new(stats: &Arc<TlsStats>, is_client: bool) -> HandshakeTracker {
+        let mut tracker = HandshakeTracker::finished();
+        tracker.stats = Some(Arc::clone(stats));
+        tracker.is_client = is_client;
+        tracker
+    }
+
+    /// Returns a tracker that counts nothing, for a handshake that another process has counted.
+    pub fn finished() -> HandshakeTracker {
         HandshakeTracker {
-            stats: Some(Arc::clone(stats)),
+            stats: None,
             started: Instant::now(),
             bytes: 0,
             version: None,
             peer_closed: false,
             is_outcome_deferred: false,
-            is_client,
+            is_client: false,
         }
     }
 

@@ -4,13 +4,15 @@
 //! connection buffers only data that cannot be delivered yet: an incomplete record, plaintext that
 //! did not fit in the caller's buffer, and ciphertext that the socket did not accept.
 
+mod handover;
+
 use std::cell::Cell;
 use std::io::{self, ErrorKind, Read, Write};
 use std::sync::Arc;
 use std::{fmt, mem};
 
+use rustls::ProtocolVersion;
 use rustls::pki_types::CertificateDer;
-use rustls::{HandshakeKind, ProtocolVersion};
 
 use super::engine::{
     OutgoingData, PlaintextSink, TlsEngineStopReason, TlsRecordEngine, frame_bytes,
@@ -22,7 +24,8 @@ use super::queue::ByteQueue;
 use super::settings::suite_name;
 use super::stats::HandshakeTracker;
 use super::verify::PeerVerifier;
-use crate::trust::TlsPeerRole;
+
+pub use handover::{SavedTlsBuffers, SavedTlsStream};
 
 /// A record that contains alert 70 (`protocol_version`), for clients that use TLS 1.1 or older.
 /// rustls would send alert 40 because their ClientHello lacks a TLS 1.2 extension, and they would
@@ -320,7 +323,7 @@ impl TlsStream {
 
     /// Returns whether the handshake is complete, so that data can be sent and received.
     pub fn is_open(&self) -> bool {
-        !self.engine.state().is_handshaking()
+        !self.engine.is_handshaking()
     }
 
     /// Returns whether plaintext, a complete record or the end of the stream is waiting to be read.
@@ -364,12 +367,12 @@ impl TlsStream {
 
     /// Returns the peer's certificate chain, leaf first, or `None` if it presented no certificate.
     pub fn certificates(&self) -> Option<&[CertificateDer<'static>]> {
-        self.engine.state().peer_certificates()
+        self.engine.peer_certificates()
     }
 
     /// Returns the protocol version, such as `TLSv1.3`, or an empty string before it is negotiated.
     pub fn protocol(&self) -> &'static str {
-        match self.engine.state().protocol_version() {
+        match self.engine.version() {
             Some(ProtocolVersion::TLSv1_3) => "TLSv1.3",
             Some(ProtocolVersion::TLSv1_2) => "TLSv1.2",
             _ => "",
@@ -378,13 +381,13 @@ impl TlsStream {
 
     /// Returns the IANA name of the cipher suite, or an empty string before it is negotiated.
     pub fn cipher(&self) -> &'static str {
-        self.engine.state().negotiated_cipher_suite().map_or("", |suite| suite_name(suite.suite()))
+        self.engine.suite().map_or("", |suite| suite_name(suite.suite()))
     }
 
     /// Returns whether the handshake resumed an earlier session, which avoids most of the
     /// cryptography.
     pub fn was_resumed(&self) -> bool {
-        self.engine.state().handshake_kind() == Some(HandshakeKind::Resumed)
+        self.engine.was_resumed()
     }
 
     /// Records the handshake's outcome in the statistics, unless one has already been recorded.
@@ -471,7 +474,7 @@ impl TlsStream {
     fn process(&mut self, records: &mut [u8], buffer: &mut [u8]) -> (usize, usize) {
         // TLS records start with a type from 20 to 23. A first byte of 128 or more indicates an SSL
         // 2 hello, which is not plaintext either.
-        let is_first = self.engine.state().protocol_version().is_none();
+        let is_first = self.engine.version().is_none();
         if is_first && matches!(records.first(), Some(0..20 | 24..128)) {
             self.fail(Error::plain_text());
             return (records.len(), 0);
@@ -481,7 +484,7 @@ impl TlsStream {
         let mut plaintext = PlaintextSink { buffer, filled: 0, overflow: &mut self.plaintext };
         let (consumed, halt) = self.engine.run(records, &mut plaintext, &mut self.unsent);
         let filled = plaintext.filled;
-        self.handshake.version = self.engine.state().protocol_version();
+        self.handshake.version = self.engine.version();
         self.needs_input = matches!(halt, TlsEngineStopReason::NeedsInput);
 
         match halt {
@@ -523,12 +526,9 @@ impl TlsStream {
         }
         let Some(verifier) = &self.verifier else { return false };
         let Some(chain) = self.certificates() else { return false };
-        let role = if matches!(self.engine, TlsRecordEngine::Server(_)) {
-            TlsPeerRole::Client
-        } else {
-            TlsPeerRole::Server
+        let Err(error) = verifier.check_resumed(chain, self.engine.peer_role()) else {
+            return false;
         };
-        let Err(error) = verifier.check_resumed(chain, role) else { return false };
 
         let mut record = Vec::new();
         if let Ok(length) =

@@ -15,10 +15,11 @@ use std::collections::HashMap;
 
 use rustls::pki_types::CertificateDer;
 
-use crate::certificate::{CertificateInfo, MalformedField};
+use crate::certificate::{self, CertificateInfo, MalformedField};
 pub use error::{ChainError, ChainErrorKind};
 use parsed_certificate::ParsedCertificate;
 use path::CertificatePathSearch;
+use revocation::REVOKED;
 pub use revocation::RevocationList;
 pub use signature::{SignatureAlgorithms, SignedData, is_valid_signature};
 
@@ -88,6 +89,39 @@ impl TrustStore {
             intermediates.iter().map(|der| ParsedCertificate::read(der)).collect();
         CertificatePathSearch::new(self, &intermediates?, role, now_s).run(&leaf)?;
         Ok(leaf.info)
+    }
+
+    /// Checks that no revocation list rejects a chain that was valid earlier. The chain may since
+    /// have expired or lost its trust anchor.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the leaf is revoked, or if another certificate is revoked and the chain is not
+    /// valid without it.
+    pub fn check_revocation(
+        &self,
+        chain: &[CertificateDer<'_>],
+        role: TlsPeerRole,
+        now_s: i64,
+    ) -> Result<(), ChainError> {
+        // Comparing serial numbers first avoids parsing the certificates of thousands of clients.
+        let is_listed = |der: &&CertificateDer<'_>| {
+            let Ok(fields) = certificate::fields(der) else { return false };
+            self.crls.iter().any(|list| list.has_serial(fields.serial))
+        };
+        for der in chain.iter().filter(is_listed) {
+            let listed = ParsedCertificate::read(der)?;
+            if self.is_revoked(&listed) && self.check(&chain[0], &chain[1..], role, now_s).is_err()
+            {
+                return Err(ChainError::new(&listed.info, ChainErrorKind::Untrusted, REVOKED));
+            }
+        }
+        Ok(())
+    }
+
+    fn is_revoked(&self, certificate: &ParsedCertificate) -> bool {
+        let anchors = self.with_subject(&certificate.issuer);
+        self.crls.iter().any(|list| list.revokes(certificate, anchors))
     }
 
     fn with_subject(&self, subject: &names::NormalizedName) -> &[ParsedCertificate] {

@@ -7,6 +7,7 @@ use std::fmt::Display;
 use super::error::{ChainError, ChainErrorKind};
 use super::names::{DotlessCommonNamePolicy, GeneralName};
 use super::parsed_certificate::{ANY_POLICY, ParsedCertificate};
+use super::revocation::REVOKED;
 use super::{TlsPeerRole, TrustStore};
 use crate::certificate::{UnsupportedAlgorithm, format_date, printable};
 
@@ -300,14 +301,8 @@ impl<'a> CertificatePathSearch<'a> {
 
     /// Checks that the last certificate in `path` has not been revoked.
     fn check_revocation(&self, path: &[&ParsedCertificate]) -> PathCheckResult {
-        let top = last(path);
-        let anchors = self.trust.with_subject(&top.issuer);
-        if self.trust.crls.iter().any(|list| list.revokes(top, anchors)) {
-            return Err(fault(
-                path,
-                ChainErrorKind::Untrusted,
-                "was revoked by its issuer; replace it",
-            ));
+        if self.trust.is_revoked(last(path)) {
+            return Err(fault(path, ChainErrorKind::Untrusted, REVOKED));
         }
         Ok(())
     }

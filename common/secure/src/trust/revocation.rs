@@ -13,6 +13,9 @@ use super::signature::SignedData;
 use crate::certificate::der::{self, DerReader};
 use crate::certificate::{MalformedField, extensions, printable};
 
+/// The problem that an error reports for a revoked certificate.
+pub(super) const REVOKED: &str = "was revoked by its issuer; replace it";
+
 const FIELD: &str = "certificate revocation list";
 const ISSUING_DISTRIBUTION_POINT: &[u8] = &[85, 29, 28];
 /// Serial numbers up to this length may come from a counter, so two CAs can issue the same one.
@@ -92,6 +95,10 @@ impl RevocationList {
         ))
     }
 
+    pub(super) fn has_serial(&self, serial: &[u8]) -> bool {
+        self.serials.contains(serial)
+    }
+
     /// Returns whether this list revokes a certificate. `anchors` are the trusted certificates
     /// whose subject matches the certificate's issuer.
     pub(super) fn revokes(
@@ -99,7 +106,7 @@ impl RevocationList {
         certificate: &ParsedCertificate,
         anchors: &[ParsedCertificate],
     ) -> bool {
-        if !self.serials.contains(&certificate.serial) || self.issuer != certificate.issuer {
+        if !self.has_serial(&certificate.serial) || self.issuer != certificate.issuer {
             return false;
         }
 
