@@ -15,6 +15,7 @@ pub mod peer;
 pub mod disk;
 pub mod shell;
 pub mod secure;
+pub mod tls_records;
 pub mod handover;
 
 use crate::rng::Rng;
@@ -52,6 +53,7 @@ pub const TARGETS: &[FuzzTarget] = &[
     ("key_store", secure::key_store),
     ("certificate", secure::certificate),
     ("tls_stream", secure::tls_stream),
+    ("tls_records", tls_records::tls_records),
     ("sasl_digest", secure::sasl_digest),
     ("jaas", secure::jaas),
     ("kerberos_names", secure::kerberos_names),
@@ -104,6 +106,7 @@ pub fn corpus(target: &str) -> Vec<Vec<u8>> {
     match target {
         "peer_stream" => peer::corpus(),
         "handover_state" => handover::corpus(),
+        "tls_records" => tls_records::corpus(),
         "keeper_multi" | "keeper_request" => keeper::corpus(target),
         "txn" => self::core::txns(),
         "key_store" | "certificate" | "tls_stream" | "sasl_digest" | "jaas" | "kerberos_names" => {

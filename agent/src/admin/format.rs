@@ -119,8 +119,8 @@ fn connection(
         && !protocol.is_empty()
     {
         let _ = write!(out, " tls={protocol}");
-        if let Some(Ok(subject)) = conn.owner.certificate().map(certificate::subject) {
-            let _ = write!(out, " subject={}", certificate::printable(&subject));
+        if let Some(client) = &conn.certificate {
+            let _ = write!(out, " subject={}", certificate::printable(&client.subject));
         }
     }
     out.push('\n');

@@ -7,7 +7,11 @@
 //!
 //! This module never shuts a socket down. If anything fails, the connection's last descriptor is
 //! closed and the client reconnects.
+//!
+//! The sockets can be taken out of the pair only once, and only together with their own state. No
+//! two processes can therefore encrypt with the same TLS key and sequence number.
 
+mod tls_state;
 pub mod state;
 
 use std::fmt;
@@ -28,6 +32,8 @@ use state::{HandoverDecodeError, HandoverState, SavedConnection};
 
 /// The maximum size of the handover state. Connections that do not fit are closed.
 pub const STATE_BYTES_MAX: usize = 256 << 20;
+/// The reason for closing a connection whose hold has expired.
+pub const TOO_LATE: &str = "startup took longer than the time limit for holding connections";
 
 /// Stores the handover state and the client sockets with the service manager.
 ///
@@ -38,7 +44,8 @@ pub fn store(
     state: &HandoverState,
     sockets: &[OwnedFd],
 ) -> io::Result<()> {
-    let pair_ends = pass_fds::park(&Vec::from_iter(sockets.iter().map(AsRawFd::as_raw_fd)))?;
+    let sockets = Vec::from_iter(sockets.iter().map(AsRawFd::as_raw_fd));
+    let pair_ends = pass_fds::park(&sockets, state.socket_label())?;
     let file = pass_fds::sealed_file("zk-agent-state", &state.encode())?;
     systemd.store_fds(CONNECTION, &Vec::from_iter(pair_ends.iter().map(AsFd::as_fd)))?;
     systemd.store_fds(STATE, &[file.as_fd()])
@@ -53,8 +60,14 @@ pub struct InheritedConnections {
     count: usize,
 }
 
-/// The header of the core's state and the connections that the new server takes over.
-pub type AdoptedConnections = (Vec<u8>, Vec<(SavedConnection, OwnedFd)>);
+/// The connections that the new server may take over.
+pub struct AdoptedConnections {
+    /// The header of the core's state.
+    pub head: Vec<u8>,
+    /// The settings under which the TLS connections were admitted. They have not been checked yet.
+    pub tls_admission: AdmissionFingerprint,
+    pub conns: Vec<(SavedConnection, OwnedFd)>,
+}
 
 /// The reason why the inherited connections cannot be used.
 #[derive(Debug)]
@@ -71,6 +84,7 @@ enum HandoverAdoptError {
     SocketCountMismatch {
         expected: usize,
     },
+    ForeignSockets,
     SpawnThread(io::Error),
 }
 
@@ -92,6 +106,7 @@ impl fmt::Display for HandoverAdoptError {
                 "the handover file lists {expected} connections, but a different number of \
                  sockets arrived"
             ),
+            Self::ForeignSockets => f.write_str("the sockets were stored with another state file"),
             Self::SpawnThread(error) => {
                 write!(f, "cannot start a thread for the inherited connections: {error}")
             }
@@ -142,6 +157,10 @@ impl InheritedConnections {
                     expected: state.conns.len(),
                 });
             }
+            if sockets.iter().any(|(label, _)| *label != state.socket_label()) {
+                return Err(HandoverAdoptError::ForeignSockets);
+            }
+            let sockets = sockets.into_iter().map(|(_, socket)| socket).collect();
             InheritedConnections::start_expiry_thread(state, sockets)
                 .map_err(HandoverAdoptError::SpawnThread)
         });
@@ -195,12 +214,11 @@ impl InheritedConnections {
             return None;
         }
         if conns.len() < self.count {
-            log_not_adopted(
-                self.count - conns.len(),
-                "startup took longer than the time limit for holding connections",
-            );
+            log_not_adopted(self.count - conns.len(), TOO_LATE);
         }
-        if conns.is_empty() { None } else { Some((self.state.head, conns)) }
+        let tls_admission = self.state.tls.map(|tls| tls.admission).unwrap_or_default();
+        let adopted = AdoptedConnections { head: self.state.head, tls_admission, conns };
+        (!adopted.conns.is_empty()).then_some(adopted)
     }
 }
 

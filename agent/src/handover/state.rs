@@ -8,9 +8,13 @@
 //! 3. The header of the core's state.
 //! 4. The connections, each with the fields of [`SavedConnection`] in order.
 //!
-//! The state contains client data and password hashes, so it is never written to disk. Any change
-//! to the format, including the core's parts, requires a new format number. The next release must
-//! still be able to read the previous format.
+//! Format 2 starts with `zkag.ho2`, and continues with the fields of [`TlsHandover`] and the TLS
+//! state of each connection (see `tls_state`). It is used only if a connection uses TLS. Releases
+//! that know only format 1 reject it, and therefore never send plaintext on a TLS socket.
+//!
+//! The state contains client data, password hashes and session keys, so it is never written to
+//! disk. Any change to the format, including the core's parts, requires a new format number. The
+//! next release must still be able to read the previous formats.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -18,11 +22,14 @@ use std::net::SocketAddr;
 use zk_wire::Writer;
 use zk_wire::jute::{DecodeError, Reader};
 
+use super::tls_state::{self, invalid, read_bytes};
+use crate::net::clients::readmission::SavedClientTls;
 use crate::settings::admission::AdmissionFingerprint;
 
-const MAGIC: &[u8; 8] = b"zkag.ho1";
+pub const FORMAT_1: &[u8; 8] = b"zkag.ho1";
+pub const FORMAT_2: &[u8; 8] = b"zkag.ho2";
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct HandoverState {
     /// The ID of the data directory, which also determines the server ID.
     pub directory: u128,
@@ -31,9 +38,20 @@ pub struct HandoverState {
     pub head: Vec<u8>,
     /// The connections, in the same order as their sockets.
     pub conns: Vec<SavedConnection>,
+    /// This must be set if any connection uses TLS.
+    pub tls: Option<TlsHandover>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The part of the state that all TLS connections have in common.
+#[derive(Debug, PartialEq, Eq)]
+pub struct TlsHandover {
+    /// A random number with which the sockets are labeled too. Should the service manager ever keep
+    /// an old state, its sequence numbers cannot be used again on sockets that were stored later.
+    pub label: u64,
+    pub admission: AdmissionFingerprint,
+}
+
+#[derive(Debug, PartialEq, Eq)]
 pub struct SavedConnection {
     /// The monotonic time at which the hold expires and the connection must be closed.
     pub due_ms: i64,
@@ -46,6 +64,7 @@ pub struct SavedConnection {
     pub output: Vec<u8>,
     /// The core's state for this connection, as written by `Replica::hand_over_conn`.
     pub core: Vec<u8>,
+    pub tls: Option<SavedClientTls>,
 }
 
 /// An error from decoding the handover state.
@@ -74,25 +93,17 @@ impl fmt::Display for HandoverDecodeError {
 
 impl std::error::Error for HandoverDecodeError {}
 
-fn read_bytes(reader: &mut Reader<'_>, field: &'static str) -> Result<Vec<u8>, DecodeError> {
-    Ok(reader.buffer(field)?.unwrap_or_default().to_vec())
-}
-
 impl HandoverState {
+    /// Returns the label of the sockets that belong to this state.
+    pub fn socket_label(&self) -> u64 {
+        self.tls.as_ref().map_or(0, |tls| tls.label)
+    }
+
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         out.put_long((self.directory >> 64) as i64);
         out.put_long(self.directory as i64);
-
-        out.put_int(self.admission.settings.len() as i32);
-        for (name, hash) in &self.admission.settings {
-            out.put_string(name);
-            out.put_long(*hash as i64);
-        }
-        out.put_int(self.admission.users.len() as i32);
-        for hash in &self.admission.users {
-            out.put_long(*hash as i64);
-        }
+        encode_admission(&self.admission, &mut out);
 
         out.put_buffer(Some(&self.head));
         out.put_int(self.conns.len() as i32);
@@ -105,56 +116,101 @@ impl HandoverState {
             out.put_buffer(Some(&conn.output));
             out.put_buffer(Some(&conn.core));
         }
-        add_header(&out)
+
+        let tls_states = Vec::from_iter(self.conns.iter().map(|conn| conn.tls.as_ref()));
+        let Some(tls) = &self.tls else {
+            assert!(tls_states.iter().all(Option::is_none), "format 1 cannot describe TLS");
+            return add_header(FORMAT_1, &out);
+        };
+        out.put_long(tls.label as i64);
+        encode_admission(&tls.admission, &mut out);
+        tls_state::encode(&tls_states, &mut out);
+        add_header(FORMAT_2, &out)
     }
 
     /// Verifies the format and checksum, and decodes the state.
     pub fn decode(bytes: &[u8]) -> Result<HandoverState, HandoverDecodeError> {
-        let rest = bytes.strip_prefix(MAGIC).ok_or(HandoverDecodeError::UnknownFormat)?;
+        let Some((format @ (FORMAT_1 | FORMAT_2), rest)) = bytes.split_first_chunk() else {
+            return Err(HandoverDecodeError::UnknownFormat);
+        };
         let (crc, body) = rest.split_first_chunk().ok_or(HandoverDecodeError::Truncated)?;
         if u32::from_be_bytes(*crc) != crc32c::crc32c(body) {
             return Err(HandoverDecodeError::ChecksumMismatch);
         }
-        HandoverState::read(&mut Reader::new(body)).map_err(HandoverDecodeError::InvalidField)
+        HandoverState::read(&mut Reader::new(body), format == FORMAT_2)
+            .map_err(HandoverDecodeError::InvalidField)
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<HandoverState, DecodeError> {
+    fn read(reader: &mut Reader<'_>, has_tls: bool) -> Result<HandoverState, DecodeError> {
         let high = reader.long("State.directory")?;
         let low = reader.long("State.directory")?;
         let directory = u128::from(high as u64) << 64 | u128::from(low as u64);
-
-        let mut admission = AdmissionFingerprint::default();
-        for _ in 0..reader.count("State.settings")?.unwrap_or(0) {
-            let name = reader.string("Setting.name")?.into_owned();
-            admission.settings.insert(name, reader.long("Setting.hash")? as u64);
-        }
-        for _ in 0..reader.count("State.users")?.unwrap_or(0) {
-            admission.users.insert(reader.long("User.hash")? as u64);
-        }
+        let admission = read_admission(reader)?;
 
         let head = read_bytes(reader, "State.head")?;
         let count = reader.count("State.conns")?.unwrap_or(0);
         let conns = (0..count).map(|_| SavedConnection::read(reader)).collect::<Result<_, _>>()?;
-        Ok(HandoverState { directory, admission, head, conns })
+        let mut state = HandoverState { directory, admission, head, conns, tls: None };
+        if has_tls {
+            let label = reader.long("State.label")? as u64;
+            state.tls = Some(TlsHandover { label, admission: read_admission(reader)? });
+            for (conn, tls) in state.conns.iter_mut().zip(tls_state::decode(reader, count)?) {
+                conn.tls = tls;
+            }
+        }
+        Ok(state)
     }
+}
+
+fn encode_admission(admission: &AdmissionFingerprint, out: &mut Vec<u8>) {
+    out.put_int(admission.settings.len() as i32);
+    for (name, hash) in &admission.settings {
+        out.put_string(name);
+        out.put_long(*hash as i64);
+    }
+    out.put_int(admission.users.len() as i32);
+    for hash in &admission.users {
+        out.put_long(*hash as i64);
+    }
+}
+
+fn read_admission(reader: &mut Reader<'_>) -> Result<AdmissionFingerprint, DecodeError> {
+    let mut admission = AdmissionFingerprint::default();
+    for _ in 0..reader.count("State.settings")?.unwrap_or(0) {
+        let name = reader.string("Setting.name")?.into_owned();
+        admission.settings.insert(name, reader.long("Setting.hash")? as u64);
+    }
+    for _ in 0..reader.count("State.users")?.unwrap_or(0) {
+        admission.users.insert(reader.long("User.hash")? as u64);
+    }
+    Ok(admission)
 }
 
 impl SavedConnection {
     fn read(reader: &mut Reader<'_>) -> Result<SavedConnection, DecodeError> {
-        let invalid_address = DecodeError::Value { field: "Conn.address", value: 0 };
         Ok(SavedConnection {
             due_ms: reader.long("Conn.due")?,
-            peer: reader.string("Conn.address")?.parse().map_err(|_| invalid_address)?,
+            peer: reader.string("Conn.address")?.parse().map_err(|_| invalid("Conn.address"))?,
             accepted_wall_ms: reader.long("Conn.accepted")?,
             received: reader.long("Conn.received")?.max(0) as u64,
             input: read_bytes(reader, "Conn.input")?,
             output: read_bytes(reader, "Conn.output")?,
             core: read_bytes(reader, "Conn.core")?,
+            tls: None,
         })
+    }
+
+    /// Returns the approximate size of the encoded connection, without its shared certificate.
+    pub fn size(&self) -> usize {
+        let tls_bytes = self.tls.as_ref().map_or(0, |tls| {
+            let buffers = &tls.stream.buffers;
+            buffers.received.len() + buffers.plaintext.len() + buffers.unsent.len()
+        });
+        self.input.len() + self.output.len() + self.core.len() + tls_bytes
     }
 }
 
 /// Prepends the format marker and the checksum to the encoded fields.
-pub fn add_header(body: &[u8]) -> Vec<u8> {
-    [MAGIC, &crc32c::crc32c(body).to_be_bytes()[..], body].concat()
+pub fn add_header(format: &[u8; 8], body: &[u8]) -> Vec<u8> {
+    [format, &crc32c::crc32c(body).to_be_bytes()[..], body].concat()
 }

@@ -33,6 +33,12 @@ impl ClientListeners {
         }
     }
 
+    /// Returns the addresses of all ports that accept TLS.
+    pub fn tls_addresses(&self) -> Vec<SocketAddr> {
+        let main = (self.kind != PortTlsMode::Plain).then_some(&self.main);
+        main.into_iter().chain(&self.secure).map(PortListener::address).collect()
+    }
+
     /// Registers the listeners with a poll, using the given tokens.
     pub fn register(&mut self, registry: &Registry, main: Token, secure: Token) -> io::Result<()> {
         registry.register(self.main.source(), main, Interest::READABLE)?;

@@ -8,7 +8,7 @@ use std::os::fd::AsFd;
 use mio::event::Event;
 use mio::net::TcpStream;
 use nix::sys::socket::{setsockopt, sockopt};
-use zk_secure::tls::{Error, TlsStream};
+use zk_secure::tls::{CertificateDer, Error, TlsStream};
 
 /// The first byte of a TLS connection. Without TLS, a client starts with a byte from 0 to 3 or a
 /// letter. A server starts with 0 (quorum packets and legacy votes), 0xff (votes) or 0x5f (SASL).
@@ -100,9 +100,9 @@ impl SocketStream {
         &mut self.socket
     }
 
-    /// Returns the underlying socket and discards the TLS state.
-    pub fn into_socket(self) -> TcpStream {
-        self.socket
+    /// Returns the underlying socket and the TLS state.
+    pub fn into_parts(self) -> (TcpStream, Option<Box<TlsStream>>) {
+        (self.socket, self.tls)
     }
 
     /// Attaches a TLS layer to the connection.
@@ -121,7 +121,12 @@ impl SocketStream {
 
     /// Returns the remote end's leaf certificate, if it presented one.
     pub fn certificate(&self) -> Option<&[u8]> {
-        Some(self.tls()?.certificates()?.first()?)
+        Some(self.chain().first()?)
+    }
+
+    /// Returns the remote end's certificates, leaf first. The chain is empty if it presented none.
+    pub fn chain(&self) -> &[CertificateDer<'static>] {
+        self.tls().and_then(TlsStream::certificates).unwrap_or_default()
     }
 
     /// Borrows the socket and the TLS state at the same time.

@@ -14,6 +14,7 @@ use crate::net::clients::throttle::ConnectionThrottle;
 use crate::net::ports::AcceptedClient;
 use crate::net::{ClientListeners, ClientTable};
 use crate::settings::ServerSettings;
+use crate::settings::admission::AdmissionFingerprint;
 use crate::sys::clock;
 use crate::worker::WakeFn;
 
@@ -32,6 +33,8 @@ pub struct ClientFrontend {
     pub(super) sasl: SaslAuthenticator,
     /// The certificate watcher, or `None` if no client port accepts TLS.
     certificates: Option<CertificateWatcher>,
+    /// The settings under which this process admits TLS connections.
+    pub(super) tls_admission: AdmissionFingerprint,
     throttle: ConnectionThrottle,
     /// The state of the random number generator that chooses which handshakes the throttle drops.
     rng_state: u64,
@@ -50,6 +53,7 @@ impl ClientFrontend {
     ) -> ClientFrontend {
         let now = clock::now();
         ClientFrontend {
+            tls_admission: AdmissionFingerprint::of_tls(settings, &ports.tls_addresses()),
             ports,
             table,
             sasl: SaslAuthenticator::new(settings.sasl.clone(), wake),

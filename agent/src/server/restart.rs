@@ -1,22 +1,26 @@
 //! Hands client connections to the next process at shutdown, and adopts them at startup.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
 use std::os::fd::OwnedFd;
 
 use zk_core::{ConnId, Event};
 
 use super::RunningServer;
-use crate::handover::state::{HandoverState, SavedConnection};
-use crate::handover::{self, AdoptedConnections, STATE_BYTES_MAX};
+use crate::handover::state::{HandoverState, SavedConnection, TlsHandover};
+use crate::handover::{self, AdoptedConnections, STATE_BYTES_MAX, TOO_LATE};
 use crate::log_events::{HANDED_OVER, NOT_HANDED_OVER, SNAPSHOT_BEFORE_STOP};
+use crate::net::clients::DetachedClient;
+use crate::net::clients::readmission::TlsReadmission;
 use crate::settings::PortTlsMode;
+use crate::sys::clock;
 
 impl RunningServer {
     /// Returns whether stopping now would hand any connections over to the service manager.
     pub(super) fn can_hand_over(&self) -> bool {
         self.lifecycle.systemd.can_store_fds()
             && self.core.replica.can_hand_over(self.now)
-            && self.clients.table.has_plain_clients()
+            && self.clients.table.has_external_clients()
     }
 
     /// Speeds up the next startup by preloading the data files and, if the log is long, taking a
@@ -45,7 +49,7 @@ impl RunningServer {
 
         let mut conns = Vec::new();
         let mut sockets = Vec::new();
-        let mut bytes = 0;
+        let mut bytes = self.clients.table.certificates.bytes();
         let mut closed: BTreeMap<&str, usize> = BTreeMap::new();
         for slot in slots {
             let taken = match &head {
@@ -55,7 +59,7 @@ impl RunningServer {
             };
             match taken {
                 Ok((conn, socket)) => {
-                    bytes += conn.input.len() + conn.output.len() + conn.core.len();
+                    bytes += conn.size();
                     conns.push(conn);
                     sockets.push(socket);
                 }
@@ -72,7 +76,11 @@ impl RunningServer {
             let mut admission = self.reloader.admission().clone();
             admission.users.extend(self.clients.sasl.loaded_user_hashes());
             let directory = self.disk.dir().identity().directory_id;
-            let state = HandoverState { directory, admission, head, conns };
+            let tls = conns.iter().any(|conn| conn.tls.is_some()).then(|| TlsHandover {
+                label: RandomState::new().hash_one(stopped_ms).max(1),
+                admission: self.clients.tls_admission.clone(),
+            });
+            let state = HandoverState { directory, admission, head, conns, tls };
             if let Err(error) = handover::store(&self.lifecycle.systemd, &state, &sockets) {
                 let count = sockets.len();
                 let reason = error.to_string();
@@ -98,39 +106,64 @@ impl RunningServer {
         let peer = conn.peer;
         let accepted_wall_ms = conn.accepted_wall_ms;
         let received = conn.frames_received;
-        let (socket, input, output) =
-            table.take_for_handover(slot).expect("the connection was checked for obstacles above");
-        Ok((
-            SavedConnection { due_ms, peer, accepted_wall_ms, received, input, output, core },
-            socket,
-        ))
+        let DetachedClient { socket, input, output, tls } = table.take_for_handover(slot)?;
+        let saved =
+            SavedConnection { due_ms, peer, accepted_wall_ms, received, input, output, core, tls };
+        Ok((saved, socket))
     }
 
-    /// Adopts the previous process's connections, subject to the usual connection limits. Call this
-    /// before the first turn.
-    pub fn adopt(&mut self, (head, kept): AdoptedConnections) {
-        let count = kept.len();
+    /// Adopts the previous process's connections, subject to the usual connection limits. A TLS
+    /// connection is adopted only if it would be admitted now. Call this before the first turn.
+    pub fn adopt(&mut self, inherited: AdoptedConnections) {
+        let mut readmission = match inherited.tls_admission.check(&self.clients.tls_admission) {
+            Ok(()) => self.clients.table.tls_readmission().ok_or("TLS is turned off".to_owned()),
+            Err(change) => Err(change.to_string()),
+        };
+
         let mut states = Vec::new();
-        for (conn, socket) in kept {
-            let SavedConnection { peer, accepted_wall_ms, received, input, output, core, .. } =
-                conn;
-            let accepted = (mio::net::TcpStream::from_std(socket.into()), peer, PortTlsMode::Plain);
-            if let Some(slot) = self.clients.admit(accepted, self.poll.registry(), self.now) {
-                self.clients.table.restore_connection(
-                    slot,
-                    input,
-                    &output,
-                    (accepted_wall_ms, received),
-                );
-                states.push((ConnId(slot), core));
+        let mut closed: BTreeMap<String, usize> = BTreeMap::new();
+        for (conn, socket) in inherited.conns {
+            match self.adopt_client(conn, socket, &mut readmission) {
+                Ok(state) => states.push(state),
+                Err(reason) => *closed.entry(reason).or_default() += 1,
             }
         }
-        if states.len() < count {
-            handover::log_not_adopted(count - states.len(), "a connection limit was reached");
+        for (reason, count) in closed {
+            handover::log_not_adopted(count, &reason);
         }
 
+        if states.is_empty() {
+            return;
+        }
+
+        // Verifying thousands of certificates takes long enough to matter for the holds.
+        self.now = clock::now();
         let conns: Vec<_> = states.iter().map(|(conn, core)| (*conn, &core[..])).collect();
-        self.step(Event::ConnectionsAdopted { head: &head, conns: &conns });
+        self.step(Event::ConnectionsAdopted { head: &inherited.head, conns: &conns });
+    }
+
+    /// Adds one connection to the table, and returns its ID and the core's state for it.
+    fn adopt_client(
+        &mut self,
+        conn: SavedConnection,
+        socket: OwnedFd,
+        readmission: &mut Result<TlsReadmission, String>,
+    ) -> Result<(ConnId, Vec<u8>), String> {
+        let tls = match (conn.tls, readmission) {
+            (None, _) => None,
+            (Some(_), Err(reason)) => return Err(reason.clone()),
+            (Some(_), _) if conn.due_ms <= clock::now().mono_ms => return Err(TOO_LATE.to_owned()),
+            (Some(tls), Ok(readmission)) => Some(readmission.readmit(tls, conn.peer.ip())?),
+        };
+
+        // The connection needs no handshake, whichever port it came from.
+        let socket = mio::net::TcpStream::from_std(socket.into());
+        let accepted = (socket, conn.peer, PortTlsMode::Plain);
+        let slot = self.clients.admit(accepted, self.poll.registry(), self.now);
+        let slot = slot.ok_or("a connection limit was reached")?;
+        let counts = (conn.accepted_wall_ms, conn.received);
+        self.clients.table.restore_connection(slot, conn.input, &conn.output, tls, counts);
+        Ok((ConnId(slot), conn.core))
     }
 }
 

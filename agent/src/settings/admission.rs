@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::SocketAddr;
 
 use zk_core::hash::hash;
 
@@ -52,6 +53,10 @@ fn affects_admission(key: &SettingKey) -> bool {
     applies_to_clients && key.binds_connections
 }
 
+fn affects_tls_admission(key: &SettingKey) -> bool {
+    key.component == ServerComponent::ClientTls && key.binds_connections
+}
+
 /// Returns a hash of the name and password of each SASL user.
 pub fn user_hashes(sasl: Option<&SaslSettings>) -> Vec<u64> {
     let Some(SaslVerifier::DigestMd5(users)) = sasl.map(|sasl| &sasl.verifier) else {
@@ -77,6 +82,17 @@ impl AdmissionFingerprint {
             settings: hashes,
             users: user_hashes(settings.sasl.as_ref()).into_iter().collect(),
         }
+    }
+
+    /// Returns the fingerprint of the settings on which only TLS connections depend. `ports` are
+    /// the addresses that accept TLS. No reload changes any of these settings.
+    ///
+    /// The stores and their options are left out, because each connection is verified against them.
+    pub fn of_tls(settings: &ServerSettings, ports: &[SocketAddr]) -> AdmissionFingerprint {
+        let mut hashes: BTreeMap<_, _> = settings.effective.hashes(affects_tls_admission).collect();
+        let ports = Vec::from_iter(ports.iter().map(ToString::to_string)).join(" ");
+        hashes.insert("the TLS client port".to_owned(), hash(0, ports.as_bytes()));
+        AdmissionFingerprint { settings: hashes, users: BTreeSet::new() }
     }
 
     fn differing<'a>(

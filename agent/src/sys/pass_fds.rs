@@ -19,19 +19,21 @@ const PER_PAIR_MAX: usize = 50_000;
 /// Sends copies of the descriptors into socket pairs, and returns both ends of each pair. The
 /// copies stay open until they are received or the receiving end is fully closed.
 ///
+/// `label` identifies this set of descriptors. Earlier releases ignore it.
+///
 /// Closing the sending end would make the receiving end hang up, and systemd before version 246
 /// discards a stored descriptor that hangs up.
 ///
 /// # Errors
 /// Fails if a socket pair cannot be created or a message cannot be sent.
-pub fn park(fds: &[RawFd]) -> io::Result<Vec<OwnedFd>> {
+pub fn park(fds: &[RawFd], label: u64) -> io::Result<Vec<OwnedFd>> {
     let mut ends = Vec::new();
     let mut first_index = 0u32;
     for pair_fds in fds.chunks(PER_PAIR_MAX) {
         let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
         let (sender, receiver) = socketpair(AddressFamily::Unix, SockType::SeqPacket, None, flags)?;
         for message in pair_fds.chunks(PER_MESSAGE_MAX) {
-            let header = first_index.to_be_bytes();
+            let header = [&first_index.to_be_bytes()[..], &label.to_be_bytes()].concat();
             let rights = [ControlMessage::ScmRights(message)];
             let bytes = [IoSlice::new(&header)];
             sendmsg::<()>(sender.as_raw_fd(), &bytes, &rights, MsgFlags::empty(), None)?;
@@ -43,32 +45,36 @@ pub fn park(fds: &[RawFd]) -> io::Result<Vec<OwnedFd>> {
 }
 
 /// Retrieves the descriptors stored by [`park`] in their original order. `ends` may be in any
-/// order.
+/// order. Each descriptor comes with its label, which is 0 if an earlier release stored it.
 ///
 /// # Errors
 /// Fails if a message cannot be received or there is a gap in the sequence.
-pub fn unpark(ends: &[OwnedFd]) -> io::Result<Vec<OwnedFd>> {
+pub fn unpark(ends: &[OwnedFd]) -> io::Result<Vec<(u64, OwnedFd)>> {
     let mut messages = Vec::new();
     for end in ends {
         fcntl(end, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
         loop {
-            let mut header = [0; 4];
+            let mut header = [0; 12];
             match receive(end, &mut header) {
                 Ok((0, _)) => break,
-                Ok((_, fds)) => messages.push((u32::from_be_bytes(header) as usize, fds)),
+                Ok((_, fds)) => {
+                    let [a, b, c, d, label @ ..] = header;
+                    let first_index = u32::from_be_bytes([a, b, c, d]) as usize;
+                    messages.push((first_index, u64::from_be_bytes(label), fds));
+                }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) => return Err(error),
             }
         }
     }
 
-    messages.sort_by_key(|(first_index, _)| *first_index);
+    messages.sort_by_key(|(first_index, ..)| *first_index);
     let mut received = Vec::new();
-    for (first_index, fds) in messages {
+    for (first_index, label, fds) in messages {
         if first_index != received.len() {
             return Err(io::Error::other(format!("descriptor {} is missing", received.len())));
         }
-        received.extend(fds);
+        received.extend(fds.into_iter().map(|fd| (label, fd)));
     }
     Ok(received)
 }
@@ -118,14 +124,15 @@ mod tests {
         let null = File::open("/dev/null").unwrap();
         let mut fds = vec![null.as_raw_fd(); PER_MESSAGE_MAX + 2];
         fds[PER_MESSAGE_MAX] = ours.as_raw_fd();
-        let ends = park(&fds).unwrap();
+        let ends = park(&fds, 7).unwrap();
         drop(ours);
         theirs.write_all(b"meanwhile").unwrap();
         drop(theirs);
         let mut taken = unpark(&ends).unwrap();
         assert_eq!(taken.len(), fds.len());
+        assert!(taken.iter().all(|(label, _)| *label == 7));
         let mut text = String::new();
-        UnixStream::from(taken.remove(PER_MESSAGE_MAX)).read_to_string(&mut text).unwrap();
+        UnixStream::from(taken.remove(PER_MESSAGE_MAX).1).read_to_string(&mut text).unwrap();
         assert_eq!(text, "meanwhile");
         assert!(unpark(&ends).unwrap().is_empty(), "descriptors can be retrieved only once");
     }
@@ -137,7 +144,7 @@ mod tests {
         use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
         let null = File::open("/dev/null").unwrap();
-        for end in &park(&[null.as_raw_fd()]).unwrap() {
+        for end in &park(&[null.as_raw_fd()], 0).unwrap() {
             let mut polled = [PollFd::new(end.as_fd(), PollFlags::empty())];
             assert_eq!(poll(&mut polled, PollTimeout::ZERO), Ok(0));
         }

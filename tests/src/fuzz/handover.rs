@@ -1,10 +1,17 @@
 //! A fuzz target for the state that a stopping server hands over to the next process.
 
-use zk_agent::handover::state::{HandoverState, SavedConnection, add_header};
+use std::sync::Arc;
+
+use zk_agent::handover::state::{self, HandoverState, SavedConnection, TlsHandover, add_header};
+use zk_agent::net::clients::client_certificates::ClientCertificate;
+use zk_agent::net::clients::readmission::SavedClientTls;
 use zk_core::{Config, ConnId, Effects, Event, Replica};
+use zk_secure::store;
 use zk_wire::header::RequestHeader;
 use zk_wire::{Op, Writer};
 
+use super::secure::{ChunkedSocket, KEY_STORE};
+use super::tls_records;
 use crate::drive::{DriverEvent, ReplicaDriver, chaos, load};
 use crate::raw::new_session;
 
@@ -50,13 +57,13 @@ fn adopted_watch_count(state: &HandoverState) -> u64 {
 }
 
 /// Checks that decoding never panics, even if the checksum is valid. A replica must be able to
-/// adopt any decoded state, and must not leak watches after the connections close.
+/// adopt any decoded state, and must not leak watches after the connections close. Using a decoded
+/// TLS state must not panic either.
 pub fn handover_state(bytes: &[u8]) {
     let _ = HandoverState::decode(bytes);
-    let Ok(state) = HandoverState::decode(&add_header(bytes.get(SEAL_BYTES..).unwrap_or_default()))
-    else {
-        return;
-    };
+    let format = if bytes.starts_with(state::FORMAT_2) { state::FORMAT_2 } else { state::FORMAT_1 };
+    let body = bytes.get(SEAL_BYTES..).unwrap_or_default();
+    let Ok(state) = HandoverState::decode(&add_header(format, body)) else { return };
     assert_eq!(HandoverState::decode(&state.encode()).as_ref(), Ok(&state));
 
     let mut replica = adopt(&state, Config::default(), &mut Effects::new());
@@ -64,9 +71,17 @@ pub fn handover_state(bytes: &[u8]) {
         replica.step(chaos::start_time(), Event::ClientClosed { conn }, &mut Effects::new());
     }
     assert!(replica.watches().is_empty());
+
+    let saved_streams = state.conns.into_iter().filter_map(|conn| conn.tls);
+    for mut stream in saved_streams.filter_map(|tls| tls_records::adopt(tls.stream)) {
+        let mut socket = ChunkedSocket { bytes: &[], chunk_size: 1 };
+        let _ = stream.write_frames(&mut socket, &[0, 0, 0, 1, 7]);
+        while let Ok(1..) = stream.read(&mut socket, &mut [0; 100]) {}
+        stream.end();
+    }
 }
 
-/// Returns a valid handover state that includes a ping received during the hold.
+/// Returns a valid handover state of each format, which includes a ping received during the hold.
 pub fn corpus() -> Vec<Vec<u8>> {
     let ReplicaDriver { mut replica, now, .. } = server_with_watches();
     let effects = &mut Effects::new();
@@ -88,13 +103,24 @@ pub fn corpus() -> Vec<Vec<u8>> {
             input: vec![0, 0],
             output: vec![1],
             core,
+            tls: None,
         }
     };
     let head = replica.hand_over(now.mono_ms).expect("no write should be pending");
-    let state =
+    let mut state =
         HandoverState { head, conns: (0..2).map(keep).collect(), ..HandoverState::default() };
     assert_eq!(adopted_watch_count(&state), 2, "the seed input should restore both watches");
-    vec![state.encode()]
+    let without_tls = state.encode();
+
+    let chain = store::load_identity(KEY_STORE, "").expect("invalid key store").value.chain;
+    let certificate = ClientCertificate::read(chain.into(), Some("CN=a".to_owned()));
+    let certificate = Arc::new(certificate.expect("invalid certificate"));
+    state.tls = Some(TlsHandover { label: 1, admission: Default::default() });
+    state.conns[0].tls = Some(SavedClientTls {
+        stream: tls_records::saved_stream(tls_records::TLS13_AES_256),
+        certificate: Some(certificate),
+    });
+    vec![without_tls, state.encode()]
 }
 
 #[cfg(test)]
@@ -107,6 +133,17 @@ mod tests {
     #[test]
     fn a_state_of_format_1_is_adopted() {
         assert_eq!(adopted_watch_count(&HandoverState::decode(FORMAT_1).unwrap()), 2);
+    }
+
+    #[test]
+    fn a_state_of_format_2_is_adopted() {
+        let bytes = include_bytes!("../../fuzz/corpus/handover_state/format-2");
+        let mut state = HandoverState::decode(bytes).unwrap();
+        assert_eq!((adopted_watch_count(&state), state.socket_label()), (2, 1));
+        assert_eq!(state.conns[1].tls, None);
+        let tls = state.conns.remove(0).tls.unwrap();
+        assert_eq!(tls.stream, tls_records::saved_stream(tls_records::TLS13_AES_256));
+        assert_eq!(tls.certificate.unwrap().id.as_deref(), Some("CN=a"));
     }
 
     #[test]

@@ -15,6 +15,8 @@ use zk_secure::{certificate, store};
 const USER: &str = "ann";
 const PASSWORD: &str = "pw-of-ann";
 
+pub(super) const KEY_STORE: &[u8] = include_bytes!("../../fuzz/corpus/key_store/openssl.pem");
+
 const JAAS: &str = "Server {\n  // users\n  \
     org.apache.zookeeper.server.auth.DigestLoginModule required\n  \
     user_ann=\"pw-of-ann\" user_bob='x y';\n};\nClient {\n  \
@@ -47,9 +49,9 @@ pub fn certificate(bytes: &[u8]) {
 }
 
 /// A fake socket that returns at most `chunk_size` bytes per read and discards all writes.
-struct ChunkedSocket<'a> {
-    bytes: &'a [u8],
-    chunk_size: usize,
+pub(super) struct ChunkedSocket<'a> {
+    pub bytes: &'a [u8],
+    pub chunk_size: usize,
 }
 
 impl Read for ChunkedSocket<'_> {
@@ -75,9 +77,8 @@ impl Write for ChunkedSocket<'_> {
     }
 }
 
-static ENDPOINTS: LazyLock<(tls::TlsServer, tls::TlsClient)> = LazyLock::new(|| {
-    let bytes = include_bytes!("../../fuzz/corpus/key_store/openssl.pem");
-    let identity = store::load_identity(bytes, "").expect("invalid key store").value;
+pub(super) static ENDPOINTS: LazyLock<(tls::TlsServer, tls::TlsClient)> = LazyLock::new(|| {
+    let identity = store::load_identity(KEY_STORE, "").expect("invalid key store").value;
     let settings = TlsConfig {
         trusted: identity.chain.clone(),
         chain: identity.chain,

@@ -7,7 +7,6 @@ use std::iter::repeat_n;
 
 use zk_core::Replica;
 use zk_core::tree::watch_table::mark;
-use zk_secure::certificate;
 use zk_wire::wording::REFUSED_LABEL;
 
 use crate::admin::format::estimate_memory_bytes;
@@ -88,6 +87,5 @@ fn line_lengths<'a>(
 }
 
 fn connection_bytes(conn: &ClientConnection) -> usize {
-    let subject = conn.owner.certificate().map(certificate::subject).and_then(Result::ok);
-    FULL_CONNECTION_BYTES + subject.map_or(0, |subject| subject.len())
+    FULL_CONNECTION_BYTES + conn.certificate.as_ref().map_or(0, |client| client.subject.len())
 }

@@ -347,11 +347,9 @@ impl AdminEndpoint {
             shared: Arc::clone(shared),
             routes: self.routes,
             origin,
+            certificates: self.certificates.clone(),
         };
-        let tls = self
-            .certificates
-            .as_ref()
-            .map(|certificates| lock(certificates).in_use().server.clone());
+        let tls = connection.current_tls();
         let refusals = Arc::clone(&self.refusals);
         if let Err(error) = spawn("zk-admin-conn", move || connection.run(kind, tls, &refusals)) {
             lock(&self.refusals).warn(
@@ -369,9 +367,23 @@ struct AdminConnection {
     shared: Arc<AdminState>,
     routes: RouteSet,
     origin: CallerOrigin,
+    certificates: Option<Arc<Mutex<CertificateWatcher>>>,
 }
 
 impl AdminConnection {
+    /// Returns the port's TLS endpoint with its latest certificates and revocation lists.
+    fn current_tls(&self) -> Option<TlsServer> {
+        Some(lock(self.certificates.as_ref()?).in_use().server.clone())
+    }
+
+    /// Returns whether the caller's certificate has been revoked since its handshake, and logs it.
+    fn is_revoked(&self, refusals: &Mutex<RepeatedLogLimiter>) -> bool {
+        let Some(tls) = self.current_tls() else { return false };
+        let Err(reason) = tls.check_revocation(self.http.stream.chain()) else { return false };
+        lock(refusals).warn("admin: refused", self.origin.address, reason, clock::now().mono_ms);
+        true
+    }
+
     fn run(
         mut self,
         kind: PortTlsMode,
@@ -432,6 +444,7 @@ impl AdminConnection {
         let (name, mut response, has_body, keep_alive) = match self.http.read_request() {
             Ok(None) => return false,
             Err((status, reason)) => ("other", HttpResponse::error(status, reason), true, false),
+            Ok(Some(_)) if self.is_revoked(refusals) => return false,
             Ok(Some(request)) => {
                 let mut body = RequestBody::new(&request, &mut self.http);
                 let (name, mut response) = route::handle_request(

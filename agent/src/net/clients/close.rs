@@ -84,6 +84,9 @@ impl ClientTable {
         }
 
         self.forget_handshake(&conn);
+        if let Some(certificate) = &conn.certificate {
+            self.certificates.remove(certificate);
+        }
         self.input_bytes -= conn.input.len();
         self.output_bytes -= conn.queue.len();
         self.large_bytes -= conn.large_bytes;

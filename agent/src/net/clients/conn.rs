@@ -6,10 +6,12 @@
 
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, RawFd};
+use std::sync::Arc;
 
 use mio::net::TcpStream;
 
 use crate::net::clients::batch::VISIT_COST;
+use crate::net::clients::client_certificates::ClientCertificate;
 use crate::net::clients::counters::ByteCounts;
 use crate::net::clients::framing::FrameDecoder;
 use crate::net::clients::io_thread::SENT_BYTES_MIN;
@@ -24,6 +26,8 @@ pub const OUTPUT_SOFT_BYTES: usize = 1 << 20;
 pub const OUTPUT_HARD_BYTES: usize = 16 << 20;
 /// Once an incomplete frame reaches this size, further input is read directly into its buffer.
 pub const READ_DIRECT_BYTES: usize = 16 << 10;
+
+const TLS_VERSIONS: [&str; 2] = ["TLSv1.2", "TLSv1.3"];
 
 /// The progress of a connection's TLS handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,27 +56,22 @@ pub enum SocketOwner {
 #[derive(Debug)]
 pub struct HandedOffSocket {
     /// The number of bytes that the thread has read since it last received credit.
-    pub uncredited: usize,
+    pub uncredited: u32,
     /// The number of bytes passed to the thread that it has not yet reported as sent.
     pub unsent: usize,
-    tls: Option<Box<TlsConnectionInfo>>,
-}
-
-/// A copy of a handed-off socket's TLS details, for status reports.
-#[derive(Debug)]
-struct TlsConnectionInfo {
-    protocol: &'static str,
-    certificate: Option<Vec<u8>>,
+    /// The position of the TLS version in [`TLS_VERSIONS`], for status reports. A reference would
+    /// make every connection's record larger.
+    tls_version: Option<u8>,
 }
 
 impl HandedOffSocket {
     /// Creates the record for a stream that is about to be handed off.
     pub fn new(stream: &SocketStream) -> HandedOffSocket {
-        let certificate = stream.certificate().map(<[u8]>::to_vec);
-        let tls = stream
-            .tls()
-            .map(|tls| Box::new(TlsConnectionInfo { protocol: tls.protocol(), certificate }));
-        HandedOffSocket { uncredited: 0, unsent: 0, tls }
+        let tls_version = stream.tls().map(|tls| {
+            let position = TLS_VERSIONS.iter().position(|version| *version == tls.protocol());
+            position.expect("a socket is handed off after its handshake") as u8
+        });
+        HandedOffSocket { uncredited: 0, unsent: 0, tls_version }
     }
 }
 
@@ -104,17 +103,7 @@ impl SocketOwner {
                 stream.tls().map(|tls| if tls.is_open() { tls.protocol() } else { "" })
             }
             SocketOwner::NetworkThread(handed_off) => {
-                handed_off.tls.as_ref().map(|tls| tls.protocol)
-            }
-        }
-    }
-
-    /// Returns the client's leaf certificate, if it presented one.
-    pub fn certificate(&self) -> Option<&[u8]> {
-        match self {
-            SocketOwner::EventLoop(stream) => stream.certificate(),
-            SocketOwner::NetworkThread(handed_off) => {
-                handed_off.tls.as_ref()?.certificate.as_deref()
+                handed_off.tls_version.map(|position| TLS_VERSIONS[usize::from(position)])
             }
         }
     }
@@ -145,6 +134,8 @@ pub struct LivenessState {
 pub struct ClientConnection {
     pub owner: SocketOwner,
     pub stage: HandshakeStage,
+    /// The certificate with which the client was admitted, if it presented one.
+    pub certificate: Option<Arc<ClientCertificate>>,
     /// The client's address. An IPv4-mapped IPv6 address is stored as IPv4.
     pub peer: SocketAddr,
     /// Distinguishes this connection from an earlier one in the same slot.
@@ -197,6 +188,7 @@ impl ClientConnection {
             raw_socket: socket.as_raw_fd(),
             owner: SocketOwner::EventLoop(SocketStream::new(socket, keepalive)),
             stage: HandshakeStage::Done,
+            certificate: None,
             peer,
             generation,
             framing: FrameDecoder::default(),

@@ -7,14 +7,17 @@
 
 use std::io::{ErrorKind, Write};
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 use zk_core::refusal::RefusalCause;
 use zk_secure::identity::ClientIdSource;
 use zk_secure::tls::{Outcome, TlsServer};
 
 use super::ClientTable;
+use super::client_certificates::ClientCertificate;
 use super::handshake_queue::HandshakeQueue;
 use super::hostname_verification::{HostnameVerdict, HostnameVerifier};
+use super::readmission::TlsReadmission;
 use super::threads::find_connection;
 use crate::net::certificates::LoadedCertificates;
 use crate::net::clients::conn::{ClientConnection, HandshakeStage};
@@ -84,22 +87,35 @@ impl ClientHandshakes {
         !self.ready.is_empty() && self.workers.pending() < STEPS_MAX
     }
 
-    /// Returns the `x509` identity of a client that has completed its handshake.
+    /// Returns the certificate and identity of a client that has completed its handshake.
     ///
     /// # Errors
-    /// Fails if the client's certificate is malformed.
-    fn id_of(&mut self, conn: &ClientConnection, now_ms: i64) -> Result<Option<String>, String> {
-        let Some(leaf) = conn.owner.certificate() else { return Ok(None) };
-        match (self.ids.extract_id(leaf), &self.ids) {
-            (Ok(id), _) => Ok(Some(id)),
-            (Err(reason), ClientIdSource::Subject) => {
-                Err(format!("cannot read the client's certificate: {reason}"))
-            }
+    /// Fails if the certificate is malformed, or was revoked while the handshake was in progress.
+    fn identify(
+        &mut self,
+        conn: &mut ClientConnection,
+        now_ms: i64,
+    ) -> Result<Option<ClientCertificate>, (Outcome, String)> {
+        let chain = conn.owner.stream().map_or(&[][..], |stream| stream.chain());
+        let Some(leaf) = chain.first() else { return Ok(None) };
+        // The handshake used the revocation lists that were loaded when it began.
+        self.tls
+            .check_revocation(chain)
+            .map_err(|error| (Outcome::UnknownCa, error.to_string()))?;
+
+        let unreadable = |reason: String| {
+            (Outcome::Name, format!("cannot read the client's certificate: {reason}"))
+        };
+        let id = match (self.ids.extract_id(leaf), &self.ids) {
+            (Ok(id), _) => Some(id),
+            (Err(reason), ClientIdSource::Subject) => return Err(unreadable(reason.to_string())),
             (Err(reason), ClientIdSource::AltName(_)) => {
                 self.log_limit.warn("net: client_without_id", conn.peer, reason, now_ms);
-                Ok(None)
+                None
             }
-        }
+        };
+        let certificate = ClientCertificate::read(chain.into(), id);
+        certificate.map(Some).map_err(|error| unreadable(error.to_string()))
     }
 }
 
@@ -109,12 +125,22 @@ impl ClientTable {
         self.tls = Some(Box::new(tls));
     }
 
-    /// Replaces the certificates used for new connections.
+    /// Replaces the certificates used for new connections. Of the existing connections, this closes
+    /// only those whose certificates are now revoked.
     pub fn set_certificates(&mut self, new: &LoadedCertificates) {
         if let Some(tls) = &mut self.tls {
             tls.tls = new.server.clone();
             tls.hostname_verifier.is_enabled = new.stores.checks_hosts;
         }
+        self.close_revoked(&new.server);
+    }
+
+    /// Returns the checks for connections from the previous process, or `None` if no port accepts
+    /// TLS.
+    pub fn tls_readmission(&self) -> Option<TlsReadmission> {
+        let tls = self.tls.as_ref()?;
+        let checks_hosts = tls.hostname_verifier.is_enabled;
+        Some(TlsReadmission::new(tls.tls.clone(), tls.ids.clone(), checks_hosts))
     }
 
     /// Records whether the server is currently serving clients.
@@ -319,15 +345,17 @@ impl ClientTable {
         let Some(tls) = &mut self.tls else { return };
         let conn = self.slots.get_mut(slot as usize).and_then(Option::as_mut);
         let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
-        let result = result.and_then(|()| tls.id_of(conn, now_ms));
+        let result = result.map_err(|reason| (Outcome::Name, reason));
+        let result = result.and_then(|()| tls.identify(conn, now_ms));
         if let Some((_, Some(tls_stream))) = conn.owner.stream().map(SocketStream::parts) {
             // If the TLS layer rejected the handshake, it has already counted the failure.
-            tls_stream.count_as(if result.is_ok() { Outcome::Ok } else { Outcome::Name });
+            tls_stream
+                .count_as(result.as_ref().map_or_else(|(outcome, _)| *outcome, |_| Outcome::Ok));
         }
 
         match result {
-            Ok(id) => self.open(slot, id),
-            Err(reason) => {
+            Ok(certificate) => self.open(slot, certificate),
+            Err((_, reason)) => {
                 self.refusals.add(conn.peer, RefusalCause::Tls, reason);
                 self.drop_now(slot);
             }
@@ -335,11 +363,14 @@ impl ClientTable {
     }
 
     /// Queues an admitted client to be reported to the core.
-    fn open(&mut self, slot: u32, certificate: Option<String>) {
+    fn open(&mut self, slot: u32, certificate: Option<ClientCertificate>) {
         let Some(tls) = &mut self.tls else { return };
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         tls.in_progress -= 1;
-        tls.opened.push(OpenedClient { slot, peer: conn.peer.ip(), certificate });
+        let id = certificate.as_ref().and_then(|certificate| certificate.id.clone());
+        tls.opened.push(OpenedClient { slot, peer: conn.peer.ip(), certificate: id });
+        conn.certificate =
+            certificate.map(|certificate| self.certificates.add(Arc::new(certificate)));
         conn.stage = HandshakeStage::Done;
         // Data that arrived together with the last handshake message will not trigger another
         // event.

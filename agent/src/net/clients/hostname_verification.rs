@@ -6,13 +6,16 @@
 //! are never used, because the owner of an address controls their result.
 
 use std::net::IpAddr;
+use std::sync::mpsc;
+use std::time::Instant;
 
-use zk_secure::certificate::{self, printable};
+use zk_secure::certificate::{self, CertificateInfo, printable};
 
 use crate::net::clients::conn::ClientConnection;
 use crate::settings::hosts;
 use crate::worker::{ThreadPool, WakeFn};
 
+const THREAD_NAME: &str = "client-names";
 const THREADS: usize = 4;
 /// The maximum number of names resolved for one certificate. Additional names are ignored.
 const NAMES_MAX: usize = 8;
@@ -36,7 +39,7 @@ pub(super) struct HostnameVerifier {
 
 impl HostnameVerifier {
     pub fn new(is_enabled: bool, wake: &WakeFn) -> HostnameVerifier {
-        HostnameVerifier { is_enabled, workers: ThreadPool::new("client-names", THREADS, wake) }
+        HostnameVerifier { is_enabled, workers: ThreadPool::new(THREAD_NAME, THREADS, wake) }
     }
 
     /// Starts verifying a client. Returns `true` if it can be admitted immediately, or `false` if
@@ -44,18 +47,16 @@ impl HostnameVerifier {
     ///
     /// # Errors
     /// Returns the reason for refusing the client.
-    pub fn check(&mut self, slot: u32, conn: &ClientConnection) -> Result<bool, String> {
+    pub fn check(&mut self, slot: u32, conn: &mut ClientConnection) -> Result<bool, String> {
         if !self.is_enabled {
             return Ok(true);
         }
-        let Some(leaf) = conn.owner.certificate() else { return Ok(true) };
-        let info = certificate::read(leaf)
-            .map_err(|error| format!("cannot read the client's certificate: {error}"))?;
+        let Some(leaf) = conn.owner.stream().and_then(|stream| stream.certificate()) else {
+            return Ok(true);
+        };
         let client_ip = conn.peer.ip();
         let generation = conn.generation;
-        if info.addresses.iter().any(|address| address.to_canonical() == client_ip) {
-            return Ok(true);
-        }
+        let Some(info) = needs_lookup(leaf, client_ip)? else { return Ok(true) };
 
         if self.workers.pending() >= WAITING_MAX {
             return Err(format!(
@@ -67,7 +68,7 @@ impl HostnameVerifier {
             move || HostnameVerdict { slot, generation, result: verify_names(&info, client_ip) };
         match self.workers.run(work) {
             Ok(()) => Ok(false),
-            Err(error) => Err(format!("cannot start a thread to verify the host name: {error}")),
+            Err(error) => Err(no_thread(error)),
         }
     }
 
@@ -76,7 +77,38 @@ impl HostnameVerifier {
     }
 }
 
-fn verify_names(info: &certificate::CertificateInfo, client_ip: IpAddr) -> Result<(), String> {
+/// Verifies a client at once, and refuses it if its names are not resolved by the deadline.
+pub(super) fn verify_before(
+    leaf: &[u8],
+    client_ip: IpAddr,
+    deadline: Instant,
+) -> Result<(), String> {
+    let Some(info) = needs_lookup(leaf, client_ip)? else { return Ok(()) };
+    let too_slow = "the names in the client's certificate were not resolved in time".to_owned();
+    let time_left = deadline.saturating_duration_since(Instant::now());
+    if time_left.is_zero() {
+        return Err(too_slow);
+    }
+
+    let (sender, verdict) = mpsc::channel();
+    let thread = std::thread::Builder::new().name(THREAD_NAME.to_owned());
+    thread.spawn(move || sender.send(verify_names(&info, client_ip))).map_err(no_thread)?;
+    verdict.recv_timeout(time_left).unwrap_or(Err(too_slow))
+}
+
+/// Returns the certificate's contents, or `None` if it names the client's address directly.
+fn needs_lookup(leaf: &[u8], client_ip: IpAddr) -> Result<Option<CertificateInfo>, String> {
+    let info = certificate::read(leaf)
+        .map_err(|error| format!("cannot read the client's certificate: {error}"))?;
+    let names_address = info.addresses.iter().any(|address| address.to_canonical() == client_ip);
+    Ok((!names_address).then_some(info))
+}
+
+fn no_thread(error: std::io::Error) -> String {
+    format!("cannot start a thread to verify the host name: {error}")
+}
+
+fn verify_names(info: &CertificateInfo, client_ip: IpAddr) -> Result<(), String> {
     let names = certificate::host_names(info);
     let usable = names.iter().filter(|name| hosts::invalid_character(name).is_none());
     if usable.take(NAMES_MAX).any(|name| hosts::addresses(name).contains(&client_ip)) {

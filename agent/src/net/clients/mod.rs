@@ -13,11 +13,14 @@ pub mod mailbox;
 pub mod io_thread;
 pub mod pause;
 pub mod counters;
+pub mod client_certificates;
 pub mod conn;
 mod hostname_verification;
+pub mod readmission;
 mod threads;
 mod fair_queue;
 mod schedule;
+mod revocation;
 mod handshake_queue;
 mod handshake;
 mod liveness;
@@ -46,6 +49,7 @@ use crate::settings::{ClientLimits, PortTlsMode};
 pub use budget::SocketMemoryLimits;
 pub use counters::ConnectionCounters;
 pub use handshake::{ClientHandshakes, OpenedClient};
+pub use restart::DetachedClient;
 pub use threads::NetworkThreads;
 
 /// The limit on the total output of all clients. While it is exceeded, clients above the soft limit
@@ -98,6 +102,7 @@ pub struct ClientTable {
     large_bytes: usize,
     /// The TLS handshake state, or `None` if no port accepts TLS.
     tls: Option<Box<ClientHandshakes>>,
+    pub certificates: client_certificates::ClientCertificates,
     pub refusals: RefusalLog,
     /// The network threads, or `None` if the event loop performs all socket I/O.
     pub threads: Option<Box<NetworkThreads>>,
@@ -137,6 +142,7 @@ impl ClientTable {
             output_bytes: 0,
             large_bytes: 0,
             tls: None,
+            certificates: client_certificates::ClientCertificates::default(),
             threads: None,
             refusals: RefusalLog::default(),
             counters: ConnectionCounters::default(),

@@ -6,21 +6,29 @@ use std::os::fd::OwnedFd;
 use super::ClientTable;
 use super::conn::{ClientConnection, OUTPUT_SOFT_BYTES, SocketOwner};
 use super::framing::FrameDecoder;
+use super::readmission::{ReadmittedTls, SavedClientTls};
+
+/// A connection that has been removed from the table.
+pub struct DetachedClient {
+    pub socket: OwnedFd,
+    /// Input that has been read but not handled.
+    pub input: Vec<u8>,
+    /// Output that has been neither written nor encrypted.
+    pub output: Vec<u8>,
+    pub tls: Option<SavedClientTls>,
+}
 
 impl ClientTable {
-    /// Returns whether any external client is connected without TLS.
-    pub fn has_plain_clients(&self) -> bool {
-        self.iter().any(|(_, conn)| conn.owner.tls_version().is_none() && !conn.is_internal)
+    /// Returns whether any external client is connected.
+    pub fn has_external_clients(&self) -> bool {
+        self.iter().any(|(_, conn)| !conn.is_internal)
     }
 
     /// Returns the reason why a connection's socket cannot be handed over to another process, if
     /// any.
     pub fn handover_obstacle(&self, slot: u32) -> Option<&'static str> {
         let conn = self.get(slot)?;
-        if conn.owner.tls_version().is_some() {
-            // rustls cannot export the state of a connection.
-            Some("the connection uses TLS")
-        } else if conn.is_internal {
+        if conn.is_internal {
             Some("the connection belongs to the admin port")
         } else if conn.pause.is_closing() {
             Some("the connection is closing")
@@ -35,15 +43,25 @@ impl ClientTable {
         }
     }
 
-    /// Removes a connection, and returns its socket, unprocessed input and unsent output.
+    /// Removes a connection, so that this process can no longer use its socket or its keys.
     ///
     /// Check [`ClientTable::handover_obstacle`] first. The table's totals are not updated, so it
     /// must not serve clients afterward.
-    pub fn take_for_handover(&mut self, slot: u32) -> Option<(OwnedFd, Vec<u8>, Vec<u8>)> {
-        let ClientConnection { owner, input, queue, .. } =
-            *self.slots.get_mut(slot as usize)?.take()?;
-        let SocketOwner::EventLoop(stream) = owner else { return None };
-        Some((stream.into_socket().into(), input, queue.unsent().to_vec()))
+    ///
+    /// # Errors
+    /// Closes the connection and returns the reason if its TLS state cannot be saved.
+    pub fn take_for_handover(&mut self, slot: u32) -> Result<DetachedClient, &'static str> {
+        let conn = self.slots[slot as usize].take().expect("the caller passes an occupied slot");
+        let ClientConnection { owner, input, queue, certificate, .. } = *conn;
+        let SocketOwner::EventLoop(stream) = owner else {
+            unreachable!("slot {slot} is handed off, which is an obstacle")
+        };
+        let (socket, tls) = stream.into_parts();
+        let tls = match tls {
+            Some(tls) => Some(SavedClientTls { stream: tls.save()?, certificate }),
+            None => None,
+        };
+        Ok(DetachedClient { socket: socket.into(), input, output: queue.unsent().to_vec(), tls })
     }
 
     /// Restores the state that a newly admitted connection had in the previous process. `counts`
@@ -53,14 +71,23 @@ impl ClientTable {
         slot: u32,
         input: Vec<u8>,
         output: &[u8],
+        tls: Option<ReadmittedTls>,
         counts: (i64, u64),
     ) {
         self.input_bytes += input.len();
-        let conn = self.get_mut(slot).expect("the connection has just been admitted");
+        let conn = self.slots[slot as usize].as_mut().expect("the connection was just admitted");
         (conn.accepted_wall_ms, conn.frames_received) = counts;
         conn.framing = FrameDecoder::CONNECTED;
         conn.has_backlog = !input.is_empty();
         conn.input = input;
+
+        if let Some(ReadmittedTls { stream, certificate }) = tls {
+            // Data that the TLS layer has buffered will not trigger an event.
+            conn.io.readable = true;
+            conn.certificate = certificate.map(|certificate| self.certificates.add(certificate));
+            conn.owner.stream().expect("a new socket has no thread").set_tls(Box::new(stream));
+            self.schedule_flush(slot);
+        }
 
         self.schedule_read(slot);
         if !output.is_empty() {

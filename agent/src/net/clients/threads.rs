@@ -93,8 +93,8 @@ impl NetworkThreads {
     /// this only when the client has no complete frames left.
     #[inline]
     pub(super) fn credit(&mut self, slot: u32, handed_off: &mut HandedOffSocket) {
-        if handed_off.uncredited >= WINDOW_BYTES / 2 {
-            let count = std::mem::take(&mut handed_off.uncredited);
+        if handed_off.uncredited as usize >= WINDOW_BYTES / 2 {
+            let count = std::mem::take(&mut handed_off.uncredited) as usize;
             self.queue_command(slot, |seat| IoThreadCommand::Credit(seat, count));
         }
     }
@@ -318,7 +318,7 @@ impl ClientTable {
                 (input, *bytes) = bytes.split_at(length);
                 let Some(conn) = find_connection(&mut self.slots, client) else { return };
                 let SocketOwner::NetworkThread(handed_off) = &mut conn.owner else { return };
-                handed_off.uncredited += length;
+                handed_off.uncredited += length as u32;
                 if conn.input.capacity() == 0 {
                     conn.input = self.buffer_pool.take();
                 }

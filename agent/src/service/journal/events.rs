@@ -64,6 +64,7 @@ pub const EVENTS: &[(u128, &str)] = &[
     (0xae2fa972_f0174288_a25b7c97_a09cc606, log_events::ADOPTED),
     (0x60b9fe9b_5f1c437f_9e3d72a9_c9123864, log_events::NOT_ADOPTED),
     (0x3c1f6b52_9a0e4d77_8e54b1c9_d27a60f3, log_events::FILES_REMOVED),
+    (0x8d27c5e4_61b34f0a_a7c93e58_f4102b6d, log_events::CLIENT_REVOKED),
 ];
 
 /// Returns the message ID for a log line, if it has one.

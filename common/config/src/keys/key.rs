@@ -120,7 +120,7 @@ pub struct SettingKey {
     /// strictest value as its default, or supplies credentials that another key has to require.
     pub is_permissive: bool,
     pub zookeeper_source: ZooKeeperSettingSource,
-    /// Whether open plaintext connections depend on the setting. If so, a restart preserves the
+    /// Whether open client connections depend on the setting. If so, a restart preserves the
     /// connections only if the value is unchanged.
     pub binds_connections: bool,
     /// Whether it is an error to write the setting in a file with the prefix `zookeeper.`, where it

@@ -255,7 +255,7 @@ fn a_bad_state_closes_the_connections() {
     type Spoil = fn(&mut TestServer, &mut StoredHandover);
     let cases: [(&str, Spoil); 9] = [
         ("state has an invalid checksum", |_, kept| kept.state.as_mut().unwrap()[40] ^= 1),
-        ("an unknown format", |_, kept| kept.state.as_mut().unwrap()[7] = b'2'),
+        ("an unknown format", |_, kept| kept.state.as_mut().unwrap()[7] = b'9'),
         ("passed no state", |_, kept| kept.state = None),
         ("the handover file lists 1 connections", |_, kept| kept.connection = None),
         ("another data directory", |_, kept| edit(kept, |state| state.directory ^= 1)),

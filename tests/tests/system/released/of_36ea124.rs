@@ -241,7 +241,7 @@ fn a_handed_over_connection_keeps_its_login_request_and_watches() {
     let state = as_of_now(&fs::read(files.path("handed-over/state")).unwrap());
     let manager = FakeServiceManager::new(&files.path("handed-over"));
     let kept = StoredHandover {
-        connection: park(&[accepted.as_raw_fd()]).unwrap().pop(),
+        connection: park(&[accepted.as_raw_fd()], 0).unwrap().pop(),
         state: Some(state),
     };
     drop(accepted);

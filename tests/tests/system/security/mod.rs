@@ -4,6 +4,7 @@
 mod advisories;
 mod check;
 mod expiry;
+mod handover;
 mod lifecycle;
 mod listeners;
 mod metrics;

@@ -1,0 +1,201 @@
+//! Keeps each distinct certificate chain of the connected clients once, and knows which of them
+//! expire soon.
+//!
+//! A chain is forgotten when its last connection closes, so a client that reconnects with a renewed
+//! certificate ends the warning about its old one.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use zk_secure::certificate::{self, MalformedField, format_date, printable};
+use zk_secure::tls::CertificateChain;
+
+const DAY_S: i64 = 86_400;
+/// A certificate expires soon in the last sixth of its lifetime, but at most for this long.
+const WARNING_S_MAX: i64 = 30 * DAY_S;
+/// Certificates that last about a week or less are renewed by a program, and connections routinely
+/// outlive them. Their expiry is never reported.
+const SHORT_LIFETIME_S_MAX: i64 = 8 * DAY_S;
+/// The maximum number of certificates that the warnings name. The summary counts all of them.
+const NAMED_MAX: usize = 10;
+
+/// A certificate chain with which one or more clients are connected.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ClientCertificate {
+    pub chain: CertificateChain,
+    /// The `x509` identity that the certificate gave its clients, if it contains one.
+    pub id: Option<String>,
+    pub subject: String,
+    /// The serial number in lowercase hexadecimal, without leading zeros.
+    pub serial: String,
+    /// The end of the leaf's validity period, as a Unix timestamp.
+    pub expires_s: i64,
+    lifetime_s: i64,
+}
+
+impl ClientCertificate {
+    /// Reads the leaf of a chain.
+    ///
+    /// # Errors
+    /// Fails if the chain is empty or its leaf is malformed.
+    pub fn read(
+        chain: CertificateChain,
+        id: Option<String>,
+    ) -> Result<ClientCertificate, MalformedField> {
+        let leaf = certificate::read(chain.first().ok_or(MalformedField { field: "chain" })?)?;
+        Ok(ClientCertificate {
+            chain,
+            id,
+            subject: leaf.subject,
+            serial: format!("{:0>1}", leaf.serial.trim_start_matches('0')),
+            expires_s: leaf.not_after,
+            lifetime_s: leaf.not_after - leaf.not_before,
+        })
+    }
+
+    fn is_short_lived(&self) -> bool {
+        self.lifetime_s <= SHORT_LIFETIME_S_MAX
+    }
+
+    /// Returns whether the certificate needs an operator's attention, which includes having expired.
+    fn expires_soon(&self, now_s: i64) -> bool {
+        !self.is_short_lived() && self.expires_s - now_s < WARNING_S_MAX.min(self.lifetime_s / 6)
+    }
+
+    fn describe_expiry(&self, now_s: i64) -> String {
+        let verb = if self.expires_s < now_s { "expired" } else { "expires" };
+        format!("{verb} on {}", format_date(self.expires_s))
+    }
+}
+
+/// The distinct certificates of the connected clients.
+#[derive(Debug, Default)]
+pub struct ClientCertificates {
+    /// Each certificate, and the number of its connections.
+    by_chain: HashMap<CertificateChain, (Arc<ClientCertificate>, usize)>,
+}
+
+impl ClientCertificates {
+    /// Counts a connection with this certificate, and returns the copy that all of them share.
+    pub fn add(&mut self, certificate: Arc<ClientCertificate>) -> Arc<ClientCertificate> {
+        let entry = self.by_chain.entry(certificate.chain.clone());
+        let (shared, connections) = entry.or_insert((certificate, 0));
+        *connections += 1;
+        Arc::clone(shared)
+    }
+
+    /// Records that a connection with this certificate has closed.
+    pub fn remove(&mut self, certificate: &ClientCertificate) {
+        let entry = self.by_chain.get_mut(&certificate.chain);
+        let (_, connections) = entry.expect("each connection's certificate was added");
+        *connections -= 1;
+        if *connections == 0 {
+            self.by_chain.remove(&certificate.chain);
+        }
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<ClientCertificate>> {
+        self.by_chain.values().map(|(certificate, _)| certificate)
+    }
+
+    /// Returns the total size of the chains.
+    pub fn bytes(&self) -> usize {
+        self.by_chain.keys().flat_map(|chain| chain.iter()).map(|der| der.len()).sum()
+    }
+
+    /// Returns the earliest expiry time among the certificates that are not short-lived.
+    pub fn earliest_expiry_s(&self) -> Option<i64> {
+        let long_lived = self.iter().filter(|certificate| !certificate.is_short_lived());
+        long_lived.map(|certificate| certificate.expires_s).min()
+    }
+
+    /// Returns the certificates that expire soon or have expired, in no particular order.
+    pub fn expiring(&self, now_s: i64) -> impl Iterator<Item = &Arc<ClientCertificate>> {
+        self.iter().filter(move |certificate| certificate.expires_soon(now_s))
+    }
+
+    /// Returns a warning about the expiring certificates that anyone may see.
+    pub fn warning(&self, now_s: i64) -> Option<String> {
+        let first = self.expiring(now_s).min_by_key(|certificate| certificate.expires_s)?;
+        let expiry = first.describe_expiry(now_s);
+        let problem = match self.expiring(now_s).count() {
+            1 => format!("a connected client's certificate {expiry}"),
+            count => format!(
+                "{count} certificates of connected clients need renewal, and the first {expiry}"
+            ),
+        };
+        Some(format!(
+            "{problem}; give the application a new certificate, and make it reconnect (only \
+             administrators see the names)"
+        ))
+    }
+
+    /// Returns warnings that name the expiring certificates. Only administrators may see them.
+    pub fn named_warnings(&self, now_s: i64) -> Vec<String> {
+        let mut expiring = Vec::from_iter(self.expiring(now_s));
+        expiring.sort_by_key(|certificate| (certificate.expires_s, &certificate.serial));
+        let describe = |certificate: &&Arc<ClientCertificate>| {
+            format!(
+                "the client certificate of \"{}\" (serial {}) {}",
+                printable(&certificate.subject),
+                printable(&certificate.serial),
+                certificate.describe_expiry(now_s)
+            )
+        };
+        expiring.iter().take(NAMED_MAX).map(describe).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW_S: i64 = 1000 * DAY_S;
+
+    fn certificate(number: u8, lifetime_days: i64, days_left: i64) -> Arc<ClientCertificate> {
+        Arc::new(ClientCertificate {
+            chain: Arc::new([vec![number].into()]),
+            id: None,
+            subject: format!("CN=app{number}"),
+            serial: number.to_string(),
+            expires_s: NOW_S + days_left * DAY_S,
+            lifetime_s: lifetime_days * DAY_S,
+        })
+    }
+
+    #[test]
+    fn the_warning_period_depends_on_the_lifetime() {
+        for (lifetime_days, days_left, is_reported) in [
+            (365, 30, false),
+            (365, 29, true),
+            (365, -1, true),
+            (90, 15, false),
+            (90, 14, true),
+            (7, 0, false),
+            (1, -400, false),
+        ] {
+            let expires_soon = certificate(1, lifetime_days, days_left).expires_soon(NOW_S);
+            assert_eq!(expires_soon, is_reported, "{days_left} of {lifetime_days} days");
+        }
+    }
+
+    #[test]
+    fn a_chain_is_shared_until_its_last_connection_closes() {
+        let mut certificates = ClientCertificates::default();
+        let first = certificates.add(certificate(1, 365, 2));
+        let second = certificates.add(certificate(1, 365, 2));
+        certificates.add(certificate(2, 1, -1));
+        assert!(Arc::ptr_eq(&first, &second));
+
+        certificates.remove(&first);
+        assert_eq!(certificates.earliest_expiry_s(), Some(NOW_S + 2 * DAY_S));
+        assert!(!certificates.warning(NOW_S).unwrap().contains("app1"));
+        assert_eq!(
+            certificates.named_warnings(NOW_S),
+            ["the client certificate of \"CN=app1\" (serial 1) expires on 1972-09-29"]
+        );
+
+        certificates.remove(&second);
+        assert_eq!((certificates.warning(NOW_S), certificates.earliest_expiry_s()), (None, None));
+    }
+}
