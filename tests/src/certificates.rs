@@ -27,6 +27,8 @@ pub struct CertificateSpec {
     pub expired: bool,
     /// The remaining validity in days, to which half a day is added. The default is 100 days.
     pub days: Option<u32>,
+    /// How many days ago the validity began. The default is 2 days.
+    pub age_days: Option<u32>,
 }
 
 /// A certificate authority that writes the certificates it issues to a directory.
@@ -95,6 +97,9 @@ impl TestAuthority {
         }
         if let Some(days) = spec.days {
             params.not_after = (SystemTime::now() + days * DAY + DAY / 2).into();
+        }
+        if let Some(days) = spec.age_days {
+            params.not_before = (SystemTime::now() - days * DAY).into();
         }
         if spec.expired {
             params.not_after = (SystemTime::now() - DAY).into();

@@ -82,6 +82,7 @@ impl ServerView<'_> {
             self.high_memory_percent.map(|percent| format!("MEMORY {percent} % of the limit"));
         let mut warnings = Vec::from_iter(memory);
         warnings.extend(self.info.tls_metrics.warning(self.now));
+        warnings.extend(self.clients.certificates.warning(self.now.wall_ms / 1000));
         warnings.extend(self.core.warnings(self.now));
         warnings.extend(crate::service::memory::tree_warning(self.core));
         warnings.extend(self.disk.snapshots.last_purge().obstacles.clone());
@@ -94,6 +95,11 @@ impl ServerView<'_> {
             warnings.push(format!("the latest snapshot could not be written: {error}"));
         }
         warnings
+    }
+
+    /// Returns the further warnings that only administrators may see.
+    pub fn private_warnings(&self) -> Vec<String> {
+        self.clients.certificates.named_warnings(self.now.wall_ms / 1000)
     }
 
     /// Explains why the server cannot write its log, if that is the case.

@@ -227,6 +227,11 @@ metrics! {
         zk_agent_tls_peer_certificate_expiry_seconds: Gauge(sid)
             "The Unix time at which another member's certificate expires, based on the last \
              certificate that the member presented.";
+        zk_agent_tls_client_certificate_expiry_seconds: Gauge()
+            "The Unix time at which the next certificate of a connected client expires. \
+             Certificates that last 8 days or less are not included.";
+        zk_agent_tls_client_certificates_expiring: Gauge()
+            "The certificates of connected clients that expire soon or have expired.";
         zk_agent_tls_reloads_total: Counter(use, result) "Reloads of the certificate files.";
         zk_agent_tls_last_reload_success: Gauge(use)
             "0 if the last certificate reload failed and the previous certificates are still in \

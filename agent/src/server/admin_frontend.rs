@@ -139,6 +139,7 @@ pub(super) fn answer_word(
         unreachable,
         checksums,
         warnings,
+        has_private_warnings: word == Word::Itself && !view.private_warnings().is_empty(),
     };
     let mut text = admin::answer(request, view.core, view.clients, view.info);
     if !whitelist.allows(word) {

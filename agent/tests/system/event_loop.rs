@@ -589,6 +589,7 @@ fn answer_within(running: &Running, word: Word, output_bytes: usize) -> String {
             word,
             mask: None,
             warnings: Vec::new(),
+            has_private_warnings: false,
             checksums: Default::default(),
             unreachable: Default::default(),
             whitelist: &whitelist,

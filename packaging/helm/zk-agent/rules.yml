@@ -334,6 +334,21 @@ groups:
             Otherwise, install the new file yourself. The server loads the file within 10 seconds.
           manual: docs/guides/renew-certificates.md
 
+      # A client is connected to one member at a time, so the alert is for the whole ensemble.
+      - alert: ZkAgentClientCertificateExpires
+        expr: max by (namespace, job, ensemble) (zk_agent_tls_client_certificates_expiring) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A client of {{ $labels.job }} is connected with a certificate that expires soon
+          description: >-
+            A connected client's certificate expires soon or has expired. After the expiration date, the client
+            cannot reconnect.
+
+            Run `zkctl health --all` as an administrator to see which certificate it is. Give the application a new
+            certificate, and make it reconnect.
+          manual: docs/guides/renew-certificates.md
+
       - alert: ZkAgentCertificateRefused
         expr: zk_agent_tls_last_reload_success == 0
         for: 5m

@@ -291,6 +291,21 @@ tests:
           - {labels: '{alertname="ZkAgentCertificateExpires", severity="critical", job="a", instance="a1", use="quorum", role="issuer"}', value: 1}
           - {labels: '{alertname="ZkAgentCertificateRefused", severity="warning", job="a", instance="a1", use="client"}', value: 1}
 
+  - name: a client's expiring certificate fires one alert, even if the client moves, and none for the servers
+    interval: 1m
+    input_series:
+      - {series: 'zk_agent_tls_client_certificate_expiry_seconds{job="a", instance="a1"}', values: 86400x2 stale}
+      - {series: 'zk_agent_tls_client_certificates_expiring{job="a", instance="a1"}', values: 1x2 stale}
+      - {series: 'zk_agent_tls_client_certificate_expiry_seconds{job="a", instance="a2"}', values: _x3 86400x30}
+      - {series: 'zk_agent_tls_client_certificates_expiring{job="a", instance="a2"}', values: _x3 1x30}
+      - {series: 'zk_agent_tls_client_certificate_expiry_seconds{job="b", instance="b1"}', values: 1728000x30}
+      - {series: 'zk_agent_tls_client_certificates_expiring{job="b", instance="b1"}', values: 0x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="ZkAgentClientCertificateExpires", severity="warning", job="a"}', value: 1}
+
   - name: backups that stopped with their host, moved to another member, never ran, or ended with the ensemble
     interval: 1h
     input_series:

@@ -64,6 +64,7 @@ pub struct FourLetterRequest<'a> {
     pub checksums: AccessChecksums,
     /// The problems that need an operator's attention. Only `self` reports them.
     pub warnings: Vec<String>,
+    pub has_private_warnings: bool,
 }
 
 /// Executes a four-letter word and returns its response.
@@ -143,7 +144,13 @@ pub fn answer(
         Word::Wchp => watches_by_path(core),
         Word::Itself => {
             record_backup(info, mask, now);
-            member_status(core, info, unreachable, request.checksums, request.warnings).to_string()
+            let diagnostics = MemberDiagnostics {
+                enforces_quota: core.config().enforce_quota,
+                admin_https_port: info.admin_https_port,
+                warnings: request.warnings,
+                has_private_warnings: request.has_private_warnings,
+            };
+            member_status(core, info, unreachable, request.checksums, diagnostics).to_string()
         }
         Word::Telnet => String::new(),
     }
@@ -187,7 +194,7 @@ fn member_status(
     info: &ServerInfo,
     unreachable: BTreeMap<i64, String>,
     checksums: AccessChecksums,
-    warnings: Vec<String>,
+    diagnostics: MemberDiagnostics,
 ) -> MemberStatus {
     let plain_port = match info.plain_port() {
         -1 => PlaintextPortExposure::Closed,
@@ -228,11 +235,7 @@ fn member_status(
         checksums,
         ensemble: agreed.map(|ensemble| format!("{:032x}", ensemble.id)),
         directory: info.directory.map(|directory| directory.public_id()),
-        diagnostics: Some(MemberDiagnostics {
-            enforces_quota: core.config().enforce_quota,
-            admin_https_port: info.admin_https_port,
-            warnings,
-        }),
+        diagnostics: Some(diagnostics),
         unreachable,
     }
 }
@@ -468,6 +471,7 @@ mod tests {
             unreachable: BTreeMap::new(),
             checksums: AccessChecksums::default(),
             warnings: Vec::new(),
+            has_private_warnings: false,
         };
         let mut core = sample(&settings.core, now);
         let mut text = answer(request, &mut core, &mut clients, &mut info);

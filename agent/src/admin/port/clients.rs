@@ -4,6 +4,7 @@
 //! untrusted text, and always starts with its scheme.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use zk_core::ConnId;
 use zk_core::session::auth::user_name;
@@ -17,6 +18,7 @@ use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 use crate::metrics::meters::hot_keys::{KeyCounts, hottest};
 use crate::metrics::meters::traffic::ClientKey;
+use crate::net::clients::client_certificates::ClientCertificate;
 use crate::net::clients::counters::ByteCounts;
 
 /// The schemes that name a user. The verified ones come first, so that no others displace them.
@@ -31,14 +33,15 @@ const BUSY_BYTES_MIN: u64 = 64 << 10;
 /// order of the busiest clients.
 const LOAD_BYTES_MIN: u64 = 1 << 20;
 /// The number of JSON fields for each client in `/api/clients`.
-const CLIENT_FIELDS: usize = 4;
-/// The approximate size of a client's JSON text without its logins.
-const CLIENT_BYTES: usize = 128;
+const CLIENT_FIELDS: usize = 8;
+/// The approximate size of a client's JSON text without its names.
+const CLIENT_BYTES: usize = 256;
 
 /// The connection of a client that has a session.
 pub struct ConnectedClient {
     key: ClientKey,
     pub logins: Vec<String>,
+    certificate: Option<Arc<ClientCertificate>>,
     pub bytes: ByteCounts,
     /// The bytes within the window of the traffic meter.
     pub recent_bytes: ByteCounts,
@@ -51,6 +54,7 @@ impl ConnectedClient {
         Some(ConnectedClient {
             key: (status.session, Some(conn.peer)),
             logins: logins(status.ids),
+            certificate: conn.certificate.clone(),
             bytes: conn.bytes,
             recent_bytes: view.meters.client_bytes.recent(slot, conn.generation, conn.bytes),
         })
@@ -76,17 +80,29 @@ impl BusyClient {
 /// Builds the response to `/api/clients`. The caller must be an administrator.
 pub fn list(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     let mut rows = Vec::new();
-    for_each_client(shared, |ConnectedClient { key: (session, _), logins, bytes, .. }| {
-        let login_bytes: usize = logins.iter().map(String::len).sum();
-        if caller.rights.reserve(CLIENT_FIELDS + logins.len(), CLIENT_BYTES + login_bytes) {
-            rows.push(object! {
-                "session": Json::hex(session),
-                "login": Json::list(logins),
-                "bytes_in": bytes.received,
-                "bytes_out": bytes.sent,
-            });
-        }
-    })?;
+    for_each_client(
+        shared,
+        |ConnectedClient { key: (session, _), logins, certificate, bytes, .. }| {
+            let subject = certificate.iter().map(|certificate| &certificate.subject);
+            let name_bytes: usize = logins.iter().chain(subject).map(String::len).sum();
+            if caller.rights.reserve(CLIENT_FIELDS + logins.len(), CLIENT_BYTES + name_bytes) {
+                let certificate = certificate.map(|certificate| {
+                    object! {
+                        "subject": certificate.subject.clone(),
+                        "serial": certificate.serial.clone(),
+                        "expires": certificate.expires_s,
+                    }
+                });
+                rows.push(object! {
+                    "session": Json::hex(session),
+                    "login": Json::list(logins),
+                    "bytes_in": bytes.received,
+                    "bytes_out": bytes.sent,
+                    "certificate": certificate,
+                });
+            }
+        },
+    )?;
     Ok(object! { "clients": Json::List(rows) })
 }
 

@@ -15,9 +15,11 @@ use crate::admin::health;
 use crate::admin::http::body::RequestBody;
 use crate::admin::http::{HttpConnection, HttpRequest, HttpResponse};
 use crate::admin::queries::lock;
+use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 use crate::metrics::exposition::PrometheusWriter;
 use crate::metrics::table::Metric;
+use crate::metrics::tls::ClientCertificateMetrics;
 use crate::metrics::{native, zookeeper};
 use crate::service::logging;
 use crate::sys::clock;
@@ -106,8 +108,8 @@ pub fn handle_request(
         (_, RouteSet::Metrics) => {
             ("other", Err(HttpResponse::error(404, "this port serves only /metrics")))
         }
-        ("/health/live", _) => ("/health/live", Ok(probe(shared, request, true))),
-        ("/health/ready", _) => ("/health/ready", Ok(probe(shared, request, false))),
+        ("/health/live", _) => ("/health/live", Ok(probe(shared, origin, request, true))),
+        ("/health/ready", _) => ("/health/ready", Ok(probe(shared, origin, request, false))),
         (_, RouteSet::Probes) => (
             "other",
             Err(HttpResponse::error(404, "this socket serves only /health/live and /health/ready")),
@@ -198,7 +200,12 @@ fn check_read_access(caller: &AdminCaller) -> HandlerResult<()> {
     enforce(caller.refusal_as_reader()?)
 }
 
-fn probe(shared: &AdminState, request: &HttpRequest, is_liveness: bool) -> HttpResponse {
+fn probe(
+    shared: &AdminState,
+    origin: &CallerOrigin,
+    request: &HttpRequest,
+    is_liveness: bool,
+) -> HttpResponse {
     let mut checks = health::checks(&shared.queries);
     if is_liveness {
         checks.retain(|check| check.affects_liveness);
@@ -214,7 +221,16 @@ fn probe(shared: &AdminState, request: &HttpRequest, is_liveness: bool) -> HttpR
             };
             text.push_str(&line);
         }
-        if !is_liveness && let Ok(warnings) = shared.queries.ask_unpaced(|view| view.warnings()) {
+        // Probes do not log in, so only the admin socket proves that the caller is an administrator.
+        let is_administrator = origin.is_socket;
+        let list_warnings = move |view: &mut ServerView<'_>| {
+            let mut warnings = view.warnings();
+            if is_administrator {
+                warnings.extend(view.private_warnings());
+            }
+            warnings
+        };
+        if !is_liveness && let Ok(warnings) = shared.queries.ask_unpaced(list_warnings) {
             text.extend(warnings.iter().map(|warning| format!("warning: {warning}\n")));
         }
     }
@@ -267,6 +283,10 @@ fn metrics(shared: &AdminState, request: &HttpRequest) -> HandlerResult {
         out.begin(Metric::zk_agent_last_backup_timestamp_seconds)
             .sample(&[], (time_ms / 1000) as f64);
     }
+    shared
+        .queries
+        .ask(|view| ClientCertificateMetrics::read(view.clients, view.now))?
+        .write(&mut out);
     native::write_process(&mut out, &metrics, settings.jvm_names.then_some(settings.naming));
     shared
         .tls_metrics
@@ -333,7 +353,7 @@ fn api(
     }
 
     match name {
-        "status" => status::status(shared),
+        "status" => status::status(shared, caller),
         "members" => members::members(shared),
         "ensemble" => membership::show(shared),
         "ensemble/members" => membership::change_members(shared, caller, request, body),

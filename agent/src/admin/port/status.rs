@@ -23,8 +23,8 @@ use crate::sys::process;
 /// The maximum number of entries in each list returned by `/api/top`.
 const TOP_MAX: usize = 100;
 
-pub fn status(shared: &AdminState) -> HandlerResult<Json> {
-    let (fields, times, now, warnings) = shared.queries.ask(|view| {
+pub fn status(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
+    let (fields, times, now, mut warnings, private_warnings) = shared.queries.ask(|view| {
         let meters = &*view.meters;
         let histograms: [(_, &Histogram); 4] = [
             ("read", &meters.read_us),
@@ -36,8 +36,11 @@ pub fn status(shared: &AdminState) -> HandlerResult<Json> {
             BTreeMap::from(histograms.map(|(name, times)| (name, MetricValue::summary(times))));
         let mut warnings = view.warnings_except_latency();
         warnings.extend(view.core.data_problem().map(|(_, reason)| reason));
-        (event_loop_status(view), times, view.now, warnings)
+        (event_loop_status(view), times, view.now, warnings, view.private_warnings())
     })?;
+    if !private_warnings.is_empty() && caller.may_see_logins()? {
+        warnings.extend(private_warnings);
+    }
 
     let mut window = lock(&shared.console_window);
     window.advance(&times, now.mono_ms);

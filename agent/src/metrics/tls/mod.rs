@@ -14,7 +14,7 @@ use zk_secure::tls::TlsStats;
 use crate::net::certificates::days_left;
 use crate::settings::ServerSettings;
 
-pub use prometheus::count_sasl;
+pub use prometheus::{ClientCertificateMetrics, count_sasl};
 
 /// How many days before a certificate expires the status line starts to warn about it.
 const WARNING_DAYS: i64 = 30;

@@ -54,6 +54,8 @@ pub struct MemberDiagnostics {
     pub admin_https_port: Option<u16>,
     /// The problems that need attention but do not fail a health check.
     pub warnings: Vec<String>,
+    /// Whether the admin port has further warnings for administrators.
+    pub has_private_warnings: bool,
 }
 
 impl MemberDiagnostics {
@@ -63,12 +65,14 @@ impl MemberDiagnostics {
             enforces_quota: lines.value("Enforces quota")?,
             admin_https_port: lines.value("Admin HTTPS port"),
             warnings: warnings.map(|(_, warning)| printable(warning)).collect(),
+            has_private_warnings: lines.value("Private warnings").unwrap_or(false),
         })
     }
 
     fn write(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(out, "Enforces quota: {}", self.enforces_quota)?;
         write_optional(out, "Admin HTTPS port", self.admin_https_port)?;
+        write_optional(out, "Private warnings", self.has_private_warnings.then_some(true))?;
         for warning in &self.warnings {
             writeln!(out, "Warning: {}", printable(warning))?;
         }

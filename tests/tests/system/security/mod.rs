@@ -3,6 +3,7 @@
 
 mod advisories;
 mod check;
+mod client_expiry;
 mod expiry;
 mod handover;
 mod lifecycle;

@@ -215,7 +215,7 @@ fn report_warnings(ctx: &CommandContext<'_>, finding: &mut HealthFinding) {
         return;
     }
     let server = &finding.server;
-    finding.warnings = warnings::query(&ctx.target.endpoint(server), &finding.status);
+    finding.warnings = warnings::query(ctx, server, &finding.status);
     if finding.warnings.is_none() && ctx.printer.output == OutputFormat::Table {
         printer::print_notice(&format!(
             "{server} cannot report warnings: {}, or it did not answer",

@@ -1,18 +1,42 @@
 //! Shows the warnings that servers report about themselves. They never affect the exit code.
 
+use std::time::Duration;
+
 use zk_wire::status::ServerStatus;
 
+use crate::ensemble::admin::AdminClient;
 use crate::ensemble::diagnostics;
 use crate::output::printer::{print_notice, printable};
-use crate::session::four_letter::Endpoint;
+use crate::session::context::CommandContext;
+
+/// How long to wait for the admin port, which a firewall may block.
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the warnings of a running server, or `None` if it cannot report any.
-pub fn query(server: &Endpoint, status: &ServerStatus) -> Option<Vec<String>> {
+pub fn query(ctx: &CommandContext<'_>, server: &str, status: &ServerStatus) -> Option<Vec<String>> {
     // ZooKeeper would log the unknown four-letter word as an invalid request.
     if status.version.is_some() && !status.is_zk_agent() {
         return None;
     }
-    Some(diagnostics::query(server)?.warnings)
+    let diagnostics = diagnostics::query(&ctx.target.endpoint(server))?;
+    let mut warnings = diagnostics.warnings;
+    if diagnostics.has_private_warnings {
+        for warning in query_admin_port(ctx, server).unwrap_or_default() {
+            if !warnings.contains(&warning) {
+                warnings.push(warning);
+            }
+        }
+    }
+    Some(warnings)
+}
+
+/// Returns the warnings that the admin port shows to this user, if the port can be reached.
+fn query_admin_port(ctx: &CommandContext<'_>, server: &str) -> Option<Vec<String>> {
+    let client = AdminClient::local_at(ctx, server)
+        .or_else(|| AdminClient::discover(&ctx.target, server))?;
+    let status = client.with_limit(ADMIN_TIMEOUT).json("GET", "/api/status").ok()?;
+    let warnings = status["warnings"].as_array()?.iter();
+    Some(warnings.filter_map(|warning| warning.as_str().map(printable)).collect())
 }
 
 pub fn print(server: &str, warning: &str) {
