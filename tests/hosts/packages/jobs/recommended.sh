@@ -204,7 +204,12 @@ certificate_jobs() {
     refused 'rotate-ca start' 'both a key store and a trust store'
     dry_run 'Revoke a certificate'
     on zk1 'sed -i /trustStore.*zk1.pem/d /etc/zk-agent/zoo.cfg'
+    on admin 'systemd-run --unit billing -p RuntimeMaxSec=600 --same-dir --setenv HOME=/root \
+        zkctl --cert zk-tls/billing.pem watch /billing'
+    wait_for try admin 'zkctl sessions --all -o json | grep x509:CN=billing' || fail 'billing has not connected'
     job 'Revoke a certificate' "$CHECK_FAILED"
+    wait_for try admin 'zkctl sessions --all -o json > listed && ! grep x509:CN=billing listed' || fail 'billing is still connected'
+    try admin 'systemctl stop billing' || true
     # An outdated copy of the list must not give a revoked client its access back.
     on admin 'cp outdated/revoked.crl zk-tls'
     refused 'add-app billing' 'is revoked.*add --yes'

@@ -11,7 +11,7 @@ use crate::base::failure::Result;
 use crate::base::host;
 use crate::commands::tls::authority::{self, CertificateAuthority, CertificateSubject};
 use crate::commands::tls::crl::CrlFile;
-use crate::commands::tls::revoke::find_serials;
+use crate::commands::tls::revoke::{find_serials, may_be_host};
 use crate::commands::tls::serials::CertificateSerial;
 
 /// The setting that names the subject of the administrator's certificate.
@@ -152,7 +152,16 @@ pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Res
             stores::install_revocations(member, &mut list, &file)
         })?;
     }
-    job.finish("New connections are rejected. To close existing ones, run: zkctl ensemble restart")
+    if args.certificates.iter().any(|target| may_be_host(&authority, target)) {
+        return job.finish(
+            "The certificates are revoked. To close a revoked host's links to the members, run: \
+             zkctl ensemble restart",
+        );
+    }
+    job.finish(
+        "The certificates are revoked. Servers close their connections, except that release 0.2.0 \
+         and earlier need a restart.",
+    )
 }
 
 /// Fails if `list` would lock out a member or its administrator.

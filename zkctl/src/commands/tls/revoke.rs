@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::json;
+use zk_secure::certificate;
 
 use super::args::RevokeArgs;
 use super::authority::{self, CertificateAuthority, file_failure};
@@ -29,11 +30,22 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &RevokeArgs) -> Result<()> {
     let path = list.save(&authority)?;
     ctx.printer.rows(&["revoked", "serial"], rows)?;
     print_notice(&format!(
-        "install {} on every server as ssl.crlFile and ssl.quorum.crlFile; existing connections \
-         stay open until the server restarts",
+        "install {} on every server as ssl.crlFile and ssl.quorum.crlFile; a server then closes \
+         the revoked clients' connections, unless it runs release 0.2.0 or earlier",
         path.display()
     ));
+    if args.certificates.iter().any(|target| may_be_host(&authority, target)) {
+        print_notice("a revoked host's links to other members stay open until the servers restart");
+    }
     Ok(())
+}
+
+/// Returns whether a name or file may stand for a host's certificate. A name whose file has been
+/// deleted could belong to either a host or a client.
+pub fn may_be_host(authority: &CertificateAuthority, target: &str) -> bool {
+    let info = authority::read(&authority.file_of(target));
+    info.or_else(|_| authority::read(Path::new(target)))
+        .map_or(true, |info| !certificate::host_names(&info).is_empty())
 }
 
 /// Returns all serial numbers issued to the name `target`. If there are none, treats `target` as
