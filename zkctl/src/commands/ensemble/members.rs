@@ -3,6 +3,7 @@
 //! The membership comes from a server's admin socket instead of a client session, so that a job can
 //! repair expired certificates or a lost password.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::Value;
@@ -146,69 +147,88 @@ pub fn configured_hosts(settings: &PropertiesDocument) -> Result<Vec<String>> {
     Ok(membership.servers.values().map(|server| server.addresses[0].host.clone()).collect())
 }
 
-fn ask_for_membership(job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
-    let script = format!("{REQUIREMENTS_SCRIPT}; {}", zkctl(&["members"]));
-    query(&job.args.remote.host(name)?, &script, |rows| {
-        rows.as_array()?.iter().map(|row| ListedMember::from_json(row, name)).collect()
-    })
+/// Asks hosts for the membership. Each host is asked at most once, because a question to a failed
+/// host or to a server without a quorum takes seconds.
+#[derive(Default)]
+struct MembershipSurvey {
+    answers: BTreeMap<String, Result<Vec<ListedMember>>>,
 }
 
-/// Returns a host's membership, unless other members contradict it. A replaced server that has
-/// come back still reports its old membership, which would make a job skip the new member.
-fn confirmed_membership(job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
-    let listed = ask_for_membership(job, name)?;
-    let is_any_serving = listed.iter().any(|member| member.is_serving);
-    if listed.iter().any(|member| member.is_serving && member.host == name) {
-        return Ok(listed);
+impl MembershipSurvey {
+    fn ask(&mut self, job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
+        let ask = || {
+            let script = format!("{REQUIREMENTS_SCRIPT}; {}", zkctl(&["members"]));
+            query(&job.args.remote.host(name)?, &script, |rows| {
+                rows.as_array()?.iter().map(|row| ListedMember::from_json(row, name)).collect()
+            })
+        };
+        self.answers.entry(name.to_owned()).or_insert_with(ask).clone()
     }
-    // A host whose certificate is revoked or has expired sees no serving member.
-    let witnesses = listed
-        .iter()
-        .filter(|member| member.host != name && (member.is_serving || !is_any_serving));
-    let mut is_contradicted = false;
-    for witness in witnesses {
-        let Ok(other) = ask_for_membership(job, &witness.host) else { continue };
-        let other_hosts = other.iter().map(|member| &member.host);
-        if other_hosts.eq(listed.iter().map(|member| &member.host)) {
+
+    /// Returns a host's membership, unless other members contradict it. A replaced server that has
+    /// come back still reports its old membership, which would make a job skip the new member.
+    fn confirmed(&mut self, job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
+        let listed = self.ask(job, name)?;
+        let is_any_serving = listed.iter().any(|member| member.is_serving);
+        if listed.iter().any(|member| member.is_serving && member.host == name) {
             return Ok(listed);
         }
-        is_contradicted |= !other.is_empty();
+        // A host whose certificate is revoked or has expired sees no serving member.
+        let witnesses = listed
+            .iter()
+            .filter(|member| member.host != name && (member.is_serving || !is_any_serving));
+        let mut is_contradicted = false;
+        for witness in witnesses {
+            let Ok(other) = self.ask(job, &witness.host) else { continue };
+            let other_hosts = other.iter().map(|member| &member.host);
+            if other_hosts.eq(listed.iter().map(|member| &member.host)) {
+                return Ok(listed);
+            }
+            is_contradicted |= !other.is_empty();
+        }
+        if is_contradicted {
+            return refuse(format!(
+                "{name} has an outdated membership; select a current member with --context or -s"
+            ));
+        }
+        Ok(listed)
     }
-    if is_contradicted {
-        return refuse(format!(
-            "{name} has an outdated membership; select a current member with --context or -s"
-        ));
+
+    /// Asks `hosts`, and prefers the answer of a server that has a leader.
+    fn list(&mut self, job: &EnsembleJob<'_, '_>, hosts: &[String]) -> Result<Vec<ListedMember>> {
+        let mut answer =
+            refuse("no member could be asked; select the ensemble with --context or -s");
+        for name in hosts {
+            job.ctx.check_interrupt()?;
+            match self.confirmed(job, name) {
+                Ok(listed) if listed.iter().any(|member| member.is_leader) => return Ok(listed),
+                _ if answer.is_ok() => {}
+                Ok(listed) if listed.is_empty() => {
+                    answer = refuse(format!(
+                        "{name} is standalone; select an ensemble with --context or -s"
+                    ));
+                }
+                listed => answer = listed,
+            }
+        }
+        answer
     }
-    Ok(listed)
 }
 
-/// Asks `hosts` for the membership, and prefers the answer of a server that has a leader.
+/// Asks `hosts` for the membership.
 pub fn list_from(job: &EnsembleJob<'_, '_>, hosts: &[String]) -> Result<Vec<ListedMember>> {
-    let mut answer = refuse("no member could be asked; select the ensemble with --context or -s");
-    for name in hosts {
-        job.ctx.check_interrupt()?;
-        match confirmed_membership(job, name) {
-            Ok(listed) if listed.iter().any(|member| member.is_leader) => return Ok(listed),
-            _ if answer.is_ok() => {}
-            Ok(listed) if listed.is_empty() => {
-                answer = refuse(format!(
-                    "{name} is standalone; select an ensemble with --context or -s"
-                ));
-            }
-            listed => answer = listed,
-        }
-    }
-    answer
+    MembershipSurvey::default().list(job, hosts)
 }
 
 /// Lists the members of the ensemble that the context or `-s` selects.
 pub fn list(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMember>> {
     let named = addresses(&job.ctx.target.servers)?;
     let hosts: Vec<String> = named.iter().map(|address| host(address).to_owned()).collect();
-    list_from(job, &hosts).or_else(|failure| {
+    let mut survey = MembershipSurvey::default();
+    survey.list(job, &hosts).or_else(|failure| {
         // The configuration file of a stopped server still leads to the other members.
         read_host(job, &hosts[0])
-            .and_then(|conf| list_from(job, &configured_hosts(&conf.document)?))
+            .and_then(|conf| survey.list(job, &configured_hosts(&conf.document)?))
             .map_err(|_| failure)
     })
 }
