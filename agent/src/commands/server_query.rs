@@ -8,6 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
+use zk_config::tls_stores::TlsDirection;
 use zk_secure::tls::TlsClient;
 use zk_wire::Zxid;
 use zk_wire::status::{MemberStatus, ServerStatus};
@@ -108,17 +109,23 @@ fn query(settings: &OfflineToolSettings, request: &[u8]) -> Option<String> {
     Some(response)
 }
 
-/// Queries a server that accepts only TLS, presenting the server's own certificate as the client
-/// certificate.
+/// Queries a server that accepts only TLS, presenting the server's certificate for outgoing
+/// connections.
 fn query_over_tls(
     secure: &ClientTlsSettings,
     mut socket: TcpStream,
     request: &[u8],
 ) -> Option<String> {
-    let mut tls = secure.stores.open().ok()?.tls;
+    let mut tls = secure.stores.open(TlsDirection::Incoming).ok()?.tls;
     // The trust store is meant for verifying clients, so the issuer of the server's certificate may
     // only be in the key store.
     tls.trusted.extend(tls.chain.iter().cloned());
+    if secure.stores.has_separate_stores()
+        && let Ok(outgoing) = secure.stores.open(TlsDirection::Outgoing)
+    {
+        tls.chain = outgoing.tls.chain;
+        tls.key = outgoing.tls.key;
+    }
     let mut connection = TlsClient::new(&tls).ok()?.open("localhost").ok()?;
     let is_complete = connection.drive_handshake(&mut socket).ok()?;
     if !is_complete {

@@ -8,10 +8,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use zk_config::tls_stores::TlsDirection;
 use zk_secure::certificate::{self, CertificateInfo, printable};
 use zk_secure::tls::{TlsClient, TlsServer, TlsStats};
 
 use crate::settings::admin::HttpListenerSettings;
+use crate::settings::quorum_tls::QuorumTlsEndpoints;
 use crate::settings::tls_stores::{FileStamp, TlsStoreError, TlsStores};
 use crate::settings::{ClientTlsSettings, QuorumTls, client_tls, quorum_tls};
 use crate::sys::clock;
@@ -63,8 +65,11 @@ pub struct LoadedCertificates {
     pub server: TlsServer,
     /// The TLS configuration for connecting to other servers, or `None` for the client port.
     pub client: Option<TlsClient>,
-    /// The expiry time of this server's certificate, as a Unix timestamp.
+    /// The expiry time of this server's certificate, as a Unix timestamp. If each direction has its
+    /// own certificate, this is the earlier time.
     pub expires_s: Option<i64>,
+    /// The direction whose certificate expires at `expires_s`.
+    expiring_direction: TlsDirection,
 }
 
 /// The error for a replacement certificate that has already expired.
@@ -112,42 +117,70 @@ impl LoadedCertificates {
     /// # Errors
     /// Fails if a file is unreadable or invalid.
     pub fn open(stores: &TlsStores) -> Result<LoadedCertificates, TlsStoreError> {
-        let (server, client, opened) = if stores.family == quorum_tls::FAMILY {
-            let (configs, opened) = quorum_tls::open(stores)?;
-            (configs.server, Some(configs.client), opened)
+        let (loaded, warnings) = if stores.connects {
+            let (endpoints, opened) = quorum_tls::open(stores)?;
+            let expiry = opened.first_expiry();
+            (
+                LoadedCertificates::connecting(stores.clone(), endpoints, expiry),
+                opened.into_warnings(),
+            )
         } else {
             let (server, opened) = client_tls::open(stores)?;
-            (server, None, opened)
+            let expires_s = opened.certificate.map(|own| own.not_after);
+            (LoadedCertificates::accepting(stores.clone(), server, expires_s), opened.warnings)
         };
-        let expires_s = opened.certificate.map(|own| own.not_after);
-        for (_, text) in opened.warnings {
+        for (_, text) in warnings {
             log::warn!("certificates: {text}");
         }
-        Ok(LoadedCertificates { stores: stores.clone(), server, client, expires_s })
+        Ok(loaded)
     }
 
     /// Returns the client port's certificates, if they were loaded with the settings.
     pub fn for_clients(secure: &ClientTlsSettings) -> Option<LoadedCertificates> {
         let (server, expires_s) = secure.opened.clone()?;
-        Some(LoadedCertificates { stores: secure.stores.clone(), server, client: None, expires_s })
+        Some(LoadedCertificates::accepting(secure.stores.clone(), server, expires_s))
     }
 
     /// Returns an HTTPS port's certificates, if they were loaded with the settings.
     pub fn for_http(port: &HttpListenerSettings) -> Option<LoadedCertificates> {
         let stores = port.stores.clone()?;
         let (server, expires_s) = port.opened.clone()?;
-        Some(LoadedCertificates { stores, server, client: None, expires_s })
+        Some(LoadedCertificates::accepting(stores, server, expires_s))
     }
 
     /// Returns the certificates for quorum TLS, if they were loaded with the settings.
     pub fn for_peers(tls: &QuorumTls) -> Option<LoadedCertificates> {
-        let (configs, expires_s) = tls.opened.clone()?;
-        Some(LoadedCertificates {
-            stores: tls.stores.clone(),
-            server: configs.server,
-            client: Some(configs.client),
+        let (endpoints, expiry) = tls.opened.clone()?;
+        Some(LoadedCertificates::connecting(tls.stores.clone(), endpoints, expiry))
+    }
+
+    fn accepting(
+        stores: TlsStores,
+        server: TlsServer,
+        expires_s: Option<i64>,
+    ) -> LoadedCertificates {
+        let expiring_direction = TlsDirection::Incoming;
+        LoadedCertificates { stores, server, client: None, expires_s, expiring_direction }
+    }
+
+    fn connecting(
+        stores: TlsStores,
+        endpoints: QuorumTlsEndpoints,
+        first_expiry: Option<(i64, TlsDirection)>,
+    ) -> LoadedCertificates {
+        let (expires_s, direction) = first_expiry.unzip();
+        LoadedCertificates {
+            stores,
+            server: endpoints.server,
+            client: Some(endpoints.client),
             expires_s,
-        })
+            expiring_direction: direction.unwrap_or(TlsDirection::Incoming),
+        }
+    }
+
+    /// Returns the path of the key store whose certificate expires first.
+    fn expiring_file(&self) -> String {
+        self.stores.key_store_path(self.expiring_direction)
     }
 
     /// Records handshakes and expiry times in `stats`.
@@ -224,7 +257,7 @@ impl CertificateWatcher {
             && has_changed
             && at_s < now_s()
         {
-            let file = in_use.stores.key_store_path();
+            let file = in_use.expiring_file();
             let error = ExpiredCertificate { file, expired_s: at_s };
             self.refuse(&error.to_string());
             return Err(error);
@@ -303,7 +336,7 @@ impl CertificateWatcher {
     /// Logs the certificates that expire soon or have expired.
     fn log_expiry(&mut self) {
         if let Some((day, remaining_days)) = self.own.as_mut().and_then(ExpiryWarning::take_due) {
-            let file = self.in_use.stores.key_store_path();
+            let file = self.in_use.expiring_file();
             match remaining_days {
                 ..0 => log::error!(
                     "certificates: expired on={day} file={file} (clients and other servers will \
@@ -398,7 +431,7 @@ mod tests {
         let new_path = dir.path().join("new.pem");
         watcher.replace(load(&new_path)).unwrap();
         assert!(!run_check(&mut watcher, &finished));
-        assert_eq!(watcher.in_use().stores.key_store_path(), new_path.to_str().unwrap());
+        assert_eq!(watcher.in_use().expiring_file(), new_path.to_str().unwrap());
     }
 
     #[test]

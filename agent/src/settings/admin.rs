@@ -287,7 +287,7 @@ fn admin_port(
     }
 
     // ZooKeeper uses only the `ssl.quorum.*` stores. Falling back to `ssl.*` is an extension.
-    let mut stores = TlsStores::read(values, quorum_tls::FAMILY)?;
+    let mut stores = TlsStores::read(values, quorum_tls::FAMILY)?.for_admin_port();
     if stores.key.is_none() {
         stores = TlsStores::read(values, "ssl.")?;
         stores.apply_credentials(source.credentials.as_deref());
@@ -393,8 +393,7 @@ fn with_tls(
     port: HttpListenerSettings,
     stores: TlsStores,
 ) -> Result<HttpListenerSettings, SettingError> {
-    let lacks_trust = stores.trust.is_none() && stores.clients != ClientCertificatePolicy::None;
-    if stores.key.is_none() || lacks_trust {
+    if stores.key.is_none() || stores.lacks_trust_store() {
         let name = if stores.key.is_none() { "keyStore" } else { "trustStore" };
         let key = format!("{}{name}.location", stores.family);
         let reason = format!("not set, but HTTPS on port {} requires it", port.address.port());

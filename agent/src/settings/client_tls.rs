@@ -2,13 +2,14 @@
 
 use std::net::SocketAddr;
 
+use zk_config::tls_stores::TlsDirection;
 use zk_secure::identity::ClientIdSource;
-use zk_secure::tls::{ClientCertificatePolicy, TlsServer};
+use zk_secure::tls::TlsServer;
 
 use crate::settings::certificate_identity;
 use crate::settings::source::SettingsSource;
 use crate::settings::tls_stores::{LoadedTlsStores, TlsStoreError, TlsStores};
-use crate::settings::values::{ErrorScope, SettingError, SettingValues};
+use crate::settings::values::{SettingError, SettingValues};
 
 /// The TLS settings for client connections.
 #[derive(Clone, Debug)]
@@ -52,7 +53,7 @@ pub fn read(
         let remedy = "set it to the file that contains the server's certificate and key".to_owned();
         return Err(values.refuse("ssl.keyStore.location", "not set, but TLS requires it", remedy));
     }
-    if stores.trust.is_none() && stores.clients != ClientCertificatePolicy::None {
+    if stores.lacks_trust_store() {
         let remedy =
             "set it to the file that contains the CA certificates, or set ssl.clientAuth=none";
         let reason = "not set, but it is required to verify client certificates";
@@ -86,13 +87,9 @@ pub fn read(
 /// # Errors
 /// Fails if a store cannot be read, or if its contents are unusable.
 pub fn open(stores: &TlsStores) -> Result<(TlsServer, LoadedTlsStores), TlsStoreError> {
-    let opened = stores.open()?;
-    let server = TlsServer::new(&opened.tls).map_err(|refusal| TlsStoreError {
-        key: stores.key_of(&refusal),
-        text: refusal.to_string(),
-        is_transient: false,
-        scope: ErrorScope::Anywhere,
-    })?;
+    let opened = stores.open(TlsDirection::Incoming)?;
+    let server = TlsServer::new(&opened.tls)
+        .map_err(|refusal| stores.config_error(TlsDirection::Incoming, &refusal))?;
     Ok((server, opened))
 }
 
@@ -105,6 +102,7 @@ pub fn defer(values: &SettingValues, error: TlsStoreError) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::settings::values::ErrorScope;
 
     #[test]
     fn only_a_check_assumes_the_credentials_of_a_stopped_unit() {

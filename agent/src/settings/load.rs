@@ -600,6 +600,10 @@ mod tests {
         for family in ["ssl.", "ssl.quorum.", "metricsProvider.ssl."] {
             text += &format!(" {family}keyStore.location=/k {family}trustStore.location=/t");
         }
+        for family in ["ssl.", "ssl.quorum."] {
+            text += &format!(" {family}client.keyStore.location=/k");
+            text += &format!(" {family}server.trustStore.location=/t");
+        }
         let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
         let overrides = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         let state_dir = Some("/x".into());

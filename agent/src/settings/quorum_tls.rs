@@ -4,14 +4,15 @@
 //! `sslQuorum`. They disable TLS in the reverse order.
 
 use zk_config::names::QUORUM_MEMBERS;
-use zk_config::tls_stores::{MemberNameCheck, member_name_check};
+use zk_config::tls_stores::{MemberNameCheck, TlsDirection, member_name_check};
 use zk_core::{PeerNamePolicy, host_matches_name};
-use zk_secure::certificate::{host_names, printable};
-use zk_secure::tls::{ClientCertificatePolicy, TlsClient, TlsServer, trial};
+use zk_secure::certificate::{CertificateInfo, host_names, printable};
+use zk_secure::tls::{ClientCertificatePolicy, TlsClient, TlsServer, TlsStats, trial_between};
+use zk_secure::trust::TlsPeerRole;
 use zk_wire::tool_output::{CERTIFICATE_REFUSED, NO_EFFECT};
 
 use crate::settings::tls_stores::{LoadedTlsStores, TlsStoreError, TlsStores, admin_uses_tls};
-use crate::settings::values::{ErrorScope, SettingError, SettingValues};
+use crate::settings::values::{SettingError, SettingValues};
 use crate::settings::{EnsembleSettings, PortTlsMode, client_tls, ensemble};
 
 /// The prefix of the quorum TLS settings.
@@ -27,9 +28,9 @@ pub struct QuorumTls {
     /// Whether incoming connections must use TLS or may also use plaintext.
     pub accepts: PortTlsMode,
     pub stores: TlsStores,
-    /// The TLS endpoints and the expiry time of this server's certificate. This is `None` if a
-    /// configuration check could not open the stores.
-    pub opened: Option<(QuorumTlsEndpoints, Option<i64>)>,
+    /// The TLS endpoints and the result of [`LoadedQuorumStores::first_expiry`]. This is `None` if
+    /// a configuration check could not open the stores.
+    pub opened: Option<(QuorumTlsEndpoints, Option<(i64, TlsDirection)>)>,
     /// How to treat a server whose certificate does not name its host.
     pub members: PeerNamePolicy,
 }
@@ -41,6 +42,52 @@ pub struct QuorumTlsEndpoints {
     pub server: TlsServer,
     /// The configuration for outgoing connections.
     pub client: TlsClient,
+}
+
+/// The contents of the stores for both directions.
+#[derive(Debug)]
+pub struct LoadedQuorumStores {
+    incoming: LoadedTlsStores,
+    /// This is `None` if both directions use the same stores.
+    separate_outgoing: Option<LoadedTlsStores>,
+}
+
+impl LoadedQuorumStores {
+    fn outgoing(&self) -> &LoadedTlsStores {
+        self.separate_outgoing.as_ref().unwrap_or(&self.incoming)
+    }
+
+    /// Returns this server's certificates, each with the direction in which it is presented. A
+    /// certificate that serves both directions is returned once.
+    fn certificates(&self) -> impl Iterator<Item = (&CertificateInfo, TlsDirection)> {
+        let incoming = &self.incoming;
+        let outgoing = self
+            .separate_outgoing
+            .iter()
+            .filter(|outgoing| outgoing.tls.chain != incoming.tls.chain);
+        let outgoing = outgoing.map(|loaded| (loaded, TlsDirection::Outgoing));
+        [(incoming, TlsDirection::Incoming)]
+            .into_iter()
+            .chain(outgoing)
+            .filter_map(|(loaded, direction)| Some((loaded.certificate.as_ref()?, direction)))
+    }
+
+    /// Returns the expiry time and the direction of the certificate that expires first.
+    pub fn first_expiry(&self) -> Option<(i64, TlsDirection)> {
+        let expiries = self.certificates().map(|(own, direction)| (own.not_after, direction));
+        expiries.min_by_key(|(expires_s, _)| *expires_s)
+    }
+
+    /// Returns the warnings from loading the stores, as pairs of a setting name and a message.
+    pub fn into_warnings(self) -> Vec<(String, String)> {
+        let mut warnings = self.incoming.warnings;
+        for warning in self.separate_outgoing.into_iter().flat_map(|loaded| loaded.warnings) {
+            if !warnings.contains(&warning) {
+                warnings.push(warning);
+            }
+        }
+        warnings
+    }
 }
 
 /// Reads the quorum TLS settings, or returns `None` if members do not use TLS. `requires_sasl` is
@@ -96,15 +143,25 @@ pub fn read(
         }
     };
 
-    if let Err(reason) = trial(&opened.tls) {
+    if let Err((role, reason)) = trial_between(&opened.outgoing().tls, &opened.incoming.tls) {
+        let direction = match role {
+            TlsPeerRole::Client => TlsDirection::Outgoing,
+            TlsPeerRole::Server => TlsDirection::Incoming,
+        };
         let text = format!("a server with the same trust store refuses this certificate: {reason}");
-        values.warn("ssl.quorum.keyStore.location", text);
+        values.warn(&tls.stores.key_store_setting(direction), text);
     }
-    check_own_certificate(values, &opened, members, ensemble);
-    for (key, text) in opened.warnings {
+    let requests_certificates = tls.stores.clients != ClientCertificatePolicy::None;
+    for (own, direction) in opened.certificates() {
+        if direction == TlsDirection::Incoming || requests_certificates {
+            let key = tls.stores.key_store_setting(direction);
+            check_own_certificate(values, &key, own, members, ensemble);
+        }
+    }
+    tls.opened = Some((endpoints, opened.first_expiry()));
+    for (key, text) in opened.into_warnings() {
         values.warn(&key, text);
     }
-    tls.opened = Some((endpoints, opened.certificate.map(|own| own.not_after)));
     Ok(Some(tls))
 }
 
@@ -112,15 +169,32 @@ pub fn read(
 ///
 /// # Errors
 /// Fails if a store cannot be read, or if its contents are unusable.
-pub fn open(stores: &TlsStores) -> Result<(QuorumTlsEndpoints, LoadedTlsStores), TlsStoreError> {
-    let (server, opened) = client_tls::open(stores)?;
-    let client = TlsClient::new(&opened.tls).map_err(|refusal| TlsStoreError {
-        key: format!("{FAMILY}trustStore.location"),
-        text: refusal.to_string(),
-        is_transient: false,
-        scope: ErrorScope::Anywhere,
-    })?;
+pub fn open(stores: &TlsStores) -> Result<(QuorumTlsEndpoints, LoadedQuorumStores), TlsStoreError> {
+    let outgoing_error = |refusal| stores.config_error(TlsDirection::Outgoing, &refusal);
+    let (server, incoming) = client_tls::open(stores)?;
+    let mut opened = LoadedQuorumStores { incoming, separate_outgoing: None };
+    if stores.has_separate_stores() {
+        let outgoing = stores.open(TlsDirection::Outgoing)?;
+        // Only a server endpoint summarizes the CAs in its stores.
+        let summary = TlsServer::new(&outgoing.tls).map_err(outgoing_error)?;
+        add_authorities(server.stats(), summary.stats());
+        opened.separate_outgoing = Some(outgoing);
+    }
+    let client = TlsClient::new(&opened.outgoing().tls).map_err(outgoing_error)?;
     Ok((QuorumTlsEndpoints { server, client }, opened))
+}
+
+/// Extends the CA expiry times and the trust checksum in `stats` to cover the outgoing stores.
+fn add_authorities(stats: &TlsStats, outgoing: &TlsStats) {
+    let expiries = [stats, outgoing].map(TlsStats::authorities_expire_s);
+    stats.set_authorities_expire_s(std::array::from_fn(|store| {
+        expiries.iter().filter_map(|expiry| expiry[store]).min()
+    }));
+    // Members that trust the same CAs must have the same checksum, however many files they use.
+    let [incoming, outgoing] = [stats, outgoing].map(TlsStats::trust_checksum);
+    if incoming != outgoing {
+        stats.set_trust_checksum(incoming ^ outgoing.rotate_left(1));
+    }
 }
 
 /// Returns the value of `ssl.quorum.members` that selects the given policy.
@@ -175,12 +249,11 @@ fn check_stores(
 /// Warns if this server's certificate does not name the host that the other members expect.
 fn check_own_certificate(
     values: &SettingValues,
-    opened: &LoadedTlsStores,
+    key: &str,
+    own: &CertificateInfo,
     members: PeerNamePolicy,
     ensemble: &EnsembleSettings,
 ) {
-    const KEY: &str = "ssl.quorum.keyStore.location";
-    let Some(own) = &opened.certificate else { return };
     if members == PeerNamePolicy::Ignored {
         return;
     }
@@ -205,12 +278,12 @@ fn check_own_certificate(
              certificate with that name, or set ssl.quorum.members=warn on all servers",
             hosts.join(", ")
         );
-        values.warn(KEY, text);
+        values.warn(key, text);
     } else if own.dns_names.is_empty() && own.addresses.is_empty() {
         let text = format!(
             "the certificate has no alternative names, so its common name {listed} is used; issue \
              a certificate with subject alternative names, which ZooKeeper may require"
         );
-        values.warn(KEY, text);
+        values.warn(key, text);
     }
 }

@@ -11,12 +11,16 @@ use std::path::{Path, PathBuf};
 
 use zk_config::packaged_unit::{CREDENTIALS_ROOT, has_credentials};
 use zk_config::password::PasswordFile;
-use zk_config::tls_stores::{StoreFile, StorePassword, credential_store, store, with_credentials};
+use zk_config::tls_stores::{
+    CLIENT_KEY_STORE, KEY_STORE, SERVER_TRUST_STORE, StoreFile, StorePassword, TRUST_STORE,
+    TlsDirection, credential_store, store, with_credentials,
+};
 pub(super) use zk_config::tls_stores::{admin_uses_tls, is_off};
 use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store::{self, LoadedStore, StoreError};
 use zk_secure::tls::{
-    CipherSuites, ClientCertificatePolicy, HostnameVerification, TlsConfig, TlsVersions,
+    CipherSuites, ClientCertificatePolicy, HostnameVerification, TlsConfig, TlsConfigError,
+    TlsVersions,
 };
 
 use crate::settings::source::SettingsSource;
@@ -35,6 +39,12 @@ pub struct TlsStores {
     pub key: Option<StoreFile>,
     /// The trust store, which contains the trusted CA certificates.
     pub trust: Option<StoreFile>,
+    /// The store that replaces `key` for outgoing connections.
+    client_key: Option<StoreFile>,
+    /// The store that replaces `trust` for incoming connections.
+    server_trust: Option<StoreFile>,
+    /// Whether the server also opens connections with these stores, as it does to other members.
+    pub connects: bool,
     /// The file that contains the certificate revocation lists.
     pub revoked: Option<PathBuf>,
     pub protocols: TlsVersions,
@@ -60,7 +70,7 @@ pub struct TlsStoreError {
     pub scope: ErrorScope,
 }
 
-/// The keys and certificates loaded from the stores.
+/// The keys and certificates loaded from the stores for one direction.
 #[derive(Debug)]
 pub struct LoadedTlsStores {
     /// The configuration from which a TLS server or client is built.
@@ -121,8 +131,11 @@ impl TlsStores {
 
         let mut stores = TlsStores {
             family,
-            key: store(values, family, "keyStore"),
-            trust: store(values, family, "trustStore"),
+            key: store(values, family, KEY_STORE),
+            trust: store(values, family, TRUST_STORE),
+            client_key: store(values, family, CLIENT_KEY_STORE),
+            server_trust: store(values, family, SERVER_TRUST_STORE),
+            connects: family == "ssl.quorum.",
             revoked: revoked(values, family)?,
             protocols,
             ciphers,
@@ -136,11 +149,18 @@ impl TlsStores {
         Ok(stores)
     }
 
+    /// Restricts the quorum stores to those that ZooKeeper uses on its admin port, which ignores
+    /// the separate stores.
+    pub fn for_admin_port(self) -> TlsStores {
+        let stores = TlsStores { client_key: None, server_trust: None, connects: false, ..self };
+        TlsStores { initial_stamps: stores.stamps(), ..stores }
+    }
+
     /// Falls back to the service manager's credentials `tls-keystore`, `tls-keystore-password` and
     /// `tls-truststore` for any store or password that is not configured.
     pub fn apply_credentials(&mut self, directory: Option<&Path>) {
-        self.key = with_credentials(self.key.take(), "keyStore", directory);
-        self.trust = with_credentials(self.trust.take(), "trustStore", directory);
+        self.key = with_credentials(self.key.take(), KEY_STORE, directory);
+        self.trust = with_credentials(self.trust.take(), TRUST_STORE, directory);
         self.initial_stamps = self.stamps();
     }
 
@@ -152,33 +172,69 @@ impl TlsStores {
             && directory.starts_with(CREDENTIALS_ROOT)
             && !has_credentials(directory)
         {
-            self.key.get_or_insert_with(|| credential_store(directory, "keyStore"));
-            self.trust.get_or_insert_with(|| credential_store(directory, "trustStore"));
+            self.key.get_or_insert_with(|| credential_store(directory, KEY_STORE));
+            self.trust.get_or_insert_with(|| credential_store(directory, TRUST_STORE));
         }
     }
 
     /// Records the effective values, including store paths that came from credentials.
     pub fn record_effective(&self, values: &SettingValues) {
-        for (name, file) in [("keyStore", &self.key), ("trustStore", &self.trust)] {
-            if let Some(file) = file {
-                values
-                    .set_effective(&format!("{}{name}.location", self.family), file.path.display());
+        for name in [KEY_STORE, TRUST_STORE, CLIENT_KEY_STORE, SERVER_TRUST_STORE] {
+            if let Some(file) = self.file(name) {
+                values.set_effective(&self.location_key(name), file.path.display());
             }
         }
         let client_auth = format!("{:?}", self.clients).to_ascii_lowercase();
         values.set_effective(&format!("{}clientAuth", self.family), client_auth);
     }
 
-    /// Returns the path of the key store, for use in log messages.
-    pub fn key_store_path(&self) -> String {
-        self.key.as_ref().map_or(String::new(), |file| file.path.display().to_string())
+    /// Returns whether incoming and outgoing connections use different stores.
+    pub fn has_separate_stores(&self) -> bool {
+        self.names(TlsDirection::Incoming) != self.names(TlsDirection::Outgoing)
     }
 
-    /// Reads and decrypts the stores, which can take up to a second.
+    /// Returns whether incoming certificates must be verified, but no trust store is configured.
+    pub fn lacks_trust_store(&self) -> bool {
+        let [_, trust_store] = self.names(TlsDirection::Incoming);
+        self.file(trust_store).is_none() && self.clients != ClientCertificatePolicy::None
+    }
+
+    /// Returns the setting that names the key store for `direction`.
+    pub fn key_store_setting(&self, direction: TlsDirection) -> String {
+        let [key_store, _] = self.names(direction);
+        self.location_key(key_store)
+    }
+
+    /// Returns the path of the key store for `direction`, for use in log messages.
+    pub fn key_store_path(&self, direction: TlsDirection) -> String {
+        let [key_store, _] = self.names(direction);
+        self.file(key_store).map_or(String::new(), |file| file.path.display().to_string())
+    }
+
+    fn names(&self, direction: TlsDirection) -> [&'static str; 2] {
+        direction.store_names(|name| self.file(name).is_some())
+    }
+
+    fn file(&self, name: &str) -> Option<&StoreFile> {
+        match name {
+            KEY_STORE => self.key.as_ref(),
+            TRUST_STORE => self.trust.as_ref(),
+            CLIENT_KEY_STORE => self.client_key.as_ref(),
+            SERVER_TRUST_STORE => self.server_trust.as_ref(),
+            _ => unreachable!("{name} is not the name of a store"),
+        }
+    }
+
+    fn location_key(&self, name: &str) -> String {
+        format!("{}{name}.location", self.family)
+    }
+
+    /// Reads and decrypts the stores for `direction`, which can take up to a second. The
+    /// revocation lists apply to both directions.
     ///
     /// # Errors
     /// Fails if a store cannot be read, or if its contents are unusable.
-    pub fn open(&self) -> Result<LoadedTlsStores, TlsStoreError> {
+    pub fn open(&self, direction: TlsDirection) -> Result<LoadedTlsStores, TlsStoreError> {
         let mut tls = TlsConfig {
             protocols: self.protocols,
             ciphers: self.ciphers.clone(),
@@ -189,16 +245,15 @@ impl TlsStores {
         };
         let mut warnings = Vec::new();
         let mut own = None;
-        if let Some(file) = &self.key {
-            let identity =
-                self.load_store("keyStore", file, &mut warnings, store::load_identity)?;
+        let [key_store, trust_store] = self.names(direction);
+        if let Some(file) = self.file(key_store) {
+            let identity = self.load_store(key_store, file, &mut warnings, store::load_identity)?;
             own = identity.chain.first().and_then(|leaf| certificate::read(leaf).ok());
             tls.chain = identity.chain;
             tls.key = Some(identity.key);
         }
-        if let Some(file) = &self.trust {
-            tls.trusted =
-                self.load_store("trustStore", file, &mut warnings, store::load_trusted)?;
+        if let Some(file) = self.file(trust_store) {
+            tls.trusted = self.load_store(trust_store, file, &mut warnings, store::load_trusted)?;
         }
         if let Some(path) = &self.revoked {
             let store_error = |text: String| self.store_error("crlFile", path, text);
@@ -280,22 +335,28 @@ impl TlsStores {
         }
     }
 
-    /// Returns the setting that names the file responsible for a TLS configuration error.
-    pub fn key_of(&self, refusal: &zk_secure::tls::TlsConfigError) -> String {
-        use zk_secure::tls::TlsConfigError::{NothingTrusted, Revoked, Trusted};
-        let name = match refusal {
-            Revoked { .. } => "crlFile",
-            NothingTrusted | Trusted { .. } => "trustStore.location",
-            _ => "keyStore.location",
+    /// Attributes a TLS configuration error to the setting that names the responsible file.
+    pub fn config_error(&self, direction: TlsDirection, refusal: &TlsConfigError) -> TlsStoreError {
+        use TlsConfigError::{NothingTrusted, Revoked, Trusted};
+        let [key_store, trust_store] = self.names(direction);
+        let key = match refusal {
+            Revoked { .. } => format!("{}crlFile", self.family),
+            NothingTrusted | Trusted { .. } => self.location_key(trust_store),
+            _ => self.location_key(key_store),
         };
-        format!("{}{name}", self.family)
+        let text = refusal.to_string();
+        TlsStoreError { key, text, is_transient: false, scope: ErrorScope::Anywhere }
     }
 
     /// Returns stamps that differ when a file has changed. Follows symbolic links, which Kubernetes
     /// replaces instead of the files.
     pub fn stamps(&self) -> Vec<FileStamp> {
         let mut paths: Vec<&Path> = self.revoked.iter().map(PathBuf::as_path).collect();
-        for file in self.key.iter().chain(&self.trust) {
+        let mut names = Vec::from(self.names(TlsDirection::Incoming));
+        if self.connects && self.has_separate_stores() {
+            names.extend(self.names(TlsDirection::Outgoing));
+        }
+        for file in names.into_iter().filter_map(|name| self.file(name)) {
             paths.push(&file.path);
             if let StorePassword::File(path) = &file.password {
                 paths.push(path);
@@ -373,7 +434,12 @@ mod tests {
     #[test]
     fn members_and_verified_clients_are_treated_as_hosts() {
         let are_hosts = |values: &SettingValues, family| {
-            TlsStores::read(values, family).unwrap().open().unwrap().tls.clients_are_hosts
+            TlsStores::read(values, family)
+                .unwrap()
+                .open(TlsDirection::Incoming)
+                .unwrap()
+                .tls
+                .clients_are_hosts
         };
         let mut values = SettingValues::default();
         values.set("ssl.quorum.clientHostnameVerification", "false", SettingOrigin::CommandLine);
@@ -381,6 +447,27 @@ mod tests {
         assert!(!are_hosts(&values, "ssl."));
         values.set("ssl.clientHostnameVerification", "true", SettingOrigin::CommandLine);
         assert!(are_hosts(&values, "ssl."));
+    }
+
+    #[test]
+    fn only_the_stores_in_use_are_watched() {
+        let mut values = SettingValues::default();
+        for family in ["ssl.", "ssl.quorum."] {
+            for name in [KEY_STORE, TRUST_STORE, CLIENT_KEY_STORE, SERVER_TRUST_STORE] {
+                values.set(&format!("{family}{name}.location"), name, SettingOrigin::CommandLine);
+            }
+        }
+        let read = |family| TlsStores::read(&values, family).unwrap();
+        let watched = |stores: TlsStores| -> Vec<_> {
+            assert_eq!(stores.stamps(), stores.initial_stamps);
+            stores.stamps().iter().map(|(path, _)| path.file_name().unwrap().to_owned()).collect()
+        };
+        assert_eq!(watched(read("ssl.")), [KEY_STORE, SERVER_TRUST_STORE]);
+        assert_eq!(
+            watched(read("ssl.quorum.")),
+            [KEY_STORE, SERVER_TRUST_STORE, CLIENT_KEY_STORE, TRUST_STORE]
+        );
+        assert_eq!(watched(read("ssl.quorum.").for_admin_port()), [KEY_STORE, TRUST_STORE]);
     }
 
     #[test]

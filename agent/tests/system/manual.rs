@@ -14,7 +14,8 @@ const HEAD: &str = "| Setting | Default | Description |\n|---|---|---|\n";
 /// Describes the TLS keys of another port, which share one row.
 const STORE_FAMILY: &str = "The TLS settings from `ssl.keyStore.location` through \
     `ssl.context.supplier.class` are also available with this prefix. Use `ssl.quorum.` for \
-    connections between servers, and `metricsProvider.ssl.` for the metrics port";
+    connections between servers, and `metricsProvider.ssl.` for the metrics port. \
+    The `client.keyStore` and `server.trustStore` settings also exist under `ssl.quorum.`";
 
 const UNUSED_HEAD: &str = "
 <a id=\"keys-without-an-effect\"></a>

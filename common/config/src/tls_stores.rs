@@ -9,6 +9,34 @@ use crate::names::QUORUM_MEMBERS;
 use crate::paths;
 use crate::values::{SettingError, SettingValues};
 
+/// The names of the stores. A store's settings have the form `FAMILY` `NAME` `.location`.
+pub const KEY_STORE: &str = "keyStore";
+pub const TRUST_STORE: &str = "trustStore";
+pub const CLIENT_KEY_STORE: &str = "client.keyStore";
+pub const SERVER_TRUST_STORE: &str = "server.trustStore";
+
+/// Whether a connection is accepted or opened, which determines the stores that it uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TlsDirection {
+    Incoming,
+    Outgoing,
+}
+
+impl TlsDirection {
+    /// Returns the names of the key store and the trust store for this direction. `has_location`
+    /// returns whether the store with a given name is configured.
+    ///
+    /// As in ZooKeeper 3.10, a separate store replaces the common one completely, including its
+    /// password.
+    pub fn store_names(self, has_location: impl Fn(&str) -> bool) -> [&'static str; 2] {
+        match self {
+            Self::Incoming if has_location(SERVER_TRUST_STORE) => [KEY_STORE, SERVER_TRUST_STORE],
+            Self::Outgoing if has_location(CLIENT_KEY_STORE) => [CLIENT_KEY_STORE, TRUST_STORE],
+            _ => [KEY_STORE, TRUST_STORE],
+        }
+    }
+}
+
 /// The location and password of a key store or trust store.
 #[derive(Clone, PartialEq, Eq)]
 pub struct StoreFile {
@@ -31,9 +59,13 @@ impl fmt::Debug for StoreFile {
     }
 }
 
-/// Reads the settings of one store. `family` is a key prefix such as `ssl.`, and `name` is
-/// `keyStore` or `trustStore`.
+/// Reads the settings of one store. `family` is a key prefix such as `ssl.`, and `name` is a store
+/// name such as [`KEY_STORE`].
 pub fn store(values: &SettingValues, family: &str, name: &str) -> Option<StoreFile> {
+    // The metrics port has no separate stores.
+    if !family.starts_with("ssl.") && [CLIENT_KEY_STORE, SERVER_TRUST_STORE].contains(&name) {
+        return None;
+    }
     let key = |suffix: &str| format!("{family}{name}.{suffix}");
     let path = paths::file(values, &key("location"))?;
     let password = match paths::file(values, &key("passwordPath")) {
@@ -50,11 +82,12 @@ pub fn with_credentials(
     name: &str,
     directory: Option<&Path>,
 ) -> Option<StoreFile> {
-    let Some(directory) = directory else { return configured };
+    let has_credential = [KEY_STORE, TRUST_STORE].contains(&name);
+    let Some(directory) = directory.filter(|_| has_credential) else { return configured };
     let credential = credential_store(directory, name);
     let mut store = configured.or(credential.path.exists().then_some(credential))?;
     let password_file = directory.join("tls-keystore-password");
-    if name == "keyStore"
+    if name == KEY_STORE
         && matches!(&store.password, StorePassword::Text(text) if text.is_empty())
         && password_file.exists()
     {

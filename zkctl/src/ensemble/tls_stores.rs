@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use zk_config::ServerConfig;
 use zk_config::packaged_unit::find_credentials;
 use zk_config::password::{PasswordFile, PasswordFilePart};
-use zk_config::tls_stores::{self, StoreFile, StorePassword};
+use zk_config::tls_stores::{
+    self, CLIENT_KEY_STORE, KEY_STORE, SERVER_TRUST_STORE, StoreFile, StorePassword, TlsDirection,
+};
 use zk_secure::store;
 use zkclient::Tls;
 
@@ -25,8 +27,13 @@ pub fn password(path: &Path) -> Result<String> {
     file.text(PasswordFilePart::AllLines).map_err(|error| unreadable(path, error))
 }
 
+/// Returns the names of the key store and the trust store that `family` uses for `direction`.
+pub fn names(config: &ServerConfig, family: &str, direction: TlsDirection) -> [&'static str; 2] {
+    direction.store_names(|name| tls_stores::store(config.values(), family, name).is_some())
+}
+
 /// Returns the path and password of a configured store. `family` is a key prefix such as `ssl.`,
-/// and `name` is `keyStore` or `trustStore`.
+/// and `name` is a store name such as [`KEY_STORE`].
 pub fn configured(
     config: &ServerConfig,
     family: &str,
@@ -42,7 +49,7 @@ pub fn configured(
     };
     let opens = |password: &str| {
         std::fs::read(&path).is_ok_and(|bytes| match name {
-            "keyStore" => store::load_identity(&bytes, password).is_ok(),
+            KEY_STORE | CLIENT_KEY_STORE => store::load_identity(&bytes, password).is_ok(),
             _ => store::load_trusted(&bytes, password).is_ok(),
         })
     };
@@ -57,8 +64,14 @@ pub fn configured(
 
 /// Builds client TLS settings from the server's own stores, for connecting to other members.
 pub fn client_tls(config: &ServerConfig) -> Result<Option<Tls>> {
-    let stores =
-        configured(config, "ssl.", "trustStore")?.zip(configured(config, "ssl.", "keyStore")?);
+    let [key_store, trust_store] = names(config, "ssl.", TlsDirection::Outgoing);
+    // A server needs no `trustStore` if it has a `server.trustStore`, whose CAs may then have issued
+    // the servers' certificates too.
+    let trusted = match configured(config, "ssl.", trust_store)? {
+        None => configured(config, "ssl.", SERVER_TRUST_STORE)?,
+        trusted => trusted,
+    };
+    let stores = trusted.zip(configured(config, "ssl.", key_store)?);
     Ok(stores.map(|((ca, ca_password), (own, password))| Tls {
         ca_password,
         certificate: Some(own.into()),

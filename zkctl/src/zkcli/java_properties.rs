@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 
 use zk_config::keys;
+use zk_config::tls_stores::TlsDirection;
 use zk_secure::sasl::gssapi::{GssapiInitiator, KerberosLibrary};
 use zk_secure::sasl::jaas::{self, SaslMechanism};
 use zk_wire::properties::PropertiesDocument;
@@ -91,10 +92,12 @@ impl JavaProperties {
                 "this system has no CA bundle; set zookeeper.ssl.trustStore.location",
             )
         })?;
+        let location = |store: &str| self.get(&format!("ssl.{store}.location"));
+        let [key_store, _] = TlsDirection::Outgoing.store_names(|store| location(store).is_some());
         Ok(Some(Tls {
             ca_password: self.password("trustStore")?,
-            certificate: self.get("ssl.keyStore.location").map(Into::into),
-            password: self.password("keyStore")?,
+            certificate: location(key_store).map(Into::into),
+            password: self.password(key_store)?,
             checks_names: !self.has_value("ssl.hostnameVerification", "false"),
             ..Tls::new(ca)
         }))

@@ -65,11 +65,15 @@ const UNUSED: [&str; 6] = [
 ];
 
 /// The name of the password file for each key store or trust store password setting.
-const STORE_SECRETS: [(&str, &str); 6] = [
+const STORE_SECRETS: [(&str, &str); 10] = [
     ("ssl.keyStore.password", "tls-keystore-password"),
     ("ssl.trustStore.password", "tls-truststore-password"),
+    ("ssl.client.keyStore.password", "tls-client-keystore-password"),
+    ("ssl.server.trustStore.password", "tls-server-truststore-password"),
     ("ssl.quorum.keyStore.password", "quorum-keystore-password"),
     ("ssl.quorum.trustStore.password", "quorum-truststore-password"),
+    ("ssl.quorum.client.keyStore.password", "quorum-client-keystore-password"),
+    ("ssl.quorum.server.trustStore.password", "quorum-server-truststore-password"),
     ("metricsProvider.ssl.keyStore.password", "metrics-keystore-password"),
     ("metricsProvider.ssl.trustStore.password", "metrics-truststore-password"),
 ];
@@ -528,5 +532,12 @@ mod tests {
         for name in ["ZOO_TLS_CLIENT_KEYSTORE", "ZOO_FILE"] {
             assert!(!handles_variable(name), "{name}");
         }
+    }
+
+    #[test]
+    fn every_store_password_has_a_file() {
+        let names = zk_config::keys::all().map(|key| key.name);
+        let passwords: Vec<_> = names.filter(|name| name.ends_with("Store.password")).collect();
+        assert_eq!(passwords, STORE_SECRETS.map(|(key, _)| key));
     }
 }

@@ -162,10 +162,10 @@ pub const PEER_TLS: &[SettingKey] = &[
 ];
 
 /// Declares the TLS settings that exist under each of the prefixes `ssl.`, `ssl.quorum.` and
-/// `metricsProvider.ssl.`.
+/// `metricsProvider.ssl.`, followed by any additional settings.
 #[rustfmt::skip]
 macro_rules! stores {
-    ($family:literal) => {
+    ($family:literal $(, $additional:expr)*) => {
         &[
             text(concat!($family, "keyStore.location")).permissive().help(
                 "The key store that contains this server's certificate and private key, in JKS, \
@@ -218,10 +218,42 @@ macro_rules! stores {
             text(concat!($family, "handshakeDetectionTimeoutMillis")).no_effect(
                 "TLS is detected from the first byte of a connection"),
             text(concat!($family, "tcnative.engine")).no_effect(JVM),
+            $($additional,)*
         ]
     };
 }
 
-pub const CLIENT_STORES: &[SettingKey] = stores!("ssl.");
-pub const PEER_STORES: &[SettingKey] = stores!("ssl.quorum.");
+/// Declares the same settings, and ZooKeeper 3.10's separate stores for each direction.
+#[rustfmt::skip]
+macro_rules! stores_for_both_directions {
+    ($family:literal) => {
+        stores!(
+            $family,
+            text(concat!($family, "client.keyStore.location")).permissive().help(
+                "A [separate key store](tls-and-authentication.md#separate-stores-for-each-direction) \
+                 for outgoing connections. If it is not set, they use `keyStore`"),
+            secret(concat!($family, "client.keyStore.password")).permissive().help(
+                "The password of `client.keyStore`"),
+            text(concat!($family, "client.keyStore.passwordPath")).permissive().help(
+                "A file that contains the password of `client.keyStore`. It overrides the \
+                 `client.keyStore.password` setting"),
+            text(concat!($family, "client.keyStore.type")).permissive().help(
+                "Not needed, because the format is detected from the file's contents"),
+            // Ignoring this store would admit the clients of the CAs in `trustStore`.
+            text(concat!($family, "server.trustStore.location")).help(
+                "A [separate trust store](tls-and-authentication.md#separate-stores-for-each-direction) \
+                 for incoming connections. If it is not set, they use `trustStore`"),
+            secret(concat!($family, "server.trustStore.password")).permissive().help(
+                "The password of `server.trustStore`"),
+            text(concat!($family, "server.trustStore.passwordPath")).permissive().help(
+                "A file that contains the password of `server.trustStore`. It overrides the \
+                 `server.trustStore.password` setting"),
+            text(concat!($family, "server.trustStore.type")).permissive().help(
+                "Not needed, because the format is detected from the file's contents")
+        )
+    };
+}
+
+pub const CLIENT_STORES: &[SettingKey] = stores_for_both_directions!("ssl.");
+pub const PEER_STORES: &[SettingKey] = stores_for_both_directions!("ssl.quorum.");
 pub const METRICS_STORES: &[SettingKey] = stores!("metricsProvider.ssl.");

@@ -34,4 +34,4 @@ pub use settings::{
 pub use stats::TlsStats;
 pub use stream::{SavedTlsBuffers, SavedTlsStream, TlsStream};
 pub use traffic_keys::SavedKeys;
-pub use trial_handshake::trial;
+pub use trial_handshake::{trial, trial_between};

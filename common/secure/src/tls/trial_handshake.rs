@@ -3,6 +3,7 @@
 use super::endpoint::{TlsClient, TlsServer};
 use super::settings::TlsConfig;
 use super::stream::TlsStream;
+use crate::trust::TlsPeerRole;
 
 /// The number of message flights per side that is enough for any handshake, including TLS 1.2.
 const FLIGHTS: usize = 3;
@@ -16,16 +17,31 @@ const FLIGHTS: usize = 3;
 ///
 /// Returns the message that the rejecting side would log.
 pub fn trial(settings: &TlsConfig) -> Result<(), String> {
-    connect(settings).map(drop)
+    trial_between(settings, settings).map_err(|(_, message)| message)
 }
 
-fn connect(settings: &TlsConfig) -> Result<(TlsStream, TlsStream), String> {
-    let mut server = TlsServer::new(settings).map_err(|refusal| refusal.to_string())?.open();
-    let client = TlsClient::new(settings).and_then(|client| client.open(""));
-    let mut client = client.map_err(|refusal| refusal.to_string())?;
+/// Runs a [`trial`] between a client and a server that have different settings.
+///
+/// # Errors
+///
+/// Returns the side whose certificate or settings were rejected, and the message.
+pub fn trial_between(client: &TlsConfig, server: &TlsConfig) -> Result<(), (TlsPeerRole, String)> {
+    connect(client, server).map(drop)
+}
+
+fn connect(
+    client: &TlsConfig,
+    server: &TlsConfig,
+) -> Result<(TlsStream, TlsStream), (TlsPeerRole, String)> {
+    let blame_client = |message| (TlsPeerRole::Client, message);
+    let blame_server = |message| (TlsPeerRole::Server, message);
+    let server = TlsServer::new(server).map_err(|refusal| blame_server(refusal.to_string()))?;
+    let mut server = server.open();
+    let client = TlsClient::new(client).and_then(|client| client.open(""));
+    let mut client = client.map_err(|refusal| blame_client(refusal.to_string()))?;
     for _ in 0..FLIGHTS {
-        transfer(&mut client, &mut server)?;
-        transfer(&mut server, &mut client)?;
+        transfer(&mut client, &mut server).map_err(blame_client)?;
+        transfer(&mut server, &mut client).map_err(blame_server)?;
     }
     Ok((client, server))
 }
@@ -84,13 +100,27 @@ mod tests {
         assert!(trial(&TlsConfig { trusted: settings(&[]).trusted, ..settings(&[]) }).is_err());
     }
 
+    #[test]
+    fn the_side_with_the_rejected_certificate_is_named() {
+        let rejected = |client_usage, server_usage| {
+            let mut client = settings(&[client_usage]);
+            let mut server = settings(&[server_usage]);
+            std::mem::swap(&mut client.trusted, &mut server.trusted);
+            trial_between(&client, &server).err().map(|(role, _)| role)
+        };
+        assert_eq!(rejected(ClientAuth, ServerAuth), None);
+        assert_eq!(rejected(ServerAuth, ServerAuth), Some(TlsPeerRole::Client));
+        assert_eq!(rejected(ClientAuth, ClientAuth), Some(TlsPeerRole::Server));
+    }
+
     /// Goal: every frame boundary is a record boundary, even after frames that take several calls
     /// to write.
     #[test]
     fn no_two_frames_share_a_record() {
         /// The size of the content type and authentication tag that TLS 1.3 adds to a record.
         const RECORD_OVERHEAD: usize = 17;
-        let (_, mut server) = connect(&settings(&[])).unwrap();
+        let settings = settings(&[]);
+        let (_, mut server) = connect(&settings, &settings).unwrap();
         let mut frames = Vec::new();
         let mut ends = Vec::new();
         for length in [16u32, 0, 200_000, 16, 65_532, 65_533, 20_000].into_iter().chain([16; 9_000])

@@ -10,5 +10,6 @@ mod lifecycle;
 mod listeners;
 mod metrics;
 mod reconnect;
+mod separate_stores;
 mod stores;
 mod tls_families;

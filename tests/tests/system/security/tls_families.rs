@@ -77,15 +77,30 @@ fn every_key_accepts_the_same_values_in_each_family() {
     let mut mismatches = Vec::new();
     for key in keys::all().filter(|key| key.component == ServerComponent::ClientStores) {
         let suffix = key.name.strip_prefix("ssl.").unwrap();
+        // The server does not open `ssl.client.keyStore`, and the metrics port has neither store.
+        let families = match suffix.split('.').next() {
+            Some("client") => &FAMILIES[1..2],
+            Some("server") => &FAMILIES[..2],
+            _ => &FAMILIES[..],
+        };
+        let store = suffix.rsplit_once('.').map_or("", |(store, _)| store);
         let (accepted, refused) = match key.support {
             SupportLevel::Supported => examples(suffix),
             _ => (&["true", "5000"][..], &[][..]),
         };
         for value in accepted.iter().chain(refused) {
-            for line in FAMILIES.map(|family| format!("{family}{suffix}={value}")) {
+            for family in families {
+                let mut line = format!("{family}{suffix}={value}");
+                let mut is_accepted = accepted.contains(value);
+                if families.len() < FAMILIES.len() {
+                    let store = format!("{family}{store}");
+                    line = format!("{store}.location=@/store\n{store}.password=secret\n{line}");
+                    // Without a location, the common store applies.
+                    is_accepted |= value.is_empty();
+                }
                 let loaded =
                     load_bytes(Path::new("zoo.cfg"), configuration(&files, &line).as_bytes());
-                if loaded.is_ok() != accepted.contains(value) {
+                if loaded.is_ok() != is_accepted {
                     mismatches.push(format!("{line}: {:?}", loaded.err()));
                 }
             }

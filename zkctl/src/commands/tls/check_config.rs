@@ -3,12 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use zk_config::packaged_unit::CONFIG_DIR;
-use zk_config::tls_stores::{MemberNameCheck, member_name_check};
+use zk_config::tls_stores::{
+    CLIENT_KEY_STORE, KEY_STORE, MemberNameCheck, TRUST_STORE, TlsDirection, member_name_check,
+};
 use zk_config::zookeeper::names_a_file;
 use zk_config::{ServerConfig, keys, paths};
 use zk_secure::certificate::{self, CertificateInfo, printable};
 use zk_secure::store;
-use zk_secure::tls::{ClientCertificatePolicy, HostnameVerification, TlsConfig, TlsServer, trial};
+use zk_secure::tls::{
+    ClientCertificatePolicy, HostnameVerification, TlsConfig, TlsServer, trial, trial_between,
+};
+use zk_secure::trust::TlsPeerRole;
 use zk_wire::properties::PropertiesDocument;
 
 use super::probe::{self, CertificateCheck, with_expiry_check};
@@ -36,12 +41,12 @@ pub fn check(path: &Path) -> Result<Vec<(String, CertificateCheck)>> {
     let mut results = Vec::new();
     if state.has_client_tls || state.client_key_store.is_some() {
         results.push((format!("{CLIENT_PREFIX}keyStore"), file.check_for_clients()));
+        if file.has_client_key_store(CLIENT_PREFIX) {
+            results.push((format!("{CLIENT_PREFIX}{CLIENT_KEY_STORE}"), file.check_for_tools()));
+        }
     }
     if state.step != QuorumTlsStep::Plain || state.quorum_key_store.is_some() {
-        match file.open(QUORUM_PREFIX) {
-            Ok(settings) => results.extend(file.check_members(path, &settings, &state)?),
-            Err(failure) => results.push((format!("{QUORUM_PREFIX}keyStore"), Err(failure))),
-        }
+        results.extend(file.check_members(path, &state)?);
     }
 
     let refused = find_rejected_certificates(&document)
@@ -73,20 +78,37 @@ pub fn find_rejected_certificates(settings: &PropertiesDocument) -> Vec<(String,
     let families = [(CLIENT_PREFIX, clients), (QUORUM_PREFIX, state.step != QuorumTlsStep::Plain)];
     let mut problems = Vec::new();
     for (family, _) in families.into_iter().filter(|(_, is_used)| *is_used) {
-        if let Ok(settings) = file.open(family)
-            && let Some(reason) = rejections::chain_problem(&settings, true)
-        {
-            problems.push((format!("{family}keyStore.location"), reason));
+        // Each certificate is verified with the trust store of the opposite direction.
+        let [server_key, server_trust] = file.names(family, TlsDirection::Incoming);
+        let [client_key, client_trust] = file.names(family, TlsDirection::Outgoing);
+        let mut pairs = vec![[server_key, client_trust]];
+        let mut trust_stores = Vec::new();
+        if family == QUORUM_PREFIX || client_key != server_key {
+            pairs.push([client_key, server_trust]);
         }
-        let requests_certificates =
-            family == QUORUM_PREFIX || !file.has_value(family, "clientAuth", "none");
-        if let Ok(Some((path, password))) = file.store(family, "trustStore")
-            && let Ok(store) = probe::read(&path, |bytes| store::load_trusted(bytes, &password))
-            && let faults = rejections::trust_store_problems(&store)
-            && requests_certificates
-            && !faults.is_empty()
-        {
-            problems.push((format!("{family}trustStore.location"), faults.join("; ")));
+        if family == QUORUM_PREFIX {
+            trust_stores.extend([client_trust, server_trust]);
+        } else if !file.has_value(family, "clientAuth", "none") {
+            trust_stores.push(server_trust);
+        }
+        pairs.dedup();
+        trust_stores.dedup();
+
+        for pair @ [key_store, _] in pairs {
+            if let Ok(settings) = file.open_stores(family, pair)
+                && let Some(reason) = rejections::chain_problem(&settings, true)
+            {
+                problems.push((format!("{family}{key_store}.location"), reason));
+            }
+        }
+        for trust_store in trust_stores {
+            if let Ok(Some((path, password))) = file.store(family, trust_store)
+                && let Ok(store) = probe::read(&path, |bytes| store::load_trusted(bytes, &password))
+                && let faults = rejections::trust_store_problems(&store)
+                && !faults.is_empty()
+            {
+                problems.push((format!("{family}{trust_store}.location"), faults.join("; ")));
+            }
         }
     }
     problems
@@ -101,15 +123,27 @@ impl CheckedConfig {
         tls_stores::configured(&self.0, family, name)
     }
 
-    fn open(&self, family: &str) -> Result<TlsConfig> {
-        let (key_path, key_password) = self.store(family, "keyStore")?.ok_or_else(|| {
+    fn names(&self, family: &str, direction: TlsDirection) -> [&'static str; 2] {
+        tls_stores::names(&self.0, family, direction)
+    }
+
+    fn has_client_key_store(&self, family: &str) -> bool {
+        self.names(family, TlsDirection::Outgoing).contains(&CLIENT_KEY_STORE)
+    }
+
+    fn open(&self, family: &str, direction: TlsDirection) -> Result<TlsConfig> {
+        self.open_stores(family, self.names(family, direction))
+    }
+
+    fn open_stores(&self, family: &str, [key_store, trust_store]: [&str; 2]) -> Result<TlsConfig> {
+        let (key_path, key_password) = self.store(family, key_store)?.ok_or_else(|| {
             let message = format!(
                 "{family}keyStore.location is not in this file; add it, or check the store by its \
                  path"
             );
             CommandFailure::new(exit::CHECK_FAILED, message)
         })?;
-        let (trust_path, trust_password) = self.store(family, "trustStore")?.unzip();
+        let (trust_path, trust_password) = self.store(family, trust_store)?.unzip();
         let trust = trust_path.as_deref().zip(trust_password);
         let mut settings = probe::open(trust, Some((&key_path, key_password)))?;
         if let Some(path) = paths::file(self.0.values(), &format!("{family}crlFile")) {
@@ -152,8 +186,9 @@ impl CheckedConfig {
     /// Clients have their own trust stores, so the server does not have to trust this certificate.
     /// If it does, a trial handshake also checks the certificate's usage and revocation status.
     fn check_for_clients(&self) -> CertificateCheck {
-        let settings = self.open(CLIENT_PREFIX)?;
-        let fault = TlsServer::new(&settings).err().map(|refusal| refusal.to_string());
+        let incoming = self.open(CLIENT_PREFIX, TlsDirection::Incoming)?;
+        let fault = TlsServer::new(&incoming).err().map(|refusal| refusal.to_string());
+        let settings = self.open_stores(CLIENT_PREFIX, [KEY_STORE, TRUST_STORE])?;
         let settings = TlsConfig { client_certificates: ClientCertificatePolicy::None, ..settings };
         let (info, fault) = with_expiry_check(probe::leaf(&settings.chain)?, fault)?;
         let is_trusted =
@@ -164,14 +199,38 @@ impl CheckedConfig {
         Ok((info, fault))
     }
 
-    /// Checks this server's quorum certificate. If the server accepts quorum TLS, this also checks
+    /// Checks the certificate that tools on this host present to the client port.
+    fn check_for_tools(&self) -> CertificateCheck {
+        let mut outgoing = self.open(CLIENT_PREFIX, TlsDirection::Outgoing)?;
+        // The server's certificate has a result of its own, which also reports unreadable stores.
+        let fault = self.open(CLIENT_PREFIX, TlsDirection::Incoming).ok().and_then(|incoming| {
+            outgoing.trusted.clone_from(&incoming.chain);
+            trial_between(&outgoing, &incoming).err()
+        });
+        let fault = fault.filter(|(role, _)| *role == TlsPeerRole::Client);
+        with_expiry_check(probe::leaf(&outgoing.chain)?, fault.map(|(_, reason)| reason))
+    }
+
+    /// Checks this server's quorum certificates. If the server accepts quorum TLS, this also checks
     /// the certificates on the other members' election ports.
     fn check_members(
         &self,
         path: &Path,
-        settings: &TlsConfig,
         state: &TlsConfigState,
     ) -> Result<Vec<(String, CertificateCheck)>> {
+        let label =
+            |direction| format!("{QUORUM_PREFIX}{}", self.names(QUORUM_PREFIX, direction)[0]);
+        let open = |direction| {
+            self.open(QUORUM_PREFIX, direction).map_err(|failure| (label(direction), failure))
+        };
+        let (incoming, outgoing) =
+            match (open(TlsDirection::Incoming), open(TlsDirection::Outgoing)) {
+                (Ok(incoming), Ok(outgoing)) => (incoming, outgoing),
+                (Err((label, failure)), _) | (_, Err((label, failure))) => {
+                    return Ok(vec![(label, Err(failure))]);
+                }
+            };
+
         let servers = zoo_cfg::members(path)?.unwrap_or_default().servers;
         // Without `myid`, for example on a host that is not a member, accept any member's
         // certificate.
@@ -181,12 +240,24 @@ impl CheckedConfig {
             .flat_map(|(_, server)| &server.addresses)
             .map(|address| address.host.as_str())
             .collect();
-        let info = probe::leaf(&settings.chain)?;
-        // A standalone server uses this certificate only for its admin port.
-        let mismatch = if servers.is_empty() { None } else { self.name_mismatch(&info, &hosts) };
-        let fault = trial(settings).err().or(mismatch);
-        let mut results =
-            vec![(format!("{QUORUM_PREFIX}keyStore"), with_expiry_check(info, fault))];
+        let mut certificates = vec![(TlsDirection::Incoming, TlsPeerRole::Server, &incoming)];
+        let has_two = self.has_client_key_store(QUORUM_PREFIX);
+        if has_two {
+            certificates.push((TlsDirection::Outgoing, TlsPeerRole::Client, &outgoing));
+        }
+        let rejection = trial_between(&outgoing, &incoming).err();
+        let mut results = Vec::new();
+        for (direction, role, settings) in certificates {
+            let info = probe::leaf(&settings.chain)?;
+            let rejection = rejection.clone().filter(|(rejected, _)| !has_two || *rejected == role);
+            // A standalone server uses its certificate only for the admin port.
+            let is_presented = !servers.is_empty()
+                && (role == TlsPeerRole::Server
+                    || !self.has_value(QUORUM_PREFIX, "clientAuth", "none"));
+            let mismatch = self.name_mismatch(&info, &hosts).filter(|_| is_presented);
+            let fault = rejection.map(|(_, reason)| reason).or(mismatch);
+            results.push((label(direction), with_expiry_check(info, fault)));
+        }
         if state.step == QuorumTlsStep::Plain {
             return Ok(results);
         }
@@ -197,10 +268,11 @@ impl CheckedConfig {
             for address in &server.addresses {
                 let host = &address.host;
                 let port = address.election_port;
-                let result = probe::fetch_certificate(settings, host, port, b"").and_then(|info| {
-                    let fault = self.name_mismatch(&info, &hosts);
-                    with_expiry_check(info, fault)
-                });
+                let result =
+                    probe::fetch_certificate(&outgoing, host, port, b"").and_then(|info| {
+                        let fault = self.name_mismatch(&info, &hosts);
+                        with_expiry_check(info, fault)
+                    });
                 results.push((format!("server.{id}={host}:{port}"), result));
             }
         }
