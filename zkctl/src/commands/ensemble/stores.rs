@@ -127,7 +127,8 @@ pub fn install_revocations(member: &ManagedMember, list: &mut CrlFile, file: &Pa
     let mut conf = member.conf.read_again()?;
     let mut next = conf.clone();
     for prefix in conf.document.entries().filter_map(|(key, _)| key.strip_suffix(TRUST_STORE)) {
-        let key = format!("{prefix}{CRL_FILE}");
+        // A `server.trustStore` shares the CRL setting of its port.
+        let key = format!("{}{CRL_FILE}", prefix.trim_end_matches("server."));
         if next.document.value(&key).is_none() {
             next.document.set(&key, &conf.sibling_path("revoked.crl"));
         }
