@@ -16,6 +16,8 @@ SEARCHED = re.compile(
 )
 SECTION = re.compile(r'<h(\d) id="(.*?)">(.*?)</h\d>(.*?)(?=<h\d |\Z)', re.S)
 ROW = re.compile(r"<tr>\s*<td[^>]*>(.*?)</td>(.*?)</tr>", re.S)
+# hooks.py appends a hidden link to a page for each section that has moved away from it.
+REDIRECT = re.compile(r'<span class="moved".*?</span>', re.S)
 
 entries: list[dict[str, str]] = []
 
@@ -25,7 +27,7 @@ def plain_text(markup: str) -> str:
 
 
 def entries_of(page: Any) -> Iterator[dict[str, str]]:
-    for level, anchor, heading, body in SECTION.findall(page.content):
+    for level, anchor, heading, body in SECTION.findall(REDIRECT.sub("", page.content)):
         location = page.url if level == "1" else f"{page.url}#{anchor}"
         section = {"location": location, "page": page.title, "heading": plain_text(heading)}
         yield {**section, "row": "", "text": plain_text(body)}
