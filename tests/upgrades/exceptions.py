@@ -1,4 +1,4 @@
-"""The justified differences from earlier releases. docs/guides/upgrade-notes.md describes them."""
+"""The justified differences from earlier releases. The manual's upgrade notes describe them."""
 
 import re
 
