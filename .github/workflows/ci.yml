@@ -31,11 +31,11 @@ jobs:
       # The tests make namespaces, mount loop devices and boot hosts.
       options: --privileged --init --volume /dev:/dev
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
         with:
           fetch-depth: 0
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       - run: |
           git config --global safe.directory "$PWD"
           rustup component add clippy rustfmt
@@ -43,7 +43,7 @@ jobs:
         env:
           # A tag is compared with itself, which selects the whole gate.
           CI_BASE: ${{ github.ref_type == 'tag' && github.sha || github.event.pull_request.base.sha || github.event.before }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
         with:
           name: logs ${{ matrix.stages || 'gate' }}
