@@ -137,8 +137,7 @@ fn with_secure_port(options: TestServerOptions, address: SocketAddr) -> TestServ
         .line(&format!("secureClientPortAddress={}", address.ip()))
 }
 
-/// Goal: a reload rejects a revoked client's new connections, and a restart closes its old ones.
-/// Method: the server has a service manager, which keeps plaintext connections across a restart.
+/// Goal: a reload closes a revoked client's connections and rejects its new ones, also after a restart.
 #[test]
 fn a_revoked_client_loses_access() {
     let dir = WorkingDirectory::init("localhost");
@@ -156,13 +155,11 @@ fn a_revoked_client_loses_access() {
         RawSession::try_open(tunnel.address()).is_none(),
         "the TLS session must not be resumed"
     );
-    connection.create("/still-connected", 0);
+    assert!(connection.receive_or_end().is_none());
 
     server.terminate();
     server.respawn_keeping_config();
     wait::until("others connect", || dir.connects(address, "zk-tls/ca.pem", "zk-tls/client.pem"));
-    connection.send(zk_wire::Op::PING, &[]);
-    assert!(connection.receive_or_end().is_none());
     assert!(dir.tls("renew").contains("skipped bob"));
     assert!(!dir.answers(address, "zk-tls/bob.pem", "ruok"));
     dir.tls("renew bob");
