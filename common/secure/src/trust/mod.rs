@@ -96,25 +96,38 @@ impl TrustStore {
     ///
     /// # Errors
     ///
-    /// Fails if the leaf is revoked, or if another certificate is revoked and the chain is not
-    /// valid without it.
+    /// Fails if the leaf is revoked, or if an issuer is revoked and the chain is not valid without
+    /// it. That issuer may be in the chain or in the trust store.
     pub fn check_revocation(
         &self,
         chain: &[CertificateDer<'_>],
         role: TlsPeerRole,
         now_s: i64,
     ) -> Result<(), ChainError> {
-        // Comparing serial numbers first avoids parsing the certificates of thousands of clients.
-        let is_listed = |der: &&CertificateDer<'_>| {
-            let Ok(fields) = certificate::fields(der) else { return false };
-            self.crls.iter().any(|list| list.has_serial(fields.serial))
-        };
-        for der in chain.iter().filter(is_listed) {
-            let listed = ParsedCertificate::read(der)?;
-            if self.is_revoked(&listed) && self.check(&chain[0], &chain[1..], role, now_s).is_err()
-            {
-                return Err(ChainError::new(&listed.info, ChainErrorKind::Untrusted, REVOKED));
+        if self.crls.is_empty() {
+            return Ok(());
+        }
+        let anchors = self.by_subject.values().flatten();
+        let revoked_anchors = Vec::from_iter(anchors.filter(|anchor| self.is_revoked(anchor)));
+        for der in chain {
+            // Comparing serial numbers first avoids parsing the certificates of thousands of clients.
+            let serial = certificate::fields(der)?.serial;
+            if revoked_anchors.is_empty() && !self.crls.iter().any(|list| list.has_serial(serial)) {
+                continue;
             }
+
+            let parsed = ParsedCertificate::read(der)?;
+            let problem = if self.is_revoked(&parsed) {
+                REVOKED.to_owned()
+            } else if revoked_anchors.iter().any(|anchor| anchor.subject == parsed.issuer) {
+                format!("has an issuer whose certificate {REVOKED}")
+            } else {
+                continue;
+            };
+            return match self.check(&chain[0], &chain[1..], role, now_s) {
+                Ok(_) => Ok(()),
+                Err(_) => Err(ChainError::new(&parsed.info, ChainErrorKind::Untrusted, problem)),
+            };
         }
         Ok(())
     }

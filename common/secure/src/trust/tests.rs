@@ -70,9 +70,15 @@ fn check(
     for anchor in trusted {
         trust.add(&anchor.der).unwrap();
     }
-    let others: Vec<_> = chain[1..].iter().map(|certificate| certificate.der.clone()).collect();
-    let verdict = trust.check(&chain[0].der, &others, TlsPeerRole::Client, NOW_S);
-    verdict.map(drop).map_err(|fault| fault.to_string())
+    let chain: Vec<_> = chain.iter().map(|certificate| certificate.der.clone()).collect();
+    let verdict = trust.check(&chain[0], &chain[1..], TlsPeerRole::Client, NOW_S);
+    let verdict = verdict.map(drop).map_err(|fault| fault.to_string());
+
+    // An open connection must be closed exactly if a new one is refused because of a revocation.
+    let is_revoked = verdict.as_ref().is_err_and(|error| error.contains("was revoked"));
+    let is_closed = trust.check_revocation(&chain, TlsPeerRole::Client, NOW_S).is_err();
+    assert_eq!(is_closed, is_revoked, "{verdict:?}");
+    verdict
 }
 
 #[test]
@@ -115,6 +121,17 @@ fn revocation_counts_along_the_whole_path() {
             }
         }
     }
+}
+
+#[test]
+fn a_revoked_issuer_counts_even_if_only_the_trust_store_has_it() {
+    let root = issue("root", 1, true, None);
+    let [revoked, other] =
+        [("revoked", 2), ("other", 3)].map(|(name, serial)| issue(name, serial, true, Some(&root)));
+    let [eve, alice] = [&revoked, &other].map(|signer| issue("client", 7, false, Some(signer)));
+    let trusted = [&root, &revoked, &other];
+    assert!(check(&trusted, vec![list(&root, 2)], &[&eve]).unwrap_err().contains("was revoked"));
+    assert_eq!(check(&trusted, vec![list(&root, 2)], &[&alice]), Ok(()));
 }
 
 #[test]
