@@ -11,6 +11,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use zk_core::hash::hash;
+use zk_secure::tls::ClientCertificatePolicy;
 
 use super::keys::{ServerComponent, SettingKey};
 use super::sasl::{SaslSettings, SaslVerifier};
@@ -85,13 +86,19 @@ impl AdmissionFingerprint {
     }
 
     /// Returns the fingerprint of the settings on which only TLS connections depend. `ports` are
-    /// the addresses that accept TLS. No reload changes any of these settings.
+    /// the addresses that accept TLS. Reloads leave this fingerprint unchanged.
     ///
-    /// The stores and their options are left out, because each connection is verified against them.
+    /// The stores and most of their options are left out, because each connection is verified
+    /// against them.
     pub fn of_tls(settings: &ServerSettings, ports: &[SocketAddr]) -> AdmissionFingerprint {
         let mut hashes: BTreeMap<_, _> = settings.effective.hashes(affects_tls_admission).collect();
         let ports = Vec::from_iter(ports.iter().map(ToString::to_string)).join(" ");
         hashes.insert("the TLS client port".to_owned(), hash(0, ports.as_bytes()));
+        // A client that was never asked for its certificate may have one.
+        let policy = settings.secure.as_ref().map(|secure| secure.stores.clients);
+        if policy == Some(ClientCertificatePolicy::None) {
+            hashes.insert("ssl.clientAuth".to_owned(), 1);
+        }
         AdmissionFingerprint { settings: hashes, users: BTreeSet::new() }
     }
 

@@ -215,11 +215,17 @@ fn unsent_records_are_not_lost() {
 /// reason. A plaintext connection beside it is kept.
 #[test]
 fn a_connection_that_would_not_be_admitted_is_closed() {
+    /// The server starts with this line, and then reloads `ssl.clientAuth=need`.
+    const RELOADED: &str = "ssl.clientAuth = none";
     type Change = fn(&mut SecuredServer);
-    let cases: [(&str, &str, Change); 9] = [
+    let cases: [(&str, &str, Change); 11] = [
         ("was revoked", "", |it| drop(it.ca.revoke(&it.certificate("app")))),
         ("not in the trust store", "", |it| it.distrust_ca()),
-        ("no longer asks for", "", |it| it.server.configure("ssl.clientAuth=none")),
+        ("ssl.clientAuth has changed", "", |it| it.server.configure("ssl.clientAuth=none")),
+        ("ssl.clientAuth has changed", "ssl.clientAuth=none", |it| {
+            it.server.configure("ssl.clientAuth=want");
+        }),
+        ("no longer asks for", RELOADED, |it| it.server.configure("ssl.clientAuth=none")),
         ("now requires a client", "ssl.clientAuth=want", |it| {
             it.server.configure("ssl.clientAuth=need");
         }),
@@ -238,6 +244,13 @@ fn a_connection_that_would_not_be_admitted_is_closed() {
     ];
     for (reason, line, change) in cases {
         let mut secured = SecuredServer::start(&[line]);
+        if line == RELOADED {
+            let file = secured.server.home().join("zoo.cfg");
+            fs::write(&file, fs::read_to_string(&file).unwrap() + "\nssl.clientAuth=need\n")
+                .unwrap();
+            secured.server.signal("HUP");
+            secured.server.wait_line("settings: reloaded");
+        }
         // The certificate names only an address, so that verifying it needs no name server.
         let hosts = vec!["127.9.9.9".to_owned()];
         let certificate =
