@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use nix::unistd::User;
+use zk_config::tls_stores::SERVER_TRUST_STORE;
 use zk_core::ip;
 use zk_secure::tls::{ClientCertificatePolicy, TlsServer};
 use zk_wire::tool_output::NO_EFFECT;
@@ -81,6 +82,9 @@ pub struct AdminSettings {
     pub trusts_open_root: bool,
     /// The configured names and the UIDs of the local users who are trusted like root.
     pub trusted_users: Vec<(String, u32)>,
+    /// Whether a caller's certificate identifies it only if the client port accepts it too. With
+    /// separate trust stores, the admin port's handshake trusts the CAs of servers, not of clients.
+    pub asks_client_port: bool,
     /// Whether requests require READ permission on `/`.
     pub needs_read: bool,
     /// The addresses and networks whose `X-Forwarded-For` header is trusted.
@@ -127,8 +131,15 @@ pub fn read(
         }
     };
 
+    let port = admin_port(values, source)?;
+    let stores = port.as_ref().and_then(|port| port.stores.as_ref());
+    let has_separate_trust = |family| values.has(&format!("{family}{SERVER_TRUST_STORE}.location"));
+    let asks_client_port = stores.is_some_and(|stores| stores.family == quorum_tls::FAMILY)
+        && ["ssl.", quorum_tls::FAMILY].into_iter().any(has_separate_trust);
+
     Ok(AdminSettings {
-        port: admin_port(values, source)?,
+        port,
+        asks_client_port,
         metrics_port: metrics_port(values)?,
         socket: values.text("agent.adminSocket").map(PathBuf::from),
         idle_ms: match values.int("admin.idleTimeout")? {

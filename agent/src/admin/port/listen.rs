@@ -174,10 +174,11 @@ impl AdminListener {
     /// Applies reloaded certificates to new connections. Returns an error message for each port
     /// whose certificates were rejected.
     pub fn reload(&self, new: &ServerSettings) -> Vec<String> {
+        let rules = ClientCertificateRules::new(new, self.client_kind);
+        lock(&self.shared.clients).asks_client_port = rules.asks_client_port;
         if new.secure.is_some() {
             // As on the client port, changing how IDs are derived from certificates requires a
             // restart.
-            let rules = ClientCertificateRules::new(new.secure.as_ref(), self.client_kind);
             lock(&self.shared.clients).need_certificates = rules.need_certificates;
         }
         let ports = self.certificates.iter().zip([&new.admin.port, &new.admin.metrics_port]);
@@ -431,12 +432,19 @@ impl AdminConnection {
         self.shared.probe_pacer.wait(REQUEST_COST);
         self.http.handshake(tls)?;
         self.origin.has_tls = true;
-        self.origin.certificate = self
-            .http
-            .stream
-            .certificate()
-            .and_then(|leaf| lock(&self.shared.clients).ids.extract_id(leaf).ok());
+        self.origin.certificate = self.identify();
         Ok(())
+    }
+
+    /// Returns the `x509` identity of the caller's certificate, if it has one.
+    fn identify(&self) -> Option<String> {
+        let leaf = self.http.stream.certificate()?;
+        let asks_client_port = lock(&self.shared.clients).asks_client_port;
+        if asks_client_port {
+            let client_port = self.shared.queries.ask(|view| view.clients.tls_server()).ok()??;
+            client_port.admit(self.http.stream.chain().into()).ok()?;
+        }
+        lock(&self.shared.clients).ids.extract_id(leaf).ok()
     }
 
     /// Reads and answers one request. Returns whether the connection can be reused.

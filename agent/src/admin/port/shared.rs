@@ -25,7 +25,7 @@ use crate::metrics::window::QuantileWindow;
 use crate::net::log_limit::RepeatedLogLimiter;
 use crate::service::memory;
 use crate::settings::admin::AdminSettings;
-use crate::settings::{ClientTlsSettings, PortTlsMode, ServerSettings};
+use crate::settings::{PortTlsMode, ServerSettings};
 
 /// The connection limits for the admin port, the metrics port and each Unix socket, in that order.
 pub const CONNECTIONS_MAX: [usize; 3] = [64, 16, 8];
@@ -101,17 +101,21 @@ pub struct ClientCertificateRules {
     pub ids: ClientIdSource,
     /// Whether every client must present a certificate. A reload can change this.
     pub need_certificates: bool,
+    /// See [`AdminSettings::asks_client_port`]. A reload can change this.
+    pub asks_client_port: bool,
 }
 
 impl ClientCertificateRules {
     /// Derives the requirements from the TLS settings and the kind of client port. The kind changes
     /// only on restart.
-    pub fn new(secure: Option<&ClientTlsSettings>, kind: PortTlsMode) -> ClientCertificateRules {
+    pub fn new(settings: &ServerSettings, kind: PortTlsMode) -> ClientCertificateRules {
+        let secure = settings.secure.as_ref();
         let is_required =
             secure.is_some_and(|secure| secure.stores.clients == ClientCertificatePolicy::Need);
         ClientCertificateRules {
             ids: secure.map_or(ClientIdSource::Subject, |secure| secure.ids.clone()),
             need_certificates: is_required && kind == PortTlsMode::Secure,
+            asks_client_port: settings.admin.asks_client_port,
         }
     }
 }
@@ -164,10 +168,7 @@ impl AdminState {
             queries,
             settings: settings.admin.clone(),
             config: Config { x509: true, ..settings.core.clone() },
-            clients: Mutex::new(ClientCertificateRules::new(
-                settings.secure.as_ref(),
-                settings.client_kind,
-            )),
+            clients: Mutex::new(ClientCertificateRules::new(settings, settings.client_kind)),
             trusted_users: TrustedUsers::new(&settings.admin),
             failed_logins: Mutex::new(RepeatedLogLimiter::for_clients()),
             tls_metrics,

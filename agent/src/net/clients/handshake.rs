@@ -135,6 +135,11 @@ impl ClientTable {
         self.close_revoked(&new.server);
     }
 
+    /// Returns the endpoint that admits new clients, or `None` if no port accepts TLS.
+    pub fn tls_server(&self) -> Option<TlsServer> {
+        Some(self.tls.as_ref()?.tls.clone())
+    }
+
     /// Returns the checks for connections from the previous process, or `None` if no port accepts
     /// TLS.
     pub fn tls_readmission(&self) -> Option<TlsReadmission> {

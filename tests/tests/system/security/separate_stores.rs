@@ -17,6 +17,8 @@ use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::tunnel::{TlsTunnel, settings};
 use zk_tests::wait;
 
+use crate::admin::http::Admin;
+
 /// One CA for server certificates, and another for client certificates.
 struct Authorities {
     servers: TestAuthority,
@@ -87,6 +89,33 @@ fn only_the_server_trust_store_admits_clients_and_the_crl_applies_to_it() {
     server.signal("HUP");
     wait::until("the reload", || authorities.is_admitted(port, &stranger));
     assert!(!authorities.is_admitted(port, &alice));
+}
+
+/// Goal: the admin port's handshake trusts the servers' CA, but that CA cannot name a superuser.
+#[test]
+fn the_admin_port_grants_an_identity_only_if_the_client_port_would() {
+    let authorities = Authorities::new();
+    let admin = free_address();
+    let mut options = TestServerOptions::new(ServerKind::Ours)
+        .lines(&["admin.enableServer=true", "admin.forceHttps=true", "admin.needClientAuth=true"])
+        .line(&format!("admin.serverPort={}", admin.port()))
+        .line(&format!("secureClientPort={}", free_address().port()))
+        .line("secureClientPortAddress=127.0.0.1");
+    options.config.extend(authorities.stores("ssl.", "localhost"));
+    options.config.extend(authorities.stores("ssl.quorum.", "localhost"));
+    let server = TestServer::start(options);
+
+    let stranger = authorities.servers.issue_client("stranger");
+    let tunnel = TlsTunnel::new(admin, &settings(&authorities.servers.path(), Some(&stranger)));
+    let is_identified = || {
+        let answer = Admin(tunnel.address()).call("GET /api/whoami", &["Authorization: x509"], b"");
+        answer.text().contains("CN=stranger")
+    };
+    assert!(!is_identified());
+
+    std::fs::copy(authorities.servers.path(), authorities.clients.path()).unwrap();
+    server.signal("HUP");
+    wait::until("the client port trusts that CA", is_identified);
 }
 
 #[test]
