@@ -51,6 +51,9 @@ function memberFinding(member) {
   return title && { level: 'warn', title, detail };
 }
 
+/** A server's warnings, including those that it shows only to administrators. */
+const allWarnings = (status) => [...status.warnings, ...status.private_warnings ?? []];
+
 function ownFindings(status, leaderless) {
   const name = serverName(status.id);
   const found = status.checks.filter((check) => !check.ok && !(leaderless && check.name === 'quorum')).map((check) => (
@@ -60,7 +63,7 @@ function ownFindings(status, leaderless) {
   else if (status.slow_write_ms) warn('slowWrites', duration(status.slow_write_ms));
   const share = status.memory_bytes / (status.memory_limit_bytes ?? Infinity);
   if (share >= MEMORY_SHARE) warn('lowMemory', Math.round(share * 100));
-  return [...found, ...status.warnings.map((detail) => ({ level: 'warn', title: t('warns', name), detail }))];
+  return [...found, ...allWarnings(status).map((detail) => ({ level: 'warn', title: t('warns', name), detail }))];
 }
 
 /** What is wrong, the worst first, as {level, title, detail, summary}; or one finding that all is well. */
@@ -201,7 +204,7 @@ function checks(status) {
     heading(t('checks')),
     el('ul.checks', status.checks.map((check) => el(check.ok ? 'li' : 'li.all', mark(check.ok ? 'ok' : 'bad'),
       el('span', word('check', check.name), !check.ok && [': ', check.reason]))),
-    status.warnings.map((warning) => el('li.all', mark('warn'), el('span', warning)))),
+    allWarnings(status).map((warning) => el('li.all', mark('warn'), el('span', warning)))),
   ];
 }
 

@@ -221,17 +221,13 @@ fn probe(
             };
             text.push_str(&line);
         }
-        // Probes do not log in, so only the admin socket proves that the caller is an administrator.
-        let is_administrator = origin.is_socket;
-        let list_warnings = move |view: &mut ServerView<'_>| {
-            let mut warnings = view.warnings();
-            if is_administrator {
-                warnings.extend(view.private_warnings());
+        let list_warnings = |view: &mut ServerView<'_>| (view.warnings(), view.private_warnings());
+        if !is_liveness && let Ok((public, private)) = shared.queries.ask_unpaced(list_warnings) {
+            text.extend(public.iter().map(|warning| format!("warning: {warning}\n")));
+            // Probes do not log in, so only the admin socket identifies an administrator.
+            if origin.is_socket {
+                text.extend(private.iter().map(|warning| format!("private warning: {warning}\n")));
             }
-            warnings
-        };
-        if !is_liveness && let Ok(warnings) = shared.queries.ask_unpaced(list_warnings) {
-            text.extend(warnings.iter().map(|warning| format!("warning: {warning}\n")));
         }
     }
 

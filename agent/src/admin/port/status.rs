@@ -24,7 +24,7 @@ use crate::sys::process;
 const TOP_MAX: usize = 100;
 
 pub fn status(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
-    let (fields, times, now, mut warnings, private_warnings) = shared.queries.ask(|view| {
+    let (fields, times, now, warnings, mut private_warnings) = shared.queries.ask(|view| {
         let meters = &*view.meters;
         let histograms: [(_, &Histogram); 4] = [
             ("read", &meters.read_us),
@@ -38,8 +38,8 @@ pub fn status(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> 
         warnings.extend(view.core.data_problem().map(|(_, reason)| reason));
         (event_loop_status(view), times, view.now, warnings, view.private_warnings())
     })?;
-    if !private_warnings.is_empty() && caller.may_see_logins()? {
-        warnings.extend(private_warnings);
+    if !private_warnings.is_empty() && !caller.may_see_logins()? {
+        private_warnings.clear();
     }
 
     let mut window = lock(&shared.console_window);
@@ -60,6 +60,7 @@ pub fn status(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> 
         "log_level": level_name(),
         "latency_ms": Json::map(latencies),
         "warnings": Json::list(warnings),
+        "private_warnings": Json::list(private_warnings),
     }))
 }
 

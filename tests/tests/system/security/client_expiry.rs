@@ -6,7 +6,7 @@ use std::process::Command;
 use zk_tests::certificates::CertificateSpec;
 use zk_tests::credentials::TestCredentials;
 use zk_tests::fixture::RawSession;
-use zk_tests::program::zkctl_binary;
+use zk_tests::program::{run, zkctl_binary};
 use zk_tests::raw::new_session;
 use zk_tests::server::TestServer;
 use zk_tests::tunnel::{TlsTunnel, settings};
@@ -61,6 +61,18 @@ fn an_expiring_client_certificate_is_reported_while_it_is_connected() {
     let private = health(&["--admin", socket.to_str().unwrap()]);
     assert!(private.contains("the client certificate of \"CN=orders,O=Example\""), "{private}");
     assert!(!private.contains("daily") && !private.contains("fresh"), "{private}");
+
+    let status = call_socket(&socket, "GET /api/status", b"").json();
+    assert!(status["private_warnings"][0].as_str().unwrap().contains("CN=orders"), "{status}");
+    let bundle = files.home().join("bundle.tar.gz");
+    run(Command::new(zkctl_binary())
+        .env_clear()
+        .args(["-s", &server.address().to_string(), "debug", "bundle", "--admin"])
+        .args([&socket, &bundle]));
+    let contents = run(Command::new("tar").arg("-xOf").arg(&bundle));
+    assert!(
+        contents.contains("a connected client's certificate") && !contents.contains("(serial ")
+    );
 
     let listed = call_socket(&socket, "GET /api/clients", b"").json();
     let mut certificates =

@@ -273,7 +273,9 @@ fn collect_admin_port(client: &AdminClient) -> PortDiagnostics {
     let client = client.clone().without_address_in_errors();
     let files: &[_] = match client.probe(checks::READINESS_PATH) {
         Ok(response) if checks::parse(&response).is_some() => {
-            source.add("health.txt", &response.body);
+            let lines = response.body.split_inclusive('\n');
+            let public = lines.filter(|line| !line.starts_with(checks::PRIVATE_WARNING));
+            source.add("health.txt", &String::from_iter(public));
             &AGENT_FILES
         }
         Ok(response) if response.status == 404 => {
@@ -320,6 +322,9 @@ fn fetch(client: &AdminClient, path: &str) -> Result<String> {
     let clients = answer.get_mut("clients").and_then(Value::as_array_mut).into_iter().flatten();
     for login in clients.filter_map(|client| client.get_mut("login")) {
         *login = Value::Null;
+    }
+    if let Some(warnings) = answer.get_mut("private_warnings") {
+        *warnings = Value::Null;
     }
     let text = match (path, answer["error"].as_str()) {
         // ZooKeeper reports errors with HTTP status 200.

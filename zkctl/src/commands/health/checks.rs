@@ -17,6 +17,8 @@ use crate::session::context::CommandContext;
 
 /// The readiness endpoint. The `verbose` parameter makes it list every check.
 pub const READINESS_PATH: &str = "/health/ready?verbose";
+/// The start of a line with a warning that only administrators may see.
+pub const PRIVATE_WARNING: &str = "private warning: ";
 const LIVENESS_PATH: &str = "/health/live?verbose";
 /// The socket on which `zk-agent.service` serves both health endpoints to all local users.
 const HEALTH_SOCKET: &str = "/run/zk-agent/health.sock";
@@ -103,8 +105,12 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
             200 => client.unexpected_response(path),
             _ => client.status_failure(path, &response),
         })?;
-        for warning in response.body.lines().filter_map(|line| line.strip_prefix("warning: ")) {
-            warnings::print(&client.address.to_string(), warning);
+        for line in response.body.lines() {
+            if let Some(warning) =
+                line.strip_prefix("warning: ").or(line.strip_prefix(PRIVATE_WARNING))
+            {
+                warnings::print(&client.address.to_string(), warning);
+            }
         }
         let row = |(name, reason): (&str, Option<&str>)| {
             vec![

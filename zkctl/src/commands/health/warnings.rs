@@ -21,21 +21,17 @@ pub fn query(ctx: &CommandContext<'_>, server: &str, status: &ServerStatus) -> O
     let diagnostics = diagnostics::query(&ctx.target.endpoint(server))?;
     let mut warnings = diagnostics.warnings;
     if diagnostics.has_private_warnings {
-        for warning in query_admin_port(ctx, server).unwrap_or_default() {
-            if !warnings.contains(&warning) {
-                warnings.push(warning);
-            }
-        }
+        warnings.extend(query_private(ctx, server).unwrap_or_default());
     }
     Some(warnings)
 }
 
-/// Returns the warnings that the admin port shows to this user, if the port can be reached.
-fn query_admin_port(ctx: &CommandContext<'_>, server: &str) -> Option<Vec<String>> {
+/// Returns the warnings for administrators, if this user is one and can reach the admin port.
+fn query_private(ctx: &CommandContext<'_>, server: &str) -> Option<Vec<String>> {
     let client = AdminClient::local_at(ctx, server)
         .or_else(|| AdminClient::discover(&ctx.target, server))?;
     let status = client.with_limit(ADMIN_TIMEOUT).json("GET", "/api/status").ok()?;
-    let warnings = status["warnings"].as_array()?.iter();
+    let warnings = status["private_warnings"].as_array()?.iter();
     Some(warnings.filter_map(|warning| warning.as_str().map(printable)).collect())
 }
 
