@@ -1,6 +1,7 @@
 //! Server details that the admin commands report but the core does not track.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 
 use zk_core::Now;
@@ -23,6 +24,8 @@ pub struct ServerInfo {
     pub data_dir: String,
     /// The absolute path of the transaction log directory.
     pub log_dir: String,
+    /// The absolute path of the configuration file, if the server has one.
+    pub config_file: Option<String>,
     /// The `tickTime` setting.
     pub tick_ms: i32,
     /// The minimum and maximum session timeouts.
@@ -59,10 +62,8 @@ impl ServerInfo {
     /// Builds the server details from the settings and the address that the client port is bound
     /// to.
     pub fn new(settings: &ServerSettings, address: SocketAddr, epoch: i64, now: Now) -> ServerInfo {
-        let reported_path = |dir: &std::path::Path| {
-            let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-            dir.join("version-2").display().to_string()
-        };
+        let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+        let reported_path = |dir: &Path| absolute(dir).join("version-2").display().to_string();
         let peers = settings.peers.as_ref();
         let https_port = settings.admin.port.as_ref().filter(|port| port.stores.is_some());
         ServerInfo {
@@ -70,6 +71,7 @@ impl ServerInfo {
             secure_address: None,
             data_dir: reported_path(&settings.data_dir),
             log_dir: reported_path(&settings.log_dir),
+            config_file: settings.file.as_ref().map(|file| absolute(file).display().to_string()),
             tick_ms: settings.core.tick_ms,
             session_timeouts_ms: (
                 settings.core.session_timeout_min_ms,

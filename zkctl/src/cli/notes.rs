@@ -66,7 +66,7 @@ pub const SAFE_TO_STOP: &str = "\
 The command checks the first server in -s. It exits with code 0 if enough other voters have \
 caught up with the leader, 7 if the server cannot be reached, and 10 otherwise.
 
-The check passes for a serving observer, a standalone server or the only voter of an ensemble. \
+An observer, a standalone server or the only voter of an ensemble needs no other voters to stop. \
 Through the admin socket, it fails for every member while the membership is changing. The command \
 takes no lock, so check and stop one server at a time.
 
@@ -78,7 +78,12 @@ disk space alerts before you stop a server.
 
 Stopping the leader causes an election, in which the remaining voters must connect to each other. \
 When you check the leader, zkctl therefore counts only the voters whose quorum and election ports \
-are reachable. When you check a follower, unreachable ports do not cause the check to fail.
+are reachable.
+
+The check also fails if a serving member could not rejoin, because it cannot connect to the \
+election ports of a quorum of the other voters. On the member's host, zkctl tests this with the \
+addresses and certificates in the files that the next start will read. It only warns if it cannot \
+read the certificates, as with systemd credentials.
 
 With --wait, zkctl waits until the check passes and the remaining members are reachable by their \
 host names. To check a server that is already down, give its ID and add a running member to the \

@@ -1,11 +1,11 @@
 //! The `safe-to-stop` command, which checks that the ensemble would keep its quorum and all
-//! acknowledged writes if a server stopped.
+//! acknowledged writes if a server stopped, and that the server could rejoin afterward.
 //!
 //! It gets the leader's view through the local admin socket. If there is no socket, or if the
 //! leader runs ZooKeeper, it queries each voter's client port instead. The command neither stops a
 //! server nor takes a lock, so the caller must avoid stopping two servers at once.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use serde_json::{Map, Value, json};
@@ -15,12 +15,13 @@ use zk_wire::status::ServerMode;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::parallel::in_parallel;
-use crate::ensemble::admin::{EnsembleReport, local_report};
+use crate::ensemble::admin::{AdminClient, EnsembleReport, local_report};
 use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::member_probe::{MemberProber, ObservedMember, ServerFault, ServingState};
 use crate::ensemble::reachability::PeerReachability;
+use crate::ensemble::rejoin::NextStart;
 use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
-use crate::output::printer::OutputFormat;
+use crate::output::printer::{OutputFormat, print_notice};
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::connect;
@@ -32,6 +33,9 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The poll interval while the server could not rejoin, since its peers log each refused handshake.
+const REJOIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Checks whether the ensemble keeps its quorum without a server, and exits with code 10 if not.
 #[derive(Clone, Debug, clap::Args)]
@@ -62,6 +66,8 @@ pub struct StopVerdict {
     basis: StopVerdictBasis,
     /// The problems of individual members. Each starts with the member's ID.
     member_faults: Vec<String>,
+    /// A check that could not be made, which does not affect the decision.
+    warning: Option<String>,
 }
 
 /// The main reason for a verdict.
@@ -69,6 +75,7 @@ pub struct StopVerdict {
 enum StopVerdictBasis {
     Standalone,
     StayingVoters { is_weighted: bool, is_quorum: bool },
+    CannotRejoin,
     Other(String),
 }
 
@@ -94,6 +101,7 @@ impl StopVerdict {
             voters: 0,
             basis,
             member_faults: Vec::new(),
+            warning: None,
         }
     }
 
@@ -118,6 +126,7 @@ impl StopVerdict {
                 };
                 format!("{} of {} voters {stay}{weights}{quorum}", self.staying.len(), self.voters)
             }
+            StopVerdictBasis::CannotRejoin => "it could not rejoin the ensemble".to_owned(),
             StopVerdictBasis::Other(reason) => reason.clone(),
         };
         for fault in &self.member_faults {
@@ -142,6 +151,34 @@ impl StopVerdict {
                 self.safe &= !causes_election || membership.is_quorum(&reachable);
                 self.member_faults.push(format!("{id} {fault}"));
             }
+        }
+        self
+    }
+
+    /// Returns the voters from which the server would have to learn the leader after a restart.
+    fn remaining_voters(&self, membership: &Ensemble) -> Vec<i64> {
+        match &self.basis {
+            StopVerdictBasis::StayingVoters { .. } => self.staying.clone(),
+            _ => membership.voters().filter(|voter| Some(*voter) != self.id).collect(),
+        }
+    }
+
+    /// Refuses the stop if the voters without an obstacle are too few for the server to rejoin.
+    fn with_obstacles(
+        mut self,
+        membership: &Ensemble,
+        obstacles: &BTreeMap<i64, String>,
+    ) -> StopVerdict {
+        let (blocked, usable): (BTreeSet<i64>, _) = self
+            .remaining_voters(membership)
+            .into_iter()
+            .partition(|id| obstacles.contains_key(id));
+        if self.safe && !blocked.is_empty() && !membership.is_quorum(&usable) {
+            self.safe = false;
+            self.basis = StopVerdictBasis::CannotRejoin;
+            let describe =
+                |id: &i64| format!("{id} would not accept its connection ({})", obstacles[id]);
+            self.member_faults = blocked.iter().map(describe).collect();
         }
         self
     }
@@ -246,6 +283,62 @@ pub fn verdict_from_report(prober: &MemberProber, report: &EnsembleReport, id: i
     verdict
 }
 
+/// Extends a verdict from the report of `client` with whether the member could rejoin.
+fn with_rejoin_check(
+    mut verdict: StopVerdict,
+    prober: &MemberProber,
+    client: &AdminClient,
+    report: &EnsembleReport,
+) -> StopVerdict {
+    let (Some(membership), Some(id)) = (&report.membership, verdict.id) else { return verdict };
+    if !verdict.safe || !membership.servers.contains_key(&id) {
+        return verdict;
+    }
+    if id != report.id {
+        // The client ports may be slow, so ask the member only if this server has seen a problem.
+        let members =
+            if report.unreachable.is_empty() { Vec::new() } else { prober.members(membership) };
+        let reachability = PeerReachability::from_reports(&members, None);
+        return verdict.with_obstacles(membership, &reachability.unreachable_election_ports(id));
+    }
+    if !report.is_serving {
+        return verdict;
+    }
+
+    let mut obstacles =
+        PeerReachability::from_reports(&[], Some(report)).unreachable_election_ports(id);
+    match client.local_config_file().map(|file| NextStart::read(&file)) {
+        Some(Ok(next)) => {
+            let voters = verdict.remaining_voters(membership);
+            let voters: Vec<_> = voters.iter().map(|id| (*id, &membership.servers[id])).collect();
+            obstacles = next.obstacles(id, &voters, &obstacles);
+            verdict.warning = next.warning;
+        }
+        Some(Err(failure)) => {
+            verdict.warning =
+                Some(format!("cannot check the files that the server needs to rejoin: {failure}"));
+        }
+        None => {}
+    }
+    verdict.with_obstacles(membership, &obstacles)
+}
+
+/// Returns a warning if a member uses an expired certificate for its links. Its files may already
+/// contain a new one.
+fn expired_certificate_warning(members: &[ObservedMember]) -> Option<String> {
+    let has_expired = |member: &&ObservedMember| match &member.status {
+        ServingState::Serving { reported: Some(status), .. } => {
+            status.certificate_days.iter().any(|(purpose, days)| purpose == "servers" && *days < 0)
+        }
+        _ => false,
+    };
+    Some(format!(
+        "the certificate of server {} has expired, so a restarted member may be unable to rejoin; \
+         renew it first",
+        members.iter().find(has_expired)?.id
+    ))
+}
+
 /// Decides whether a member is safe to stop by querying the client ports. If `id` is `None`, the
 /// member is the first of `servers`.
 fn verdict_from_client_ports(
@@ -302,11 +395,11 @@ fn verdict_from_client_ports(
         await_catch_up(&prober, &ensemble, members.clone())
     });
     let is_leader = members.iter().any(|member| member.id == id && member.status.is_leader());
-    Ok(verdict.with_reachability(
-        &ensemble,
-        &PeerReachability::from_reports(&members, None),
-        is_leader,
-    ))
+    let reachability = PeerReachability::from_reports(&members, None);
+    let verdict = verdict
+        .with_reachability(&ensemble, &reachability, is_leader)
+        .with_obstacles(&ensemble, &reachability.unreachable_election_ports(id));
+    Ok(StopVerdict { warning: expired_certificate_warning(&members), ..verdict })
 }
 
 /// Returns the verdict, and a flag that is set if the server can be stopped without further
@@ -323,8 +416,9 @@ fn evaluate(
     };
 
     let prober = crate::ensemble::member_states::member_prober(ctx, Some(&local))?;
-    let (_, report) = local;
+    let (client, report) = local;
     let verdict = verdict_from_report(&prober, &report, args.id.unwrap_or(report.id));
+    let verdict = with_rejoin_check(verdict, &prober, &client, &report);
     let are_reached =
         |membership: &Ensemble| are_reachable_by_name(&prober, membership, &verdict.staying);
     let is_ready = verdict.safe && (args.wait == 0.0 || report.membership.iter().all(are_reached));
@@ -382,7 +476,16 @@ pub fn verdict_for_member(
     let basis =
         StopVerdictBasis::StayingVoters { is_weighted: ensemble.hierarchical, is_quorum: safe };
     let staying = synced_ids.into_iter().collect();
-    StopVerdict { safe, id: Some(id), mode, staying, voters: voters.len(), basis, member_faults }
+    StopVerdict {
+        safe,
+        id: Some(id),
+        mode,
+        staying,
+        voters: voters.len(),
+        basis,
+        member_faults,
+        warning: None,
+    }
 }
 
 /// Returns whether member `id` is safe to stop, along with the reason. The member must be the first
@@ -424,9 +527,17 @@ pub fn safe_to_stop(ctx: &mut CommandContext<'_>, args: &SafeToStopArgs) -> Resu
             break result;
         }
         ctx.check_interrupt()?;
-        std::thread::sleep(POLL_INTERVAL);
+        std::thread::sleep(match result {
+            Ok((StopVerdict { basis: StopVerdictBasis::CannotRejoin, .. }, _)) => {
+                REJOIN_POLL_INTERVAL
+            }
+            _ => POLL_INTERVAL,
+        });
     };
     let (verdict, _) = result?;
+    if let Some(warning) = &verdict.warning {
+        print_notice(&format!("warning: {warning}"));
+    }
 
     let mut fields = verdict.fields(&servers[0]);
     let reason = verdict.reason_for(ReasonAudience::People);
@@ -470,6 +581,19 @@ mod tests {
         );
         assert!(evaluated(9, &[], &[]).safe, "an observer is always safe to stop");
         assert!(evaluated(7, &[], &[]).safe, "a non-member is always safe to stop");
+    }
+
+    #[test]
+    fn a_member_must_reach_a_quorum_of_the_others_to_rejoin() {
+        let obstacles = |ids: &[i64]| ids.iter().map(|id| (*id, "refused".to_owned())).collect();
+        let follower = evaluated(1, &[2, 3], &[]).with_obstacles(&three(), &obstacles(&[3]));
+        assert!(!follower.safe);
+        assert_eq!(
+            follower.reason(),
+            "it could not rejoin the ensemble; 3 would not accept its connection (refused)"
+        );
+        let observer = |ids| evaluated(9, &[], &[]).with_obstacles(&three(), &obstacles(ids)).safe;
+        assert!(observer(&[3]) && !observer(&[2, 3]));
     }
 
     #[test]

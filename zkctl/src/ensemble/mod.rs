@@ -13,3 +13,4 @@ pub mod member_states;
 pub mod remote;
 pub mod remote_config;
 pub mod rollout;
+pub mod rejoin;

@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use crate::ensemble::admin::EnsembleReport;
 use crate::ensemble::member_probe::ObservedMember;
 
+/// The start of the cause that a server reports for a peer whose election port is unreachable.
+const ELECTION_PORT_CAUSE: &str = "election port:";
+
 /// The unreachable peers and the causes, keyed by the ID of the reporting server.
 #[derive(Debug, Default)]
 pub struct PeerReachability(BTreeMap<i64, BTreeMap<i64, String>>);
@@ -43,6 +46,13 @@ impl PeerReachability {
     pub fn fault_after_stop(&self, id: i64, staying: &[i64]) -> Option<String> {
         let has_witness = staying.iter().any(|other| *other != id && self.0.contains_key(other));
         self.fault_among(id, |witness| !has_witness || staying.contains(&witness))
+    }
+
+    /// Returns the voters whose election ports server `witness` cannot reach, with the causes.
+    pub fn unreachable_election_ports(&self, witness: i64) -> BTreeMap<i64, String> {
+        let mut peers = self.0.get(&witness).cloned().unwrap_or_default();
+        peers.retain(|_, cause| cause.starts_with(ELECTION_PORT_CAUSE));
+        peers
     }
 
     fn fault_among(&self, id: i64, is_relevant: impl Fn(i64) -> bool) -> Option<String> {

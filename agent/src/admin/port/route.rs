@@ -357,7 +357,10 @@ fn api(
         "slow" => status::slow(shared, caller),
         "top" => status::top(shared, caller),
         "settings" => {
-            Ok(object! { "settings": shared.queries.ask(|view| view.settings.to_owned())? })
+            let (settings, file) = shared
+                .queries
+                .ask(|view| (view.settings.to_owned(), view.info.config_file.clone()))?;
+            Ok(object! { "settings": settings, "file": file })
         }
         "log" => Ok(object! { "lines": Json::list(logging::recent()) }),
         "log-level" => status::set_log_level(caller, request),

@@ -204,6 +204,11 @@ fn the_checks_name_a_member_that_its_peers_cannot_reach() {
             });
         }
         assert_eq!(zkctl(ensemble.address(hidden), &["safe-to-stop"]).exit, 0);
+        // A follower needs only the election ports of the other followers to rejoin.
+        let exit = if port == "election" { 10 } else { 0 };
+        wait::until("the verdict", || {
+            zkctl(ensemble.address(other), &["safe-to-stop"]).exit == exit
+        });
     }
     [leader, other].into_iter().for_each(|at| reload(&ensemble, at, &ensemble.members));
     for words in commands {

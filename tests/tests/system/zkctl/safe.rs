@@ -1,7 +1,10 @@
 //! safe-to-stop: of each member, in the states that an ensemble can be in.
 
+use zk_tests::certificates::{CertificateSpec, TestAuthority};
 use zk_tests::ensemble::{TestEnsemble, TestMember};
 use zk_tests::ports::free_address;
+use zk_tests::rolling::{RollingEnsemble, host, with_quorum_certificate};
+use zk_tests::scratch::ScratchDir;
 use zk_tests::server::{ServerKind, TestServer};
 use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::wait;
@@ -122,4 +125,44 @@ fn a_standalone_server_keeps_nobody() {
     let gone = zkctl(free_address(), &["safe-to-stop"]);
     assert_eq!(gone.exit, 7, "{gone:?}");
     assert_eq!(zkctl(server.address(), &["safe-to-stop", "--wait", "-1"]).exit, 2);
+}
+
+/// Goal: the files that the next start will read decide whether a member could rejoin.
+/// Method: the running member keeps its good certificate and its links throughout.
+#[test]
+fn a_member_whose_files_would_keep_it_out_must_not_stop() {
+    let dir = ScratchDir::new("safe-rejoin");
+    let ca = TestAuthority::new(dir.path(), "ca");
+    let socket = |index: usize| dir.path().join(format!("{index}.sock")).display().to_string();
+    let mut servers = RollingEnsemble::start(&[ServerKind::Ours; 3], |index, options| {
+        let options = options.line("sslQuorum=true");
+        with_quorum_certificate(&ca, index, options)
+            .line(&format!("agent.adminSocket={}", socket(index)))
+    });
+    let index = (servers.wait_serving() + 1) % 3;
+    let member = &servers.ensemble.servers[index];
+    let check = || zkctl(member.address(), &["safe-to-stop", "--admin", &socket(index)]);
+    wait::until("a safe member", || check().exit == 0);
+
+    let file = member.home().join("zoo.cfg");
+    let settings = std::fs::read_to_string(&file).unwrap();
+    let check_with = |line: &str| {
+        std::fs::write(&file, format!("{settings}\n{line}\n")).unwrap();
+        check()
+    };
+    let key_store = |authority: &TestAuthority, expired| {
+        let name = "next".to_owned();
+        let spec =
+            CertificateSpec { name, hosts: vec![host(index)], expired, ..Default::default() };
+        format!("ssl.quorum.keyStore.location={}", authority.issue(spec).display())
+    };
+    let other_ca = TestAuthority::new(dir.path(), "other-ca");
+    for (authority, expired) in [(&ca, true), (&other_ca, false)] {
+        let ran = check_with(&key_store(authority, expired));
+        assert!(ran.exit == 10 && ran.out.contains("could not rejoin"), "{ran:?}");
+    }
+    let ran = check_with("ssl.quorum.keyStore.location=/run/credentials/a.service/tls-keystore");
+    assert!(ran.exit == 0 && ran.error.contains("cannot check the certificates"), "{ran:?}");
+    let ran = check_with(&key_store(&ca, false));
+    assert!(ran.exit == 0 && ran.error.is_empty(), "{ran:?}");
 }

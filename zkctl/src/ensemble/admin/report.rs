@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, ToSocketAddrs};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -136,6 +136,13 @@ impl AdminClient {
     /// Fetches the server's effective settings, which exclude passwords.
     pub fn settings(&self) -> Result<String> {
         Ok(self.json("GET", "/api/settings")?["settings"].as_str().unwrap_or_default().to_owned())
+    }
+
+    /// Returns the path of the server's configuration file, if the server runs on this host and
+    /// reports one.
+    pub fn local_config_file(&self) -> Option<PathBuf> {
+        let AdminAddress::Socket(_) = self.address else { return None };
+        Some(self.json("GET", "/api/settings").ok()?["file"].as_str()?.into())
     }
 
     /// Returns a client for the local admin socket, regardless of `-s`.
