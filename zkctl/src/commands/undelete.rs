@@ -34,7 +34,8 @@ const EXAMPLE_PATHS_MAX: usize = 5;
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
 A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
-The history is read from the server's files, so run this command with sudo on a member.
+The history is read from a server's files. On a member, run this command with sudo. On any other
+host, it reaches a member through SSH, like zkctl ensemble.
 Ephemeral znodes are not restored. The exit code is 3 if there is nothing to restore, and 4 if
 some znodes were skipped. To use the files of a stopped server or a copy, pass --data-dir.")]
 pub struct UndeleteArgs {

@@ -119,7 +119,8 @@ impl RemoteHost {
         Ok(RemoteHost { name: name.to_owned(), transport, sudo })
     }
 
-    fn command(&self, script: &str) -> Command {
+    /// Returns the command that runs `script`, for callers that need its exit code or long output.
+    pub fn command(&self, script: &str) -> Command {
         let mut command = Command::new("/bin/sh");
         let run = format!("{}sh -c {}", if self.sudo { "sudo -n " } else { "" }, sh_quoted(script));
         match &self.transport {

@@ -283,3 +283,38 @@ fn a_backup_has_the_time_of_its_last_txn_also_if_that_is_a_deletion() {
     let plan: Value = serde_json::from_str(&plan).unwrap();
     assert_eq!(plan["time_ms"].to_string(), listed(&server, "/n", &["time_ms"])[1]);
 }
+
+/// Method: the remote shell greets, and has a `zk-agent` that uses the test server's file.
+#[test]
+fn history_and_undelete_work_through_ssh() {
+    let server = server(ServerKind::Ours);
+    let home = server.home().display();
+    let wrapper = server.home().join("zk-agent");
+    let script = format!(
+        "#!/bin/bash\ncd {home}; exec {} \"${{@/#\\/etc\\/zk-agent/{home}}}\"\n",
+        agent_binary().display()
+    );
+    std::fs::write(&wrapper, script).unwrap();
+    std::fs::set_permissions(&wrapper, std::os::unix::fs::PermissionsExt::from_mode(0o755))
+        .unwrap();
+    let ssh = format!("--ssh=echo Welcome; shift; PATH={home}:$PATH sh -c");
+    let remote = |words: &[&str]| zkctl(server.address(), &[words, &[&ssh]].concat());
+
+    let path = "/it's \\ $HOME";
+    for words in [&["create", path, "kept"][..], &["rm", path]] {
+        assert_eq!(zkctl(server.address(), words).exit, 0);
+    }
+    let ran = remote(&["-o", "json", "history", path]);
+    assert_eq!(
+        serde_json::from_str::<Vec<Value>>(&ran.out).map(|list| list.len()).ok(),
+        Some(2),
+        "{ran:?}"
+    );
+    assert_eq!(remote(&["history", "/none", "--data", "--before=0s"]).exit, 3);
+    let ran = remote(&["undelete", path, "--yes"]);
+    assert_eq!(ran.exit, 0, "{ran:?}");
+    assert_eq!(zkctl(server.address(), &["get", path]).out.trim_end(), "kept");
+
+    let other = zkctl(zk_tests::ports::free_address(), &["history", "/", &ssh]);
+    assert!(other.exit == 2 && other.error.contains("another client port"), "{other:?}");
+}

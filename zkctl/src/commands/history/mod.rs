@@ -1,6 +1,7 @@
 //! The `history` command, which lists the changes to a znode or prints an earlier state of it.
 
 pub mod local_time;
+mod remote_source;
 pub mod source;
 
 use serde_json::{Map, Value, json};
@@ -19,7 +20,8 @@ use source::{HistorySource, chroot, unexpected_output_error, without_chroot};
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
 A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
-The history is read from the server's files, so run this command with sudo on a member.")]
+The history is read from a server's files. On a member, run this command with sudo. On any other
+host, it reaches a member through SSH, like zkctl ensemble.")]
 pub struct HistoryArgs {
     /// The znode. In the shell, omit it to list your recent commands
     pub path: Option<String>,

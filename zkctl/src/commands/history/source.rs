@@ -1,18 +1,20 @@
-//! Finds the local server that a command refers to, and runs `zk-agent history` on its files.
+//! Finds the server that a command refers to, and runs `zk-agent history` on its files.
 
-use std::net::ToSocketAddrs;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use zk_config::client::DEFAULT_PORT;
 use zk_config::stored_data::SELECTION_RECORD;
 use zkclient::session::hosts::ConnectString;
 
+use super::remote_source;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::{host, zoo_cfg};
 use crate::commands::demo;
 use crate::ensemble::demo_server;
+use crate::ensemble::remote::SshArgs;
 use crate::session::client_session::{DEFAULT_SERVERS, addresses};
 use crate::session::context::{CommandContext, join};
 use crate::session::four_letter::connect;
@@ -30,6 +32,8 @@ pub struct HistorySource {
     /// Read the history from this data directory
     #[arg(long, value_name = "DIR", conflicts_with = "conf", requires = "path")]
     pub data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub remote: SshArgs,
 }
 
 impl HistorySource {
@@ -45,28 +49,15 @@ impl HistorySource {
         path: &str,
         options: &[String],
     ) -> Result<(Vec<u8>, Result<()>)> {
-        let mut command = Command::new(host::find_agent()?);
-        command.arg("history").arg(join("/", &format!("{}{path}", chroot(ctx)))).args(options);
-        let conf = if self.is_explicit() {
-            self.conf.clone()
+        let mut arguments = vec![join("/", &format!("{}{path}", chroot(ctx)))];
+        arguments.extend_from_slice(options);
+        let is_remote =
+            self.remote.ssh.is_some() || local_addresses(&ctx.target.servers)?.is_empty();
+        let output = if is_remote && !self.is_explicit() {
+            remote_source::run(ctx, &self.remote, &arguments)?
         } else {
-            match find_config(&ctx.target.servers) {
-                Ok(Some(conf)) => Some(conf),
-                not_found => match demo_server::config_file(ctx) {
-                    Some(conf) => Some(conf),
-                    None => not_found?,
-                },
-            }
+            self.run_locally(ctx, &arguments)?
         };
-        for (option, value) in [("--config", &conf), ("--data-dir", &self.data_dir)] {
-            if let Some(value) = value {
-                command.arg(option).arg(value);
-            }
-        }
-
-        let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
-        let output = output
-            .map_err(|error| CommandFailure::new(exit::FAILED, format!("zk-agent: {error}")))?;
         ctx.check_interrupt()?;
 
         let result = match output.status.code().map(|code| code as u8) {
@@ -85,6 +76,30 @@ impl HistorySource {
             )),
         };
         Ok((output.stdout, result))
+    }
+
+    fn run_locally(&self, ctx: &CommandContext<'_>, arguments: &[String]) -> Result<Output> {
+        let mut command = Command::new(host::find_agent()?);
+        command.arg("history").args(arguments);
+        let conf = if self.is_explicit() {
+            self.conf.clone()
+        } else {
+            match find_config(&ctx.target.servers) {
+                Ok(Some(conf)) => Some(conf),
+                not_found => match demo_server::config_file(ctx) {
+                    Some(conf) => Some(conf),
+                    None => not_found?,
+                },
+            }
+        };
+        for (option, value) in [("--config", &conf), ("--data-dir", &self.data_dir)] {
+            if let Some(value) = value {
+                command.arg(option).arg(value);
+            }
+        }
+
+        let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
+        output.map_err(|error| CommandFailure::new(exit::FAILED, format!("zk-agent: {error}")))
     }
 }
 
@@ -105,16 +120,21 @@ pub fn without_chroot<'p>(chroot: &str, path: &'p str) -> Option<&'p str> {
     path.strip_prefix(chroot).map(|rest| if rest.is_empty() { "/" } else { rest })
 }
 
-/// Finds the local configuration file whose client port matches one of `servers`. Returns `None` if
-/// the server uses the default port and no configuration file is installed.
-fn find_config(servers: &str) -> Result<Option<PathBuf>> {
+/// Returns the addresses in `servers` that belong to this host.
+fn local_addresses(servers: &str) -> Result<Vec<SocketAddr>> {
     let resolved = addresses(servers)?
         .into_iter()
         .flat_map(|address| address.to_socket_addrs().unwrap_or_default());
     let local = resolved.filter(|address| {
         address.ip().is_loopback() || host::is_local_host(&address.ip().to_string())
     });
-    let local: Vec<_> = local.collect();
+    Ok(local.collect())
+}
+
+/// Finds the local configuration file whose client port matches one of `servers`. Returns `None` if
+/// the server uses the default port and no configuration file is installed.
+fn find_config(servers: &str) -> Result<Option<PathBuf>> {
+    let local = local_addresses(servers)?;
     let has_port = |conf: &Path| {
         client_ports(conf).map(|ports| local.iter().any(|address| ports.contains(&address.port())))
     };
@@ -129,19 +149,14 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
 
     let installed = installed_configs();
     let mut matching = Vec::new();
-    if !local.is_empty() {
-        for conf in &installed {
-            match has_port(conf) {
-                Ok(true) => matching.push(conf),
-                Ok(false) => {}
-                Err(failure) if failure.exit_code == exit::NO_AUTH => {
-                    return Err(CommandFailure::new(
-                        exit::NO_AUTH,
-                        format!("{failure}, with sudo"),
-                    ));
-                }
-                Err(failure) => return Err(failure),
+    for conf in &installed {
+        match has_port(conf) {
+            Ok(true) => matching.push(conf),
+            Ok(false) => {}
+            Err(failure) if failure.exit_code == exit::NO_AUTH => {
+                return Err(CommandFailure::new(exit::NO_AUTH, format!("{failure}, with sudo")));
             }
+            Err(failure) => return Err(failure),
         }
     }
 
@@ -161,7 +176,6 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
         {
             return Ok(None);
         }
-        [] if local.is_empty() => format!("{servers} is not this host; run this on a member, or"),
         [] => format!("no configuration file was found for {servers};"),
         [first, second, ..] => {
             format!("both {} and {} use that port;", first.display(), second.display())
