@@ -63,6 +63,9 @@ fn dispatch(ctx: &mut CommandContext<'_>, command: &CliCommand) -> Result<()> {
         CliCommand::Lock(args) => lock::lock(ctx, args),
         CliCommand::Elect(args) => elect::elect(ctx, args),
         CliCommand::Health(args) if ctx.admin.is_some() => checks::health(ctx, args),
+        CliCommand::Health(args) if checks::targets_secured_member(ctx) => {
+            checks::health_of_secured_member(ctx, args)
+        }
         CliCommand::Health(args) => health::health(ctx, args),
         CliCommand::Cluster(command) => cluster::run(ctx, command),
         CliCommand::Ensemble(command) => ensemble::run(ctx, command),

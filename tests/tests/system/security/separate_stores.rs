@@ -5,11 +5,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use nix::sched::{CloneFlags, unshare};
 use zk_tests::certificates::{CertificateSpec, TestAuthority};
 use zk_tests::fixture::RawSession;
 use zk_tests::four_letter::{ask, field};
 use zk_tests::ports::free_address;
-use zk_tests::program::{agent_binary, zkctl_binary};
+use zk_tests::process::{self, TestProcess};
+use zk_tests::program::{agent_binary, run, zkctl_binary};
 use zk_tests::raw::new_session;
 use zk_tests::rolling::{RollingEnsemble, host};
 use zk_tests::scratch::ScratchDir;
@@ -116,6 +118,37 @@ fn the_admin_port_grants_an_identity_only_if_the_client_port_would() {
     std::fs::copy(authorities.servers.path(), authorities.clients.path()).unwrap();
     server.signal("HUP");
     wait::until("the client port trusts that CA", is_identified);
+}
+
+/// Goal: commands on the server's host need no options, even for the checks that use the TLS port.
+/// Method: in a network namespace of its own, nothing listens on the default port.
+#[test]
+#[ignore = "needs root"]
+fn health_works_on_a_server_that_accepts_only_tls() {
+    unshare(CloneFlags::CLONE_NEWNET).expect("this test needs root");
+    run(Command::new("ip").args(["link", "set", "lo", "up"]));
+    let authorities = Authorities::new();
+    let home = authorities.dir.path();
+    let socket = home.join("admin.sock");
+    let text = format!(
+        "dataDir={}/data\nsecureClientPort={}\nsecureClientPortAddress=127.0.0.1\n\
+         agent.adminSocket={}\n{}\n",
+        home.display(),
+        free_address().port(),
+        socket.display(),
+        authorities.stores("ssl.", "localhost").join("\n")
+    );
+    std::fs::write(home.join("zoo.cfg"), text).unwrap();
+    let mut command = process::command(agent_binary());
+    let server =
+        TestProcess::spawn(command.arg("--config").arg(home.join("zoo.cfg")), &home.join("log"));
+    wait::until("the server", || server.output().contains("start: serving"));
+
+    for words in [&["health"][..], &["health", "--synced"]] {
+        let mut zkctl = Command::new(zkctl_binary());
+        let output = zkctl.env_clear().env("ZKCTL_ADMIN", &socket).args(words).output().unwrap();
+        assert!(output.status.success(), "{words:?}: {output:?}");
+    }
 }
 
 #[test]

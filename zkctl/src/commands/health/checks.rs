@@ -11,9 +11,13 @@ use crate::commands::health::{self, HealthArgs, warnings};
 use crate::ensemble::admin::client::{AdminClient, ServerRows};
 use crate::ensemble::admin::http::AdminResponse;
 use crate::ensemble::admin::report::local_report;
+use crate::ensemble::member_tls::{TlsConnectTarget, with_route};
+use crate::ensemble::servers::request_timeout;
 use crate::output::printer::printable;
 use crate::output::table_labels::StatusLabel;
+use crate::session::client_session::DEFAULT_SERVERS;
 use crate::session::context::CommandContext;
+use crate::session::four_letter::connect;
 
 /// The readiness endpoint. The `verbose` parameter makes it list every check.
 pub const READINESS_PATH: &str = "/health/ready?verbose";
@@ -87,6 +91,28 @@ fn first_unready(clients: &[AdminClient]) -> Option<(String, String)> {
     clients.iter().find_map(|client| Some((client.address.to_string(), reason(client)?)))
 }
 
+/// Returns whether a command without options can only mean this host's server, which accepts only
+/// TLS. Another server, such as a demo, may be using the default port.
+pub fn targets_secured_member(ctx: &CommandContext<'_>) -> bool {
+    ctx.target.servers == DEFAULT_SERVERS
+        && connect(DEFAULT_SERVERS, request_timeout(ctx)).is_err()
+        && AdminClient::only_tls_port(ctx).is_some()
+}
+
+/// Runs `health` without options on the host of a server that accepts only TLS.
+///
+/// The admin socket needs no certificate, but knows only the local server. The checks that use the
+/// client ports present the server's own certificate instead.
+pub fn health_of_secured_member(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
+    match AdminClient::for_local_socket(ctx) {
+        Some(client) if !args.all && !args.synced => print_checks(ctx, args, &[client]),
+        _ => {
+            let route = TlsConnectTarget::to_own_server(ctx);
+            with_route(ctx, route, |ctx| health::health(ctx, args))
+        }
+    }
+}
+
 /// Runs `health --admin`, which prints the result of each check on each server.
 pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
     if args.all || args.synced {
@@ -94,9 +120,17 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
             "health: --all and --synced use the client port; omit --admin",
         ));
     }
+    let clients = AdminClient::for_command(ctx, false)?;
+    print_checks(ctx, args, &clients)
+}
 
+fn print_checks(
+    ctx: &mut CommandContext<'_>,
+    args: &HealthArgs,
+    clients: &[AdminClient],
+) -> Result<()> {
     let path = if args.alive { LIVENESS_PATH } else { READINESS_PATH };
-    let mut results = ServerRows::collect(&AdminClient::for_command(ctx, false)?, |client| {
+    let mut results = ServerRows::collect(clients, |client| {
         let response = client.probe(path)?;
         // A server that is still loading its data is alive, but has no checks to list yet.
         let is_bare = args.alive && response.status == 200 && response.body == "ok\n";
