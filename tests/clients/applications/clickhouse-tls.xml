@@ -13,6 +13,7 @@
       <privateKeyFile>{tls}/clickhouse.pem</privateKeyFile>
       <caConfig>{tls}/ca.pem</caConfig>
       <verificationMode>strict</verificationMode>
+      <extendedVerification>true</extendedVerification>
       <invalidCertificateHandler><name>RejectCertificateHandler</name></invalidCertificateHandler>
     </client>
   </openSSL>

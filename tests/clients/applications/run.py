@@ -22,6 +22,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import zk  # noqa: E402
+from clickhouse_existing import ExistingClickHouseTrial  # noqa: E402
 from clickhouse_features import KeeperFeaturesTrial  # noqa: E402
 from clickhouse_migration import DowngradeTrial, MigrationTrial, SecuredMigrationTrial  # noqa: E402
 from namespace import isolate_network  # noqa: E402
@@ -150,6 +151,7 @@ DEFAULT_TRIALS: dict[str, type[Trial]] = {
     "keeper-features": KeeperFeaturesTrial,
     "migration": MigrationTrial,
     "secured-migration": SecuredMigrationTrial,
+    "existing-clickhouse": ExistingClickHouseTrial,
 }
 # The other trials need the servers of earlier releases.
 TRIALS = {**DEFAULT_TRIALS, "tuned": TunedUpgradeTrial, "downgrade": DowngradeTrial}

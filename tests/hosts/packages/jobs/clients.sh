@@ -4,7 +4,7 @@ set -euo pipefail
 top=$(cd "$(dirname "$0")/../../../.." && pwd)
 # shellcheck source=tests/lib/common.sh
 . "$top/tests/lib/common.sh"
-need java c++ "$ZKPEER"/{zk39,clickhouse-venv}
+need java c++ "$ZKPEER"/{zk39,clickhouse-venv,kazoo-venv}
 for package in "$2"/libzkclient{1,-dev}_*.deb; do dpkg-deb -x "$package" "$1"; done
 cd "$1"
 
@@ -32,6 +32,8 @@ END
 libraries=$PWD/usr/lib/$(c++ -print-multiarch)
 c++ -std=c++17 create.cc -I usr/include -L "$libraries" -l zkclient -o create
 LD_LIBRARY_PATH=$libraries timeout 180 ./create
+
+timeout 180 "$ZKPEER/kazoo-venv/bin/python" -B -c 'from kazoo_client import client; client.create("/kazoo")'
 
 # At startup, ClickHouse creates /ddl for its DDL queue. It runs in the network namespace of the process PID.
 PYTHONPATH=$top/tests/lib nsenter --net --target "$3" "$ZKPEER/clickhouse-venv/bin/python" -B - << 'END'

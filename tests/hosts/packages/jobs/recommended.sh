@@ -124,10 +124,10 @@ application_jobs() {
 pasted_settings() {
     local name
     try admin 'tar -c -C zk-tls ca.pem orders.pem -C apps/orders .' | tar -x -C "$work" --one-top-level=app
-    sed -Ei "s|/etc/zk-tls|$work/app|; s/\bzk([123])\b/${net:?}.1\1/g" "$work"/app/*.{options,xml,cpp}
+    sed -Ei "s|/etc/zk-tls|$work/app|; s/\bzk([123])\b/${net:?}.1\1/g" "$work"/app/*.{options,xml,cpp,py}
     "$top/tests/hosts/packages/jobs/clients.sh" "$work/app" "$debs" "$(docker inspect -f '{{.State.Pid}}' admin)" ||
         fail 'a client cannot use its settings'
-    for name in java cpp ddl; do
+    for name in java cpp kazoo ddl; do
         on admin "zkctl --cert zk-tls/orders.pem stat /orders/$name > /dev/null"
         prints admin "zkctl --cert zk-tls/billing.pem set /orders/$name x; echo \$?" "$ACCESS_DENIED"
     done

@@ -8,7 +8,7 @@ use zkclient::calls::Mode;
 
 use super::args::AddApplicationArgs;
 use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
-use super::client_settings::{CERTIFICATE_DIR, ClientSettings};
+use super::client_settings::{CERTIFICATE_DIR, ClientSettings, has_unrooted_clickhouse};
 use super::credentials::{client_subject, stored_password};
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember};
@@ -52,8 +52,8 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
     let exists = session.exists(&path, false)?.is_some();
     if exists && !session.get_acl(&path)?.0.contains(&acl[0]) {
         return refuse(format!(
-            "{path} exists and belongs to someone else; choose another name, or hand it over with \
-             zkctl acl set -R {path} {acl_entry}"
+            "{path} exists and belongs to someone else; choose another name, or add {acl_entry} \
+             to its ACL with zkctl acl set, keeping the entries that its current users need"
         ));
     }
     let is_revoked = has_revoked_certificate(&authority, name, &members)?;
@@ -85,7 +85,8 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
             );
         }
     }
-    let settings = ClientSettings { name, servers: &servers };
+    let has_unrooted_clickhouse = has_unrooted_clickhouse(&session, &path)?;
+    let settings = ClientSettings { name, servers: &servers, has_unrooted_clickhouse };
     let settings_dir = dir.join("apps").join(name);
     let dir = dir.display().to_string();
     job.step(&dir, "write the certificate and the client settings", |_| {
@@ -167,5 +168,6 @@ fn write_settings(dir: &Path, settings: &ClientSettings<'_>) -> Result<()> {
     let password = stored_password(&dir.join("clickhouse.pw"))?;
     authority::write(&dir.join("clickhouse.xml"), &settings.clickhouse(&password), KEY_MODE, true)?;
     host::write(&dir.join("java.options"), &settings.java())?;
+    host::write(&dir.join("kazoo_client.py"), &settings.kazoo())?;
     host::write(&dir.join("libzkclient.cpp"), &settings.libzkclient())
 }

@@ -2,6 +2,9 @@
 
 use zk_wire::ensemble::HostPort;
 
+use crate::base::failure::Result;
+use crate::session::client_session::ClientSession;
+
 /// The directory on the application's host in which the settings expect the certificates.
 pub const CERTIFICATE_DIR: &str = "/etc/zk-tls";
 
@@ -9,6 +12,19 @@ pub const CERTIFICATE_DIR: &str = "/etc/zk-tls";
 pub struct ClientSettings<'a> {
     pub name: &'a str,
     pub servers: &'a [HostPort],
+    /// Whether the subtree holds the data of a ClickHouse that has no `root` element.
+    pub has_unrooted_clickhouse: bool,
+}
+
+/// Returns whether the subtree `path` holds the data of a ClickHouse that has no `root` element.
+///
+/// ClickHouse creates `/clickhouse/sessions` at startup, or `/clickhouse/task_queue` in older
+/// versions. With the root `/clickhouse`, both are one level deeper.
+pub fn has_unrooted_clickhouse(session: &ClientSession, path: &str) -> Result<bool> {
+    let has_child =
+        |name: &str| session.exists(&format!("{path}/{name}"), false).map(|stat| stat.is_some());
+    Ok(path == "/clickhouse"
+        && (has_child("sessions")? || (has_child("task_queue")? && !has_child("clickhouse")?)))
 }
 
 impl ClientSettings<'_> {
@@ -37,15 +53,32 @@ impl ClientSettings<'_> {
     /// Returns a file for ClickHouse's `config.d` directory.
     pub fn clickhouse(&self, password: &str) -> String {
         let name = self.name;
-        let node = |HostPort { host, port }: &HostPort| {
+        let node = |server: &HostPort| {
+            // ClickHouse needs the brackets that this form puts around an IPv6 address.
+            let address = server.to_string();
+            let (host, port) = address.rsplit_once(':').expect("the address ends with a port");
             format!("    <node><host>{host}</host><port>{port}</port><secure>1</secure></node>")
         };
         let nodes = self.servers.iter().map(node).collect::<Vec<_>>().join("\n");
+        let root = if self.has_unrooted_clickhouse {
+            "<!-- Set no root, because ClickHouse already keeps its tables here without one. -->"
+                .to_owned()
+        } else {
+            format!("<root>/{name}</root>")
+        };
         format!(
-            "<clickhouse>
+            "<!-- For a new ClickHouse, copy this file to config.d, and remove any other zookeeper section.
+
+     If ClickHouse already has replicated tables or openSSL client settings, edit its own files instead:
+     * Replace its node elements with the ones below.
+     * Keep its root element, or its lack of one. With another root, it cannot find its tables.
+     * Keep its identity element, or add the one below if it has none.
+     * Add the openSSL settings below. If it already has a caConfig, keep it and append ca.pem to that
+       file, because ClickHouse uses one file for the CAs of all outgoing connections. -->
+<clickhouse>
   <zookeeper>
 {nodes}
-    <root>/{name}</root>
+    {root}
     <!-- Keep this secret. Without an identity, ClickHouse creates znodes that are open to all. -->
     <identity>{name}:{password}</identity>
   </zookeeper>
@@ -55,11 +88,35 @@ impl ClientSettings<'_> {
       <privateKeyFile>{CERTIFICATE_DIR}/{name}.pem</privateKeyFile>
       <caConfig>{CERTIFICATE_DIR}/ca.pem</caConfig>
       <verificationMode>strict</verificationMode>
+      <!-- Without this, ClickHouse accepts a certificate for any host from any of the system's CAs. -->
+      <extendedVerification>true</extendedVerification>
       <invalidCertificateHandler><name>RejectCertificateHandler</name></invalidCertificateHandler>
     </client>
   </openSSL>
 </clickhouse>
 "
+        )
+    }
+
+    /// Returns Python statements that open a kazoo client.
+    pub fn kazoo(&self) -> String {
+        let name = self.name;
+        let servers = self.connection_string();
+        format!(
+            r#"from kazoo.client import KazooClient
+from kazoo.security import make_acl
+
+client = KazooClient(
+    hosts="{servers}",
+    use_ssl=True,
+    ca="{CERTIFICATE_DIR}/ca.pem",
+    certfile="{CERTIFICATE_DIR}/{name}.pem",
+    keyfile="{CERTIFICATE_DIR}/{name}.pem",
+    check_hostname=True,  # Needs kazoo 2.11. Earlier versions cannot check the server's name.
+    default_acl=[make_acl("x509", "CN={name}", all=True)],
+)
+client.start()
+"#
         )
     }
 
@@ -70,11 +127,47 @@ impl ClientSettings<'_> {
         format!(
             r#"zkc::Options options;
 options.servers = "{servers}";
+options.flags = ZKC_OPEN_RECREATE;  // Replace the session when it expires.
 options.tls_ca = "{CERTIFICATE_DIR}/ca.pem";
 options.tls_certificate = "{CERTIFICATE_DIR}/{name}.pem";
 options.default_acl = {{{{ZKC_PERM_ALL, "x509", "CN={name}"}}}};
 auto client = zkc::Client::open(options);
 "#
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn clickhouse(host: &str, has_unrooted_clickhouse: bool) -> String {
+        let servers = [1, 2, 3].map(|port| HostPort { host: host.to_owned(), port });
+        let settings =
+            ClientSettings { name: "clickhouse", servers: &servers, has_unrooted_clickhouse };
+        settings.clickhouse("PASSWORD")
+    }
+
+    #[test]
+    fn the_trials_with_clickhouse_use_the_generated_settings() {
+        let elements = |text: &str| -> Vec<String> {
+            let lines = text.lines().skip_while(|line| *line != "<clickhouse>");
+            lines.filter(|line| !line.contains("<!--")).map(str::to_owned).collect()
+        };
+        let template = include_str!("../../../../tests/clients/applications/clickhouse-tls.xml");
+        let mut expected = template.replace("{tls}", CERTIFICATE_DIR);
+        for index in 0..3 {
+            expected = expected.replace(&format!("{{ports[{index}]}}"), &(index + 1).to_string());
+        }
+        assert_eq!(elements(&clickhouse("127.0.0.1", false)), elements(&expected));
+    }
+
+    #[test]
+    fn clickhouse_keeps_its_lack_of_a_root_and_gets_brackets_around_ipv6() {
+        let settings = clickhouse("fd77::1", true);
+        assert!(
+            !settings.contains("<root>") && settings.contains("<host>[fd77::1]</host>"),
+            "{settings}"
+        );
     }
 }
