@@ -22,9 +22,8 @@ use crate::base::read_access::ServerUser;
 use crate::base::service_directories::{fits_in_unit, hiding_setting};
 use crate::commands::cluster::DEFAULT_DATA_DIR;
 
-/// The directory that is deleted when Debian's package is purged, and the script that deletes it.
+/// The directory that is deleted when Debian's package is purged.
 const DEBIAN_DATA_DIR: &str = "/var/lib/zookeeper";
-const DEBIAN_PURGE_SCRIPT: &str = "/var/lib/dpkg/info/zookeeper.postrm";
 /// The space that must remain after the copy, so that either server can start a new log file.
 const SPARE_BYTES: u64 = 128 << 20;
 /// The number of further snapshots that must fit: two of zk-agent's, and the export of a rollback.
@@ -174,7 +173,7 @@ impl AgentDirectories {
             if is_mount_point { old.join("zk-agent-data") } else { with_suffix(&old, "-zk-agent") };
         let problem = if device(&new) != disk {
             Some("it is on another disk than version-2".to_owned())
-        } else if new.starts_with(DEBIAN_DATA_DIR) && Path::new(DEBIAN_PURGE_SCRIPT).exists() {
+        } else if new.starts_with(DEBIAN_DATA_DIR) && has_debian_purge_script() {
             Some(
                 "purging the zookeeper package would delete it; mount the disk elsewhere"
                     .to_owned(),
@@ -285,4 +284,9 @@ fn resolve(path: &Path) -> PathBuf {
 /// Identifies the file system that contains `path`, or would contain it.
 fn device(path: &Path) -> Option<u64> {
     nearest_existing(path).metadata().ok().map(|metadata| metadata.dev())
+}
+
+/// Returns whether Debian's zookeeper package is installed, or removed but not yet purged.
+fn has_debian_purge_script() -> bool {
+    run_checked(Command::new("dpkg-query").args(["--control-show", "zookeeper", "postrm"])).is_ok()
 }
