@@ -5,7 +5,9 @@
 
 use std::io::{Error, ErrorKind};
 use std::net::IpAddr;
+use std::os::unix::net::UnixStream;
 
+use zk_config::packaged_unit::SERVICE_SOCKET;
 use zk_wire::{Acl, Code};
 
 /// The default value of `jute.maxbuffer`.
@@ -242,7 +244,14 @@ pub fn describe_connect_error(server: &str, error: &Error) -> String {
 
 /// Suggests what to do when no server is reachable. `option` is the option that selects the
 /// servers.
-pub fn unreachable_hint(option: &str) -> String {
+pub fn unreachable_hint(option: &str, is_default_server: bool) -> String {
+    let is_denied = |error: std::io::Error| error.kind() == ErrorKind::PermissionDenied;
+    if is_default_server && UnixStream::connect(SERVICE_SOCKET).is_err_and(is_denied) {
+        return format!(
+            "select a server with {option}, or use sudo for commands such as cluster status and \
+             health, which can use the admin socket of this host's server"
+        );
+    }
     format!(
         "check that the server is running (systemctl status zk-agent), start one with zkctl demo \
          up, or select another with {option}"

@@ -137,7 +137,8 @@ impl ClientSession {
                 } else {
                     ""
                 };
-                let remedy = error_messages::unreachable_hint(option);
+                let remedy =
+                    error_messages::unreachable_hint(option, target.servers == DEFAULT_SERVERS);
                 let message = format!("cannot reach any server: {reason}; {remedy}{hint}");
                 return Err(CommandFailure::new(exit::UNREACHABLE, message));
             }

@@ -161,7 +161,12 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
             .unwrap_or_default()
             .to_string(),
         None => reconfig(ctx, None, Some(id), -1).map_err(|failure| match failure.code {
-            Some(Code::NO_AUTH | Code::RECONFIG_DISABLED) => {
+            // Enabling reconfiguration would take a restart, which the admin socket does not need.
+            Some(Code::RECONFIG_DISABLED) => {
+                let message = format!("cannot remove server {id} through a client port; {AS_ROOT}");
+                CommandFailure { message, ..failure }
+            }
+            Some(Code::NO_AUTH) => {
                 CommandFailure { message: format!("{failure}; or {AS_ROOT}"), ..failure }
             }
             _ => failure,
