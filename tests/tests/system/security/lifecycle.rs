@@ -380,3 +380,12 @@ fn revoking_a_name_covers_unrecorded_certificates_in_other_files() {
         assert_eq!(remarks.contains("is revoked by"), is_revoked, "{name}: {remarks}");
     }
 }
+
+#[test]
+fn a_file_is_checked_with_the_ca_next_to_it() {
+    let dir = WorkingDirectory::init("localhost --dir app");
+    dir.tls("check app/client.pem");
+    dir.copy("app/client.pem", "alone.pem");
+    let output = dir.output("check alone.pem");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("with --ca"), "{output:?}");
+}

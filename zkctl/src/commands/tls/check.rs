@@ -15,6 +15,8 @@ use crate::output::printer::print_notice;
 use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
 
+const DEFAULT_CA: &str = "zk-tls/ca.pem";
+
 /// The arguments of `tls check`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct TlsCheckArgs {
@@ -22,8 +24,8 @@ pub struct TlsCheckArgs {
     /// server (host:port)
     #[arg(required = true, value_name = "FILE|HOST:PORT")]
     pub what: Vec<String>,
-    /// The CA certificate
-    #[arg(long, value_name = "FILE", default_value = "zk-tls/ca.pem")]
+    /// The CA certificate. If the default does not exist, ca.pem next to the checked file is used
+    #[arg(long, value_name = "FILE", default_value = DEFAULT_CA)]
     pub ca: PathBuf,
     /// A client certificate and key, for servers that request one
     #[arg(long, value_name = "FILE")]
@@ -138,11 +140,24 @@ fn password(args: &TlsCheckArgs) -> Result<String> {
     Ok(password.unwrap_or_default().trim_end().to_owned())
 }
 
+/// Returns the CA's file. An application's host has it next to the application's certificate.
+fn ca_file(args: &TlsCheckArgs, key_store: Option<&Path>) -> Result<PathBuf> {
+    if args.ca != Path::new(DEFAULT_CA) || args.ca.exists() {
+        return Ok(args.ca.clone());
+    }
+    let sibling = key_store.map(|path| path.with_file_name("ca.pem")).filter(|path| path.exists());
+    sibling.ok_or_else(|| {
+        let message = format!("{DEFAULT_CA} does not exist; specify the CA certificate with --ca");
+        CommandFailure::new(exit::FAILED, message)
+    })
+}
+
 fn settings(args: &TlsCheckArgs, key_store: Option<&Path>) -> Result<TlsConfig> {
     let password = password(args)?;
+    let ca = ca_file(args, key_store)?;
     let open = |ca_password: &str| {
         probe::open(
-            Some((&args.ca, ca_password.to_owned())),
+            Some((&ca, ca_password.to_owned())),
             key_store.map(|path| (path, password.clone())),
         )
     };
