@@ -244,6 +244,11 @@ pub fn issued(dir: &Path) -> Result<Vec<(CertificateSubject, i64)>> {
     Ok(issued)
 }
 
+/// Returns whether a certificate from zkctl is for a host. A client's has no names or addresses.
+pub fn is_for_host(certificate: &CertificateInfo) -> bool {
+    !certificate.dns_names.is_empty() || !certificate.addresses.is_empty()
+}
+
 /// Reads the first certificate in a file.
 pub fn read(path: &Path) -> Result<CertificateInfo> {
     let bytes = fs::read(path).map_err(|error| file_failure(path, error))?;

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::json;
-use zk_secure::certificate;
 
 use super::args::RevokeArgs;
 use super::authority::{self, CertificateAuthority, file_failure};
@@ -45,7 +44,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &RevokeArgs) -> Result<()> {
 pub fn may_be_host(authority: &CertificateAuthority, target: &str) -> bool {
     let info = authority::read(&authority.file_of(target));
     info.or_else(|_| authority::read(Path::new(target)))
-        .map_or(true, |info| !certificate::host_names(&info).is_empty())
+        .map_or(true, |info| authority::is_for_host(&info))
 }
 
 /// Returns all serial numbers issued to the name `target`. If there are none, treats `target` as
