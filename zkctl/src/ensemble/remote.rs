@@ -4,29 +4,35 @@
 //! running on the host. Scripts must not contain backslashes, because login shells differ in how
 //! they treat them inside quotes.
 
-use std::io::{Read, Write};
+use std::io::{self, Read};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::os::unix::fs::PermissionsExt;
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, OnceLock};
 
 use tempfile::TempDir;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
-use crate::base::quoting::sh_quoted;
+use crate::base::quoting::{self, sh_quoted};
 
 /// The maximum size of a script's output, which must be able to hold a revocation list.
 const OUTPUT_BYTES_MAX: u64 = zk_secure::store::CRL_BYTES_MAX as u64;
-/// The maximum number of bytes kept from a script's standard error.
-const ERROR_BYTES_MAX: u64 = 4 << 10;
-/// The first line that each script prints. Earlier output, such as a greeting, is from the login
-/// shell.
+/// The maximum number of bytes kept from standard error, which may begin with a login banner.
+const ERROR_BYTES_MAX: u64 = 64 << 10;
+/// The number of lines that an error repeats from each output stream. The last ones are kept.
+const ERROR_LINES_MAX: usize = 8;
+/// The first line that each script prints on both streams. Earlier output, such as a banner or a
+/// greeting, is from sshd or the login shell.
 const OUTPUT_MARKER: &str = "zkctl-script-begins";
 /// The exit code of ssh when it cannot connect or log in.
 const SSH_FAILED: i32 = 255;
 /// Limits the wait for a failed host.
 const TIMEOUT_OPTIONS: &str = "-o ConnectTimeout=20 -o ServerAliveInterval=20";
+/// Overrides the settings for interactive logins, with which a script would hang or be refused.
+const SCRIPT_OPTIONS: &str = "-T -o RemoteCommand=none";
+/// The letters of ssh's options that take a value, from ssh(1).
+const SSH_VALUE_OPTIONS: &str = "BbcDEeFIiJLlmOoPpQRSWw";
 /// Lets consecutive scripts share one login.
 const SHARING_OPTIONS: &str = "-o ControlMaster=auto -o ControlPersist=15";
 
@@ -51,10 +57,10 @@ impl SshArgs {
         let mut host = RemoteHost::new(name, self.ssh.as_deref(), self.sudo)?;
         // Any other remote shell may not accept additional options.
         if let Some(transport) = &mut host.transport
-            && matches!(Vec::from_iter(transport.split(' '))[..], ["ssh"] | ["ssh", "-l", _])
+            && is_plain_ssh(transport)
         {
-            *transport += &format!(" {TIMEOUT_OPTIONS}");
-            if !has_own_control_path(name)
+            *transport += &format!(" {SCRIPT_OPTIONS} {TIMEOUT_OPTIONS}");
+            if !has_own_control_path(transport, name)
                 && let Some(dir) = self.socket_dir.get_or_init(create_socket_dir)
             {
                 *transport +=
@@ -78,9 +84,30 @@ pub fn is_this_host(name: &str) -> bool {
         || (name, 0).to_socket_addrs().is_ok_and(|mut addresses| addresses.any(is_own_address))
 }
 
-/// Returns whether the user's ssh configuration already shares connections to a host.
-fn has_own_control_path(name: &str) -> bool {
-    Command::new("ssh").args(["-G", name]).output().is_ok_and(|output| {
+/// Returns whether a remote shell is ssh with nothing but options, so that more can follow.
+fn is_plain_ssh(transport: &str) -> bool {
+    let words = quoting::split(transport).unwrap_or_default();
+    let mut words = words.iter();
+    let is_ssh = words.next().is_some_and(|program| program == "ssh" || program == "/usr/bin/ssh");
+    if !is_ssh || transport.contains([';', '|', '&', '#', '\n']) {
+        return false;
+    }
+    while let Some(word) = words.next() {
+        let Some(letters) = word.strip_prefix('-').filter(|letters| *letters != "-") else {
+            return false;
+        };
+        let value_index = letters.find(|letter| SSH_VALUE_OPTIONS.contains(letter));
+        if value_index.is_some_and(|index| index + 1 == letters.len()) {
+            words.next();
+        }
+    }
+    true
+}
+
+/// Returns whether the user's ssh options or configuration already share connections to a host.
+fn has_own_control_path(transport: &str, name: &str) -> bool {
+    let script = format!("{transport} -G {}", sh_quoted(name));
+    Command::new("/bin/sh").args(["-c", &script]).output().is_ok_and(|output| {
         String::from_utf8_lossy(&output.stdout).lines().any(|line| line.starts_with("controlpath "))
     })
 }
@@ -139,9 +166,15 @@ impl RemoteHost {
 
     /// Runs a script and returns its standard output.
     pub fn run(&self, script: &str, input: &[u8]) -> Result<Vec<u8>> {
+        self.run_streaming(script, input)
+    }
+
+    /// Runs a script on input that may not fit in memory. The script must check the input's size.
+    pub fn run_streaming(&self, script: &str, mut input: impl Read + Send) -> Result<Vec<u8>> {
         let failed =
             |reason: &str| CommandFailure::new(exit::FAILED, format!("{}: {reason}", self.name));
-        let mut command = self.command(&format!("echo {OUTPUT_MARKER}; {script}"));
+        let mut command =
+            self.command(&format!("echo {OUTPUT_MARKER}; echo {OUTPUT_MARKER} >&2; {script}"));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| failed(&error.to_string()))?;
 
@@ -152,38 +185,64 @@ impl RemoteHost {
             let error = scope.spawn(|| read_limited(stderr, ERROR_BYTES_MAX));
             // A failing script may not read all of its input. Its exit code reports the failure.
             scope.spawn(move || {
-                let _ = stdin.write_all(input);
+                let _ = io::copy(&mut input, &mut stdin);
             });
             let out = read_limited(stdout, OUTPUT_BYTES_MAX);
             (out, error.join().expect("reading does not panic"))
         });
 
         let status = child.wait().map_err(|error| failed(&error.to_string()))?;
-        if status.success() {
-            let marker = format!("{OUTPUT_MARKER}\n");
-            let index = out.windows(marker.len()).position(|bytes| bytes == marker.as_bytes());
-            let answer = index.map(|index| out[index + marker.len()..].to_vec());
-            return answer.ok_or_else(|| {
-                failed("the remote account cannot run commands; use an account with a shell")
-            });
+        match after_marker(&out) {
+            Some(answer) if status.success() => Ok(answer.to_vec()),
+            _ => Err(failed(&self.describe_failure(status, &out, &error))),
         }
+    }
 
-        let error = String::from_utf8_lossy(&error);
-        let reason = error.trim().trim_end_matches('.');
-        let mut reason = if reason.is_empty() {
-            status.to_string()
-        } else {
-            reason.lines().collect::<Vec<_>>().join("; ")
-        };
+    /// Explains a failure with what the host printed. A script's own standard output is never
+    /// included, because it may contain secrets.
+    fn describe_failure(&self, status: ExitStatus, out: &[u8], error: &[u8]) -> String {
+        let has_started = after_marker(out).is_some();
+        let mut parts = if has_started { Vec::new() } else { last_lines(out) };
+        parts.extend(last_lines(after_marker(error).unwrap_or(error)));
+        if parts.is_empty() && !status.success() {
+            parts.push(status.to_string());
+        }
         if self.transport.is_some() && status.code() == Some(SSH_FAILED) {
-            reason += &format!(
-                "; check that the host is up and that ssh {} logs in as root with an ssh key, or \
+            parts.push(format!(
+                "check that the host is up and that ssh {} logs in as root with an ssh key, or \
                  specify --ssh 'ssh -l USER' --sudo",
                 self.name
+            ));
+        } else if !has_started && self.sudo {
+            parts.push(
+                "use an account with a shell, for which sudo needs no password and has requiretty \
+                 turned off"
+                    .to_owned(),
+            );
+        } else if !has_started {
+            parts.push(
+                "the remote account cannot run commands; use an account with a shell, as in --ssh \
+                 'ssh -l USER' --sudo"
+                    .to_owned(),
             );
         }
-        Err(failed(&reason))
+        parts.join("; ")
     }
+}
+
+/// Returns the part of an output stream that the script has written, if the script has started.
+fn after_marker(output: &[u8]) -> Option<&[u8]> {
+    let marker = format!("{OUTPUT_MARKER}\n");
+    let index = output.windows(marker.len()).position(|bytes| bytes == marker.as_bytes())?;
+    Some(&output[index + marker.len()..])
+}
+
+/// Returns the last lines of a program's output, for use in a message.
+pub fn last_lines(output: &[u8]) -> Vec<String> {
+    let text = String::from_utf8_lossy(output);
+    let lines = text.lines().map(|line| line.trim().trim_end_matches('.'));
+    let lines: Vec<_> = lines.filter(|line| !line.is_empty()).map(str::to_owned).collect();
+    lines[lines.len().saturating_sub(ERROR_LINES_MAX)..].to_vec()
 }
 
 /// Returns the first `bytes_max` bytes. The rest is discarded, so that the writer does not block.
@@ -191,7 +250,7 @@ fn read_limited(mut reader: impl Read, bytes_max: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     // Read errors are ignored, because the script's exit code reports any failure.
     let _ = reader.by_ref().take(bytes_max).read_to_end(&mut bytes);
-    let _ = std::io::copy(&mut reader, &mut std::io::sink());
+    let _ = io::copy(&mut reader, &mut io::sink());
     bytes
 }
 
@@ -215,13 +274,41 @@ mod tests {
             there.command("true").output().unwrap().stdout,
             b"-p|7|zk1|sudo -n sh -c 'true'|"
         );
-        assert!(there.run("true", b"").unwrap_err().message.contains("cannot run commands"));
+        assert!(there.run("true", b"").unwrap_err().message.contains("an account with a shell"));
         let greeting = RemoteHost::new("zk1", Some("echo Welcome; shift; sh -c"), false).unwrap();
         assert_eq!(greeting.run("echo answer", b"").unwrap(), b"answer\n");
         let closed = RemoteHost::new("zk1", Some("exit 255; :"), false).unwrap();
         assert!(closed.run("true", b"").unwrap_err().message.contains("with an ssh key"));
         for name in ["-oProxyCommand=x", "", "a b", "a;b"] {
             assert!(RemoteHost::new(name, None, false).is_err(), "{name:?}");
+        }
+    }
+
+    #[test]
+    fn an_error_has_the_hosts_reason_without_the_banner_or_the_scripts_output() {
+        let message = |transport: &str, script: &str| {
+            let remote = RemoteHost::new("zk1", Some(transport), false).unwrap();
+            remote.execute(script).unwrap_err().message
+        };
+        let banner = "seq 3000 >&2; shift; sh -c";
+        assert_eq!(message(banner, "echo secret; echo why >&2; false"), "zk1: why");
+        assert_eq!(message(banner, "echo secret; false"), "zk1: exit status: 1");
+        let cloud = message("echo Log in as ubuntu.; exit 142; :", "true");
+        assert!(
+            cloud.starts_with("zk1: Log in as ubuntu; ") && cloud.contains("--sudo"),
+            "{cloud}"
+        );
+        let denied = message("seq 3000 >&2; echo Permission denied >&2; exit 255; :", "true");
+        assert!(denied.contains("Permission denied") && denied.len() < 300, "{denied}");
+    }
+
+    #[test]
+    fn options_are_added_only_to_a_plain_ssh_command() {
+        for transport in ["ssh", "ssh -i 'my key' -l deploy", "ssh -4p22 -tt -qJ bastion"] {
+            assert!(is_plain_ssh(transport), "{transport}");
+        }
+        for transport in ["ssh bastion ssh", "ssh -q bastion", "tsh ssh", "ssh -q; x", "ssh --"] {
+            assert!(!is_plain_ssh(transport), "{transport}");
         }
     }
 }
