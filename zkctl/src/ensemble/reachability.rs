@@ -10,6 +10,9 @@ use crate::ensemble::member_probe::ObservedMember;
 
 /// The start of the cause that a server reports for a peer whose election port is unreachable.
 const ELECTION_PORT_CAUSE: &str = "election port:";
+/// Starts the description of a fault. The ensemble jobs look for it in the output of `cluster
+/// status`, which may come from another release, so it must never be reworded.
+pub const UNREACHABLE_FROM_PEER: &str = "cannot be reached by server";
 
 /// The unreachable peers and the causes, keyed by the ID of the reporting server.
 #[derive(Debug, Default)]
@@ -60,7 +63,7 @@ impl PeerReachability {
         let (witness, cause) =
             reports.find_map(|(witness, peers)| Some((witness, peers.get(&id)?)))?;
         Some(format!(
-            "cannot be reached by server {witness} ({cause}), so check its address and the firewall"
+            "{UNREACHABLE_FROM_PEER} {witness} ({cause}), so check its address and the firewall"
         ))
     }
 }

@@ -6,7 +6,9 @@
 
 use std::path::Path;
 
+use zk_secure::store;
 use zk_wire::properties::PropertiesDocument;
+use zk_wire::tool_output::config_warnings;
 
 use super::remote::RemoteHost;
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -15,7 +17,7 @@ use crate::base::quoting::sh_quoted;
 
 /// Validates the configuration file `$n`, with the running service's credentials if it has any.
 const CHECK_SCRIPT: &str = "{ c=/run/credentials/zk-agent.service; [ ! -r $c ] || export \
-                            CREDENTIALS_DIRECTORY=$c; zk-agent check-config \"$n\" > /dev/null; }";
+                            CREDENTIALS_DIRECTORY=$c; zk-agent check-config \"$n\"; }";
 
 /// A server's configuration file on a possibly remote host.
 #[derive(Clone, Debug)]
@@ -27,7 +29,7 @@ pub struct RemoteConfig {
 }
 
 /// Returns a script that copies standard input to `$n`, and fails unless its size is `bytes`.
-fn receive_script(bytes: usize) -> String {
+pub fn receive_script(bytes: usize) -> String {
     format!(
         "cat > \"$n\" && {{ [ \"$(wc -c < \"$n\")\" -eq {bytes} ] || {{ echo the connection was \
          lost >&2; false; }}; }}"
@@ -84,9 +86,10 @@ impl RemoteConfig {
         RemoteConfig::read(&self.remote, &self.path)
     }
 
-    /// Fails if the server would reject `text` as its configuration.
-    pub fn check(&self, text: &PropertiesDocument) -> Result<()> {
-        self.run_trial(text, CHECK_SCRIPT).map(drop)
+    /// Fails if the server would reject `text` as its configuration. Otherwise returns the server's
+    /// warnings, each with its key.
+    pub fn check(&self, text: &PropertiesDocument) -> Result<Vec<(String, String)>> {
+        Ok(config_warnings(&String::from_utf8_lossy(&self.run_trial(text, CHECK_SCRIPT)?)))
     }
 
     /// Runs a script in which `$n` names a temporary file with `text`, and returns its output.
@@ -137,7 +140,11 @@ impl RemoteConfig {
     /// because other programs may depend on it.
     pub fn has_ca(&self, path: &str, bytes: &[u8]) -> Result<bool> {
         let existing = self.remote.read_file(path)?;
-        if !existing.is_empty() && existing != bytes {
+        // The same certificates may have been saved with other line endings.
+        let decode = |bytes| store::load_trusted(bytes, "").ok().map(|loaded| loaded.value);
+        let is_same =
+            existing == bytes || decode(bytes).is_some_and(|ca| decode(&existing) == Some(ca));
+        if !existing.is_empty() && !is_same {
             let message = format!(
                 "{}: {path} belongs to another CA; specify that CA's directory with --dir, or \
                  remove the file if nothing uses it",

@@ -34,6 +34,16 @@ fn restart_reverts_a_setting_that_locks_the_administrator_out() {
 }
 
 #[test]
+fn a_dry_run_shows_the_warnings_that_a_change_would_cause() {
+    let hosts = SshHosts::unsecured(3);
+    let output = hosts.job(0, "restart -n --set requireClientAuthScheme=sasl --unset snapCount");
+    has(&output, "127.0.0.1, 127.0.0.2, 127.0.0.3: requireClientAuthScheme: has no effect");
+    has(&output, "snapCount: no member has this setting");
+    assert_eq!(output.matches("warning").count(), 2, "{output}");
+    hosts.on_all("! grep requireClientAuthScheme etc/zoo.cfg");
+}
+
+#[test]
 fn users_are_added_and_removed_everywhere() {
     let hosts = SshHosts::secured(3);
     hosts.ok("echo 'a $secret' > user.pw");

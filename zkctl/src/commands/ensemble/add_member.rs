@@ -18,8 +18,8 @@ use super::args::AddMemberArgs;
 use super::credentials::host_subject;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ListedMember, ManagedMember, command_line, zkctl};
-use super::new_host;
 use super::stores::{self, CRL_FILE, KEY_STORE, TRUST_STORE};
+use super::{checks, new_host};
 use crate::base::failure::Result;
 use crate::base::host;
 use crate::base::quoting::sh_quoted;
@@ -39,14 +39,14 @@ const MANUAL_REMEDY: &str = "prepare the host yourself, and run zkctl cluster jo
 pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     let name = &args.host;
     let mut listed = members::list(job)?;
-    let own_entry = listed.iter().find(|member| member.host == *name).cloned();
+    let own_entry = listed.iter().find(|member| member.is_on(name)).cloned();
     if let Some(id) = args.replace {
         check_replaceable(&listed, id, own_entry.as_ref())?;
     }
     if args.observer && own_entry.as_ref().is_some_and(|member| member.is_voter) {
         job.confirm(&format!("{name} is a voter, and would become an observer"))?;
     }
-    listed.retain(|member| member.host != *name && Some(member.id) != args.replace);
+    listed.retain(|member| !member.is_on(name) && Some(member.id) != args.replace);
     let others = members::reach(job, listed)?;
     let serving = others.iter().filter(|member| member.listed.is_serving);
     let Some(model) = serving.max_by_key(|member| member.listed.is_leader) else {
@@ -54,7 +54,8 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     };
     let mut conf = members::read_host(job, name)?;
     if own_entry.is_none() || !new_host::has_membership(&conf.document) {
-        set_up(job, args, model, &mut conf)?;
+        let has_loopback_name = check_network(&conf.remote, model, &others)?;
+        set_up(job, args, model, &mut conf, has_loopback_name)?;
     }
 
     let ports = port_options(model);
@@ -74,6 +75,8 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
             job.retry(&remote.name, |_| remote.execute(&zkctl(&["cluster", "save-list"])))
         })?;
     }
+    checks::confirm_in_sync(job, &others)?;
+    checks::confirm_new_members(job, &[&conf.remote])?;
     for member in stopped {
         job.report(member.name(), "not serving; once it is back, run this job again to update it")?;
     }
@@ -98,16 +101,50 @@ fn check_replaceable(
     }
 }
 
+/// Checks that the host and the serving members can reach each other. Returns whether the host maps
+/// its own name to a loopback address, unlike the members.
+fn check_network(
+    remote: &RemoteHost,
+    model: &ManagedMember,
+    others: &[ManagedMember],
+) -> Result<bool> {
+    let name = remote.name.as_str();
+    let ports = &model.listed.peer_ports;
+    let own_address = checks::resolve_names(remote, &[name])?[0];
+    let mut has_loopback_name = false;
+    for member in others.iter().filter(|member| member.listed.is_serving) {
+        let address = checks::resolve_names(member.remote(), &[name])?[0];
+        has_loopback_name |= own_address.is_loopback() && !address.is_loopback();
+        checks::resolve_names(remote, &[member.name()])?;
+        checks::check_routes(member.remote(), &[name], ports)?;
+        checks::check_routes(remote, &[member.name()], &member.listed.peer_ports)?;
+    }
+    Ok(has_loopback_name)
+}
+
 /// Gives the host its own certificate, and the settings and shared files of `model`.
 fn set_up(
     job: &mut EnsembleJob<'_, '_>,
     args: &AddMemberArgs,
     model: &ManagedMember,
     conf: &mut RemoteConfig,
+    has_loopback_name: bool,
 ) -> Result<()> {
     let key_store = conf.sibling_path(&format!("{}.pem", args.host));
-    let next = adapted_settings(model, &args.host, &key_store);
+    let mut next = adapted_settings(model, &args.host, &key_store);
+    if has_loopback_name && !next.is_on(new_host::LISTEN_ON_ALL) {
+        // Without TLS, listening on every network would let more hosts act as members.
+        if !next.is_on("sslQuorum") || next.is_on("portUnification") {
+            return refuse(format!(
+                "{} maps its own name to a loopback address, where the members cannot reach it; \
+                 correct its /etc/hosts",
+                args.host
+            ));
+        }
+        next.set(new_host::LISTEN_ON_ALL, "true");
+    }
     new_host::check(conf, &next)?;
+    new_host::check_ports(conf, &next, model.listed.peer_ports)?;
     let mut files = shared_files(model)?;
 
     let key_store_count = stores::paths(&model.conf, KEY_STORE).len();
@@ -219,7 +256,8 @@ fn copy_standalone_setting(model: &ManagedMember, conf: &RemoteConfig) -> Result
 
 /// Returns the quoted options that give a new member the same ports as `model`.
 fn port_options(model: &ManagedMember) -> String {
-    let mut options = command_line(&["--ports", &model.listed.peer_ports]);
+    let [quorum_port, election_port] = model.listed.peer_ports;
+    let mut options = format!("--ports {quorum_port}:{election_port}");
     if let Some(plain) = &model.endpoints.plain {
         options += &format!(" --client-port={}", plain.port);
         if is_host_specific(&plain.host) {

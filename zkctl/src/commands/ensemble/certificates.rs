@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::args::{RenewEverywhereArgs, RevokeEverywhereArgs};
+use super::checks;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember};
 use super::stores::{self, CRL_FILE, InstalledCertificate};
@@ -107,6 +108,7 @@ pub fn renew(job: &mut EnsembleJob<'_, '_>, args: &RenewEverywhereArgs) -> Resul
             install(member, &installed, &authority)
         })?;
     }
+    checks::confirm_in_sync(job, &members)?;
     if subjects.iter().all(|subject| subject.is_server) {
         return job.finish("The certificates are renewed.");
     }
@@ -152,6 +154,7 @@ pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Res
             stores::install_revocations(member, &mut list, &file)
         })?;
     }
+    checks::confirm_in_sync(job, &members)?;
     if args.certificates.iter().any(|target| may_be_host(&authority, target)) {
         return job.finish(
             "The certificates are revoked. To close a revoked host's links to the members, run: \

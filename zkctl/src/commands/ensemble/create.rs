@@ -16,9 +16,9 @@ use super::args::CreateEnsembleArgs;
 use super::certificates::X509_SUPERUSER;
 use super::credentials::{client_subject, host_subject, stored_password};
 use super::job::{EnsembleJob, refuse};
-use super::members::{self, configured_hosts, zkctl};
+use super::members::{self, configured_hosts, is_same_host, zkctl};
 use super::stores::{CRL_FILE, KEY_STORE, TRUST_STORE};
-use super::{new_host, users};
+use super::{checks, new_host, users};
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::host;
 use crate::commands::context::{self, ContextOptions};
@@ -33,7 +33,9 @@ use crate::session::client_session::ClientSession;
 
 /// The administrator's user name, and the common name of the administrator's certificate.
 const ADMINISTRATOR: &str = "admin";
-const TLS_PORT: &str = "2281";
+const TLS_PORT: u16 = 2281;
+/// The quorum and election ports that `cluster init` configures.
+const PEER_PORTS: [u16; 2] = [2888, 3888];
 
 /// Creates the ensemble, and saves a context for its administrator.
 pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Result<()> {
@@ -59,6 +61,12 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
         let conf = members::read_host(job, name)?;
         check_host(job, &conf, args)?;
         hosts.push(conf);
+    }
+    let names: Vec<_> = args.hosts.iter().map(String::as_str).collect();
+    for conf in &hosts {
+        checks::resolve_names(&conf.remote, &names)?;
+        checks::check_routes(&conf.remote, &names, &PEER_PORTS)?;
+        checks::check_route_from_here(&conf.remote.name, TLS_PORT)?;
     }
 
     job.step(&dir.display().to_string(), "create the CA and the credentials", |_| {
@@ -89,6 +97,7 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
         // Using every member also proves that the administrator can log in to each.
         args.hosts.iter().try_for_each(|name| job.retry(name, |job| protect_root(job, dir, name)))
     })?;
+    checks::confirm_new_members(job, &Vec::from_iter(hosts.iter().map(|conf| &conf.remote)))?;
     let mut is_default = false;
     job.step("contexts", &format!("save the context {:?}", args.name), |_| {
         is_default = context::save(&args.name, options)?;
@@ -102,11 +111,15 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
     ))
 }
 
+fn tls_address(host: &str) -> String {
+    join_host_port(host, &TLS_PORT.to_string())
+}
+
 fn context_options(args: &CreateEnsembleArgs) -> Result<ContextOptions> {
     // On a member, commands use the admin socket only if the context names just the local server.
     let local = args.hosts.iter().find(|name| is_this_host(name));
     let hosts = local.map_or(&args.hosts[..], std::slice::from_ref);
-    let servers: Vec<_> = hosts.iter().map(|name| join_host_port(name, TLS_PORT)).collect();
+    let servers: Vec<_> = hosts.iter().map(|name| tls_address(name)).collect();
     let dir = std::path::absolute(&args.issuer.dir)?;
     Ok(vec![
         ("servers".to_owned(), servers.join(",")),
@@ -126,10 +139,14 @@ fn check_host(
     let has_ca = conf.has_ca(&conf.sibling_path("ca.pem"), ca.as_bytes())?;
     let next = secured_settings(conf, args);
     let has_settings = next.entries().all(|(key, _)| next.value(key) == conf.document.value(key));
-    if has_ca && has_settings && configured_hosts(&conf.document)? == args.hosts {
+    let configured = configured_hosts(&conf.document)?;
+    let has_hosts = configured.len() == args.hosts.len()
+        && configured.iter().zip(&args.hosts).all(|(one, other)| is_same_host(one, other));
+    if has_ca && has_settings && has_hosts {
         return Ok(());
     }
     new_host::check(conf, &next)?;
+    new_host::check_ports(conf, &next, PEER_PORTS)?;
     confirm_existing_access(job, conf)
 }
 
@@ -185,8 +202,13 @@ fn secured_settings(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> Propertie
             settings.set(key, directory);
         }
     }
-    settings.set(SECURE_CLIENT_PORT, TLS_PORT);
+    settings.set(SECURE_CLIENT_PORT, &TLS_PORT.to_string());
     settings.set("sslQuorum", "true");
+    // Debian maps a host's own name to 127.0.1.1, where the other members cannot reach it. A member
+    // that an earlier release has configured must still be recognized without this setting.
+    if !new_host::has_membership(&settings) {
+        settings.set(new_host::LISTEN_ON_ALL, "true");
+    }
     for prefix in ["ssl.", "ssl.quorum."] {
         for (ending, file) in tls_files(conf) {
             settings.set(&format!("{prefix}{ending}"), &conf.sibling_path(&file));
@@ -230,7 +252,7 @@ fn configure(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> Result<()> {
 fn protect_root(job: &EnsembleJob<'_, '_>, dir: &Path, host: &str) -> Result<()> {
     let certificate = Some(dir.join(format!("{ADMINISTRATOR}.pem")).into());
     let mut target = job.ctx.target.clone();
-    target.servers = join_host_port(host, TLS_PORT);
+    target.servers = tls_address(host);
     let target = target.with_tls(Tls { certificate, ..Tls::new(dir.join("ca.pem")) })?;
     let session = ClientSession::open(&target)?;
     for path in ["/", "/zookeeper", quota::ROOT] {

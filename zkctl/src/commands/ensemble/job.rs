@@ -37,6 +37,10 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
         work(&mut job).map_err(|failure| {
             // Ctrl-C also ends ssh, whose error would be misleading.
             let failure = job.ctx.check_interrupt().err().unwrap_or(failure);
+            // A closed pipe ends the command silently.
+            if failure.message.is_empty() {
+                return failure;
+            }
             let period = if failure.message.ends_with('?') { "" } else { "." };
             CommandFailure {
                 message: format!("{failure}{period} {}", job.describe_changes()),

@@ -4,6 +4,7 @@
 //! repair expired certificates or a lost password.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::Path;
 
 use serde_json::Value;
@@ -17,7 +18,7 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::quoting::sh_quoted;
 use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE, SERVICE_CONFIG};
 use crate::ensemble::client_addresses::join_host_port;
-use crate::ensemble::remote::RemoteHost;
+use crate::ensemble::remote::{RemoteHost, last_lines};
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::session::client_session::{DEFAULT_SERVERS, addresses};
 use crate::session::four_letter::host;
@@ -35,8 +36,8 @@ const REQUIREMENTS_SCRIPT: &str = "\
 pub struct ListedMember {
     pub id: i64,
     pub host: String,
-    /// The quorum port and the election port, as `PORT:PORT`.
-    pub peer_ports: String,
+    /// The quorum port and the election port.
+    pub peer_ports: [u16; 2],
     pub is_voter: bool,
     pub is_leader: bool,
     pub is_serving: bool,
@@ -50,7 +51,20 @@ pub struct ManagedMember {
     pub endpoints: ClientEndpoints,
 }
 
+/// Returns whether two names are the same. An IPv6 address has several spellings.
+pub fn is_same_host(one: &str, other: &str) -> bool {
+    match (one.parse::<IpAddr>(), other.parse::<IpAddr>()) {
+        (Ok(one), Ok(other)) => one == other,
+        _ => one == other,
+    }
+}
+
 impl ListedMember {
+    /// Returns whether the member runs on this host.
+    pub fn is_on(&self, host: &str) -> bool {
+        is_same_host(&self.host, host)
+    }
+
     fn from_json(row: &Value, asked_host: &str) -> Option<ListedMember> {
         let (rest, election_port) = row["quorum"][0].as_str()?.rsplit_once(':')?;
         let (host, quorum_port) = rest.rsplit_once(':')?;
@@ -58,7 +72,7 @@ impl ListedMember {
         Some(ListedMember {
             id: row["id"].as_i64()?,
             host: if is_wildcard(host) { asked_host } else { host }.to_owned(),
-            peer_ports: format!("{quorum_port}:{election_port}"),
+            peer_ports: [quorum_port.parse().ok()?, election_port.parse().ok()?],
             is_voter: row["role"] == "participant",
             is_leader: mode == "leader",
             is_serving: matches!(mode, "leader" | "follower" | "observer"),
@@ -101,7 +115,7 @@ impl ManagedMember {
 
     /// Makes the server reload its files, if it is running.
     pub fn reload(&self) -> Result<()> {
-        self.remote().execute("systemctl try-reload-or-restart zk-agent")
+        control_server(self.remote(), "try-reload-or-restart")
     }
 }
 
@@ -139,6 +153,23 @@ pub fn query<T>(
 /// Waits until a host's server has caught up with the leader.
 pub fn wait_until_synced(job: &mut EnsembleJob<'_, '_>, remote: &RemoteHost) -> Result<()> {
     job.retry(&remote.name, |_| remote.execute(&zkctl(&["--timeout=10", "wait", "--synced"])))
+        .map_err(|failure| with_server_log(remote, failure))
+}
+
+/// Adds a server's last warnings and errors to a failure, because they usually name its cause.
+pub fn with_server_log(remote: &RemoteHost, mut failure: CommandFailure) -> CommandFailure {
+    let script = "journalctl -q -o cat -p warning -n 3 --since -5min -u zk-agent";
+    let lines = last_lines(&remote.run(script, b"").unwrap_or_default());
+    if !lines.is_empty() && !failure.message.is_empty() {
+        failure.message += &format!("; the server's log ends with: {}", lines.join("; "));
+    }
+    failure
+}
+
+/// Runs a systemctl command for a host's server, such as `restart`.
+pub fn control_server(remote: &RemoteHost, command: &str) -> Result<()> {
+    let script = format!("systemctl {command} zk-agent");
+    remote.execute(&script).map_err(|failure| with_server_log(remote, failure))
 }
 
 /// Returns the hosts in a file's `server.N` lines, in ID order.
@@ -170,13 +201,13 @@ impl MembershipSurvey {
     fn confirmed(&mut self, job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
         let listed = self.ask(job, name)?;
         let is_any_serving = listed.iter().any(|member| member.is_serving);
-        if listed.iter().any(|member| member.is_serving && member.host == name) {
+        if listed.iter().any(|member| member.is_serving && member.is_on(name)) {
             return Ok(listed);
         }
         // A host whose certificate is revoked or has expired sees no serving member.
         let witnesses = listed
             .iter()
-            .filter(|member| member.host != name && (member.is_serving || !is_any_serving));
+            .filter(|member| !member.is_on(name) && (member.is_serving || !is_any_serving));
         let mut is_contradicted = false;
         for witness in witnesses {
             let Ok(other) = self.ask(job, &witness.host) else { continue };

@@ -7,6 +7,7 @@
 mod args;
 mod job;
 mod members;
+mod checks;
 mod restart;
 mod stores;
 mod certificates;

@@ -6,10 +6,15 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use zk_config::hosts::is_wildcard;
 use zk_config::keys::is_membership_key;
-use zk_config::names::{DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE};
+use zk_config::names::{
+    CLIENT_PORT, CLIENT_PORT_ADDRESS, DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE,
+    SECURE_CLIENT_PORT, SECURE_CLIENT_PORT_ADDRESS,
+};
 use zk_wire::properties::PropertiesDocument;
 
+use super::checks;
 use super::job::refuse;
 use super::members::{command_line, query};
 use crate::base::failure::Result;
@@ -23,6 +28,11 @@ use crate::ensemble::remote_config::RemoteConfig;
 const DATA_SERVICES: [&str; 3] = ["zk-agent", "zk-agent-backup", "zk-agent-verify"];
 /// Summarizes a server's data. The path of its configuration file must follow.
 const SUMMARY_COMMAND: &str = "zk-agent recover --dry-run --json --config";
+
+/// The setting that makes the quorum and election ports listen on all addresses.
+pub const LISTEN_ON_ALL: &str = "quorumListenOnAllIPs";
+const ADMIN_PORT: &str = "admin.serverPort";
+const DEFAULT_ADMIN_PORT: u16 = 8080;
 
 /// Returns whether a configuration belongs to a member of some ensemble.
 pub fn has_membership(settings: &PropertiesDocument) -> bool {
@@ -77,6 +87,59 @@ pub fn check(conf: &RemoteConfig, next: &PropertiesDocument) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Fails if another program has a port that a member with the settings `next` needs. A member can
+/// run without its admin port, so that conflict is only a warning.
+pub fn check_ports(
+    conf: &RemoteConfig,
+    next: &PropertiesDocument,
+    peer_ports: [u16; 2],
+) -> Result<()> {
+    let mut listening = checks::listening_ports(&conf.remote)?;
+    // The host's unused server releases its own ports.
+    for (_, port, _) in configured_ports(&conf.document) {
+        listening.remove(&port);
+    }
+    let mut needed = configured_ports(next);
+    needed.extend(peer_ports.map(|port| ("the other members", port, next.is_on(LISTEN_ON_ALL))));
+    for (purpose, port, needs_all_addresses) in needed {
+        if !listening.get(&port).is_some_and(|has_all| *has_all || needs_all_addresses) {
+            continue;
+        }
+        let conflict = format!("another program listens on port {port}");
+        if purpose != ADMIN_PORT {
+            return refuse(format!(
+                "{}: {conflict}, which the server needs for {purpose}; stop that program",
+                conf.remote.name
+            ));
+        }
+        let remedy = format!("stop that program, or set {ADMIN_PORT} in {}", conf.path);
+        checks::warn(
+            &conf.remote.name,
+            &format!("{conflict}, so the server will have no admin port; {remedy}"),
+        );
+    }
+    Ok(())
+}
+
+/// Returns the key and number of each configured port, and whether it listens on all addresses.
+fn configured_ports(settings: &PropertiesDocument) -> Vec<(&'static str, u16, bool)> {
+    let number = |key| settings.value(key)?.parse().ok();
+    let admin_port = number(ADMIN_PORT).unwrap_or(DEFAULT_ADMIN_PORT);
+    let ports = [
+        (CLIENT_PORT, number(CLIENT_PORT), CLIENT_PORT_ADDRESS),
+        (SECURE_CLIENT_PORT, number(SECURE_CLIENT_PORT), SECURE_CLIENT_PORT_ADDRESS),
+        (
+            ADMIN_PORT,
+            settings.is_on("admin.enableServer").then_some(admin_port),
+            "admin.serverAddress",
+        ),
+    ];
+    let ports = ports.into_iter().filter_map(|(key, port, address_key)| {
+        Some((key, port?, settings.value(address_key).is_none_or(is_wildcard)))
+    });
+    ports.collect()
 }
 
 /// Counts the znodes that clients have created on a host. Fails if its data cannot be read.

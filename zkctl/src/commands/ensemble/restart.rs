@@ -11,6 +11,7 @@ use zk_wire::Code;
 use zk_wire::properties::{PropertiesDocument, is_secret};
 
 use super::args::RestartArgs;
+use super::checks;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ListedMember, ManagedMember, command_line, zkctl};
 use crate::base::failure::{CommandFailure, Result};
@@ -26,6 +27,11 @@ pub fn restart(job: &mut EnsembleJob<'_, '_>, args: &RestartArgs) -> Result<()> 
     let changes_port =
         changes.0.iter().any(|(key, _)| key == CLIENT_PORT || key == SECURE_CLIENT_PORT);
     let members = members::reach_all(job)?;
+    for key in &args.unset {
+        if members.iter().all(|member| member.conf.document.value(key).is_none()) {
+            checks::warn(key, "no member has this setting");
+        }
+    }
     let restart = RollingRestart::prepare(job, &members, changes)?;
     if changes_port {
         print_notice(
@@ -95,6 +101,9 @@ pub struct RollingRestart<'a> {
     is_administrator: bool,
     /// Whether there are enough voters to keep a quorum while one of them restarts.
     can_keep_quorum: bool,
+    /// The members that their peers cannot connect to. They restart first, because the change may
+    /// repair them, and no other member could rejoin until then.
+    unreachable_ids: Vec<i64>,
 }
 
 impl<'a> RollingRestart<'a> {
@@ -104,11 +113,15 @@ impl<'a> RollingRestart<'a> {
         members: &'a [ManagedMember],
         changes: SettingChanges,
     ) -> Result<RollingRestart<'a>> {
-        for member in members {
-            member.conf.check(&changes.applied_to(&member.conf.document))?;
-        }
-        if !members.iter().any(|member| member.listed.is_leader) {
+        let changed =
+            members.iter().map(|member| (&member.conf, changes.applied_to(&member.conf.document)));
+        checks::check_settings(&changed.collect::<Vec<_>>())?;
+        let Some(leader) = members.iter().find(|member| member.listed.is_leader) else {
             return refuse("the ensemble has no leader; see zkctl cluster status");
+        };
+        let unreachable = checks::unreachable_members(leader.remote())?;
+        for (id, fault) in &unreachable {
+            checks::warn(&format!("server {id}"), &format!("it {fault}"));
         }
         // An interrupted job may have left one member with a setting that rejects the login.
         let serving = members.iter().filter(|member| member.listed.is_serving);
@@ -121,7 +134,8 @@ impl<'a> RollingRestart<'a> {
         if !can_keep_quorum {
             job.confirm("with fewer than three voters, each restart interrupts the service")?;
         }
-        Ok(RollingRestart { members, changes, is_administrator, can_keep_quorum })
+        let unreachable_ids = unreachable.into_keys().collect();
+        Ok(RollingRestart { members, changes, is_administrator, can_keep_quorum, unreachable_ids })
     }
 
     /// Restarts every member, and stops at the first one that fails.
@@ -133,7 +147,9 @@ impl<'a> RollingRestart<'a> {
         while !remaining.is_empty() {
             let leader_id = job.retry("ensemble", |job| self.leader(job))?.id;
             remaining.sort_by_key(|(member, previous)| {
-                let may_be_down = previous.is_some() || !member.listed.is_serving;
+                let may_be_down = previous.is_some()
+                    || !member.listed.is_serving
+                    || self.unreachable_ids.contains(&member.listed.id);
                 restart_rank(may_be_down, member.listed.id == leader_id)
             });
             let (member, previous) = remaining.remove(0);
@@ -211,7 +227,7 @@ impl<'a> RollingRestart<'a> {
     }
 
     fn restart_server(&self, job: &mut EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<()> {
-        member.remote().execute("systemctl restart zk-agent")?;
+        members::control_server(member.remote(), "restart")?;
         members::wait_until_synced(job, member.remote())?;
         // The restart may have changed the client port.
         let restarted = ManagedMember::read(job, member.listed.clone())?;

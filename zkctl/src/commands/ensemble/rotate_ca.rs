@@ -9,6 +9,7 @@ use std::path::Path;
 
 use super::args::{IssuerArgs, RotateCaArgs, RotationPhase};
 use super::certificates::{self, next_ca_dir, unrevoked_subjects};
+use super::checks;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember};
 use super::stores::{self, TRUST_STORE, decode_certificates, encode_pem};
@@ -103,6 +104,7 @@ fn start(
             trust_store.member.reload()
         })?;
     }
+    checks::confirm_in_sync(job, members)?;
     job.finish(&format!(
         "Give each client {} and its certificate from {}. Then run: zkctl ensemble \
          rotate-ca finish",
@@ -167,6 +169,7 @@ fn finish(
             stores::install_revocations(member, &mut list, &file)
         })?;
     }
+    checks::confirm_in_sync(job, members)?;
     let dir = issuer.dir.display().to_string();
     job.step(&dir, "replace the old CA and certificates", |_| promote(&next_dir, &issuer.dir))?;
     job.finish(&format!(

@@ -9,6 +9,7 @@ use zk_config::names::SASL_USERS;
 use zkclient::Sasl;
 
 use super::args::{AddEnsembleUserArgs, EnsembleUserArgs};
+use super::checks;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember, query, zkctl};
 use super::restart::{RollingRestart, SettingChanges};
@@ -110,7 +111,7 @@ fn apply(
             if needs_restart { Ok(()) } else { member.reload() }
         })?;
     }
-    let Some(restart) = restart else { return Ok(()) };
+    let Some(restart) = restart else { return checks::confirm_in_sync(job, members) };
     restart.run(job)?;
     if !job.args.dry_run {
         for member in members {
