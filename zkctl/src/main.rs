@@ -94,6 +94,7 @@ fn run_command(cli: &Cli, out: &mut dyn Write) -> Result<()> {
     let mut ctx = CommandContext::new(target, limit, printer, base::interrupt::flag());
     ctx.admin = cli.globals.admin.clone();
     ctx.default_admin = cli.globals.default_admin.clone();
+    ctx.context_name = cli.globals.context.clone();
 
     let result = match command {
         CliCommand::Shell => cli::shell::shell(&mut ctx, cli.globals.context.clone()),

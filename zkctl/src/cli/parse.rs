@@ -7,6 +7,8 @@
 //! current context or the default. If both `--context` and `-s` are used, `-s` overrides only the
 //! context's servers.
 
+use std::path::Path;
+
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches};
@@ -31,19 +33,22 @@ pub fn parse_process_args(words: Vec<String>) -> Result<ParseOutcome<Cli>> {
     let mut words = normalize_reconfig_options(words);
     let program: Vec<String> = words.drain(..words.len().min(1)).collect();
     let (words, path) = hoist_global_options(&root, words);
-    let mut parse = |added: Vec<String>| {
-        let matches = root.try_get_matches_from_mut([&program[..], &added, &words].concat());
+    let mut parse = |added: Vec<String>, added_to_command: Vec<String>| {
+        let (head, tail) = words.split_at(words.iter().take_while(|word| *word != "--").count());
+        let all = [&program[..], &added, head, &added_to_command, tail].concat();
+        let matches = root.try_get_matches_from_mut(all);
         let parsed = matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
         parsed.map_err(|error| explain_error(&root, &words, &path, &error))
     };
-    let (mut cli, matches) = match parse(Vec::new()) {
+    let (mut cli, matches) = match parse(Vec::new(), Vec::new()) {
         Ok(parsed) => parsed,
         Err(text) => return text.map(ParseOutcome::Text),
     };
 
     let explicit = explicit_options(&matches);
     if let Some(CliCommand::Context(ContextCommand::Set(set))) = &mut cli.command {
-        set.options = explicit.clone();
+        let for_jobs = context::job_options(set.ssh.as_deref(), set.sudo, set.dir.as_deref());
+        set.options = [explicit.clone(), for_jobs].concat();
     }
     let Some((name, mut options)) = select_context(&cli, &matches)? else {
         cli.globals.context = None;
@@ -56,8 +61,11 @@ pub fn parse_process_args(words: Vec<String>) -> Result<ParseOutcome<Cli>> {
     let admin =
         options.iter().position(|(key, _)| key == "admin").map(|index| options.remove(index).1);
     options.retain(|(key, _)| !explicit.iter().any(|(explicit_key, _)| explicit_key == key));
+    let is_for_jobs = |key: &str| context::JOB_KEYS.iter().any(|(job_key, _)| *job_key == key);
+    let (for_jobs, options): (ContextOptions, ContextOptions) =
+        options.into_iter().partition(|(key, _)| is_for_jobs(key));
     let added = options.iter().filter_map(|(key, value)| context::to_argument(key, value));
-    let mut cli = match parse(added.collect()) {
+    let mut cli = match parse(added.collect(), job_arguments(&for_jobs, &path, &matches)) {
         Ok((cli, _)) => cli,
         Err(Ok(text)) => return Ok(ParseOutcome::Text(text)),
         Err(Err(failure)) => {
@@ -67,6 +75,36 @@ pub fn parse_process_args(words: Vec<String>) -> Result<ParseOutcome<Cli>> {
     cli.globals.context = Some(name);
     cli.globals.default_admin = admin;
     Ok(ParseOutcome::Run(cli))
+}
+
+/// Returns the arguments for a context's job options, where the command accepts them and the
+/// command line does not set them.
+fn job_arguments(options: &ContextOptions, path: &[String], matches: &ArgMatches) -> Vec<String> {
+    // A new ensemble must not get the CA of the context's ensemble.
+    if options.is_empty() || path == ["ensemble", "create"] {
+        return Vec::new();
+    }
+    let command = path.iter().fold(Cli::command(), |parent, name| {
+        parent.find_subcommand(name).cloned().unwrap_or(parent)
+    });
+    let matches =
+        path.iter().fold(matches, |parent, name| parent.subcommand_matches(name).unwrap_or(parent));
+    let mut arguments = Vec::new();
+    for (key, value) in options {
+        let is_open = find_option(&command, &format!("--{key}")).is_some_and(|arg| {
+            matches.value_source(arg.get_id().as_str()) != Some(ValueSource::CommandLine)
+        });
+        if is_open && key != "dir" {
+            arguments.extend(context::to_argument(key, value));
+        } else if is_open && path.first().is_some_and(|name| name == "ensemble") {
+            // A relative path keeps the jobs' messages short.
+            let cwd = std::env::current_dir().unwrap_or_default();
+            let relative = Path::new(value).strip_prefix(cwd).ok().and_then(Path::to_str);
+            let dir = relative.filter(|relative| !relative.is_empty()).unwrap_or(value);
+            arguments.extend(context::to_argument(key, dir));
+        }
+    }
+    arguments
 }
 
 /// Parses a line entered in the shell.

@@ -21,6 +21,8 @@ pub struct CommandContext<'a> {
     pub admin: Option<String>,
     /// The default admin address, from the saved context or from `ZKCTL_ADMIN`.
     pub default_admin: Option<String>,
+    /// The name of the saved context that the command uses.
+    pub context_name: Option<String>,
     /// The time limit for the whole command, from `--timeout`.
     pub limit: Option<Duration>,
     pub printer: OutputPrinter<'a>,
@@ -46,6 +48,7 @@ impl<'a> CommandContext<'a> {
             target,
             admin: None,
             default_admin: None,
+            context_name: None,
             limit,
             printer,
             cwd: None,

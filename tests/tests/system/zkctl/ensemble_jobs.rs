@@ -118,6 +118,16 @@ fn both_phases_of_a_ca_rotation_can_be_repeated() {
 }
 
 #[test]
+fn the_context_supplies_the_options_that_the_command_line_omits() {
+    let hosts = SshHosts::secured(3);
+    hosts.ok("mkdir elsewhere && cd elsewhere && zkctl ensemble renew -- admin");
+    has(&hosts.job(1, "renew --dir elsewhere"), "elsewhere/ca.pem");
+    has(&hosts.job(1, "renew --ssh 'echo closed; false'"), "closed");
+    hosts.add_program("bin/sudo", "#!/bin/sh\ntouch \"$TOP/used-sudo\"; shift; exec \"$@\"\n");
+    hosts.ok("zkctl context set test --sudo && zkctl ensemble renew -n && test -e used-sudo");
+}
+
+#[test]
 fn without_a_leader_each_host_is_asked_for_the_membership_once() {
     let hosts = SshHosts::secured(3);
     hosts.power_off(2);

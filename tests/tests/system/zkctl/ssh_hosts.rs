@@ -160,7 +160,7 @@ impl SshHosts {
     fn start(&self, credentials: &str) {
         let servers = self.each(|n| format!("@{n}:$PORT")).join(",");
         self.ok(&format!("zkctl context set test --servers {servers} {credentials}"));
-        self.ok("zkctl context use test");
+        self.ok("zkctl context set test --ssh \"$TOP/ssh\" --dir zk-tls && zkctl context use test");
         self.on_all("systemctl start zk-agent");
         self.wait_until_synced();
     }
@@ -296,7 +296,7 @@ impl SshHosts {
 }
 
 fn job_line(arguments: &str) -> String {
-    format!("zkctl ensemble {arguments} --ssh \"$TOP/ssh\"")
+    format!("zkctl ensemble {arguments}")
 }
 
 impl Drop for SshHosts {

@@ -55,10 +55,14 @@ pub const KEYS: [(&str, ValueKind); 17] = [
     ("service", ValueKind::Text),
 ];
 
+/// The keys of a context that are options of the commands that use SSH.
+pub const JOB_KEYS: [(&str, ValueKind); 3] =
+    [("ssh", ValueKind::Text), ("sudo", ValueKind::Switch), ("dir", ValueKind::Path)];
+
 /// A `key = value` line.
 #[derive(Clone, Debug)]
 pub struct ContextEntry {
-    /// One of [`KEYS`], or `current`.
+    /// One of [`KEYS`] or [`JOB_KEYS`], or `current`.
     pub key: String,
     /// The value without any surrounding quotes.
     pub value: String,
@@ -115,9 +119,10 @@ pub fn is_expected() -> bool {
 
 /// Returns the type of a key's value, or an error message if the key is unknown.
 pub fn kind_of(key: &str) -> std::result::Result<ValueKind, String> {
-    let names = KEYS.map(|(name, _)| name);
-    let known = KEYS.iter().find(|(name, _)| *name == key).map(|(_, kind)| *kind);
-    known.ok_or_else(|| match nearest(key, names) {
+    let keys = [&KEYS[..], &JOB_KEYS].concat();
+    let names: Vec<_> = keys.iter().map(|(name, _)| *name).collect();
+    let known = keys.iter().find(|(name, _)| *name == key).map(|(_, kind)| *kind);
+    known.ok_or_else(|| match nearest(key, names.iter().copied()) {
         Some(suggestion) => format!("unknown key {key:?}; did you mean {suggestion}?"),
         None => format!("unknown key; valid keys are {}", names.join(", ")),
     })

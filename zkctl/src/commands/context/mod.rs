@@ -9,8 +9,8 @@ use serde_json::json;
 use crate::base::failure::{CommandFailure, Result};
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
-pub use file::KEYS;
 use file::{ContextsFile, ValueKind};
+pub use file::{JOB_KEYS, KEYS};
 
 /// A list of global options, as pairs of long name and value.
 pub type ContextOptions = Vec<(String, String)>;
@@ -31,7 +31,7 @@ pub enum ContextCommand {
 }
 
 /// Creates or changes a context.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Clone, Debug, Default, clap::Args)]
 #[command(after_help = "Example: zkctl context set prod --servers zk1:2281,zk2:2281 --ca ca.pem")]
 pub struct SetContextArgs {
     /// The name of the context
@@ -39,6 +39,15 @@ pub struct SetContextArgs {
     /// Remove this option from the context
     #[arg(long, value_name = "OPTION")]
     pub unset: Vec<String>,
+    /// The remote shell for the commands that use SSH
+    #[arg(long, value_name = "COMMAND")]
+    pub ssh: Option<String>,
+    /// Let those commands use passwordless sudo to become root on each host
+    #[arg(long)]
+    pub sudo: bool,
+    /// The directory that holds the CA, for zkctl ensemble
+    #[arg(long, value_name = "DIR")]
+    pub dir: Option<String>,
     /// The global options that were given on the command line.
     #[arg(skip)]
     pub options: ContextOptions,
@@ -89,10 +98,24 @@ pub fn conflicts(name: &str, options: &ContextOptions) -> Result<bool> {
     }))
 }
 
+/// Creates a context or changes some of its options.
+pub fn update(name: &str, options: ContextOptions) -> Result<()> {
+    let args = SetContextArgs { name: name.to_owned(), options, ..SetContextArgs::default() };
+    set(&ContextsFile::load(true)?, &args)
+}
+
+/// Returns the entries that make a context remember the options of a job.
+pub fn job_options(ssh: Option<&str>, sudo: bool, dir: Option<&str>) -> ContextOptions {
+    let options = [("ssh", ssh), ("sudo", sudo.then_some("true")), ("dir", dir)];
+    options
+        .into_iter()
+        .filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())))
+        .collect()
+}
+
 /// Saves a context, which becomes the default if there is none. Returns whether it is the default.
 pub fn save(name: &str, options: ContextOptions) -> Result<bool> {
-    let args = SetContextArgs { name: name.to_owned(), unset: Vec::new(), options };
-    set(&ContextsFile::load(true)?, &args)?;
+    update(name, options)?;
     let file = ContextsFile::load(false)?;
     if file.current.is_some() {
         return Ok(is_current(&file, name));

@@ -19,12 +19,13 @@ use super::credentials::host_subject;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ListedMember, ManagedMember, command_line, zkctl};
 use super::stores::{self, CRL_FILE, KEY_STORE, TRUST_STORE};
-use super::{checks, new_host};
+use super::{checks, new_host, saved_context};
 use crate::base::failure::Result;
 use crate::base::host;
 use crate::base::quoting::sh_quoted;
 use crate::commands::cluster::is_loopback;
 use crate::commands::tls::authority::{self, CertificateAuthority};
+use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::remote::RemoteHost;
 use crate::ensemble::remote_config::RemoteConfig;
 
@@ -46,6 +47,9 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     if args.observer && own_entry.as_ref().is_some_and(|member| member.is_voter) {
         job.confirm(&format!("{name} is a voter, and would become an observer"))?;
     }
+    let replaced =
+        listed.iter().filter(|member| Some(member.id) == args.replace && !member.is_on(name));
+    let replaced: Vec<_> = replaced.map(|member| member.host.clone()).collect();
     listed.retain(|member| !member.is_on(name) && Some(member.id) != args.replace);
     let others = members::reach(job, listed)?;
     let serving = others.iter().filter(|member| member.listed.is_serving);
@@ -75,13 +79,17 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
             job.retry(&remote.name, |_| remote.execute(&zkctl(&["cluster", "save-list"])))
         })?;
     }
+    let uses_tls = job.ctx.target.tls().is_some();
+    let address = join_host_port(name, &model.client_port(uses_tls).to_string());
+    saved_context::follow_membership(job, Some(&address), &replaced, &address)?;
     checks::confirm_in_sync(job, &others)?;
     checks::confirm_new_members(job, &[&conf.remote])?;
     for member in stopped {
         job.report(member.name(), "not serving; once it is back, run this job again to update it")?;
     }
     job.finish(&format!(
-        "{name} is serving. Update your context and the clients' connection strings."
+        "{name} is serving. Update the clients' connection strings, which add-app writes again if \
+         you repeat it."
     ))
 }
 

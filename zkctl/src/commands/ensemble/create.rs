@@ -27,7 +27,7 @@ use crate::commands::tls::authority::{self, CertificateAuthority};
 use crate::commands::tls::crl::CrlFile;
 use crate::commands::user::is_superuser_key;
 use crate::ensemble::client_addresses::join_host_port;
-use crate::ensemble::remote::is_this_host;
+use crate::ensemble::remote::{SshArgs, is_this_host};
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::session::client_session::ClientSession;
 
@@ -100,7 +100,9 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
     checks::confirm_new_members(job, &Vec::from_iter(hosts.iter().map(|conf| &conf.remote)))?;
     let mut is_default = false;
     job.step("contexts", &format!("save the context {:?}", args.name), |_| {
-        is_default = context::save(&args.name, options)?;
+        let SshArgs { ssh, sudo, .. } = &args.job.remote;
+        let for_jobs = context::job_options(ssh.as_deref(), *sudo, dir.to_str());
+        is_default = context::save(&args.name, [options, for_jobs].concat())?;
         Ok(())
     })?;
     let selection = if is_default { String::new() } else { format!(" --context {}", args.name) };

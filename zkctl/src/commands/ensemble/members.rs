@@ -106,11 +106,14 @@ impl ManagedMember {
 
     /// Returns the address for clients that use TLS, or for clients that do not.
     pub fn client_address(&self, uses_tls: bool) -> String {
+        join_host_port(self.name(), &self.client_port(uses_tls).to_string())
+    }
+
+    pub fn client_port(&self, uses_tls: bool) -> u16 {
         let secure = self.endpoints.secure.as_ref();
         let plain = self.endpoints.plain.as_ref();
         let endpoint = if uses_tls { secure.or(plain) } else { plain.or(secure) };
-        let port = endpoint.map_or(DEFAULT_PORT, |endpoint| endpoint.port);
-        join_host_port(self.name(), &port.to_string())
+        endpoint.map_or(DEFAULT_PORT, |endpoint| endpoint.port)
     }
 
     /// Makes the server reload its files, if it is running.

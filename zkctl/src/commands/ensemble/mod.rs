@@ -8,6 +8,7 @@ mod args;
 mod job;
 mod members;
 mod checks;
+mod saved_context;
 mod restart;
 mod stores;
 mod certificates;
