@@ -83,9 +83,9 @@ fn run_command(cli: &Cli, out: &mut dyn Write) -> Result<()> {
     let target = match command {
         CliCommand::Context(_)
         | CliCommand::Demo(_)
-        | CliCommand::Ensemble(commands::ensemble::EnsembleCommand::Create(_))
         | CliCommand::User(_)
         | CliCommand::Digest(_) => cli.globals.anonymous_target(),
+        CliCommand::Ensemble(ref job) if !job.needs_credentials() => cli.globals.anonymous_target(),
         _ => cli
             .globals
             .target()

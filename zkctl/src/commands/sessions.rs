@@ -35,7 +35,7 @@ const FIELDS: [(&str, &str, &str); 6] = [
 ];
 
 /// The columns that only an administrator can see. They match the fields of [`DETAILS_PATH`].
-const DETAILS: [&str; 3] = ["bytes_in", "bytes_out", "login"];
+const DETAILS: [&str; 4] = ["bytes_in", "bytes_out", "login", "certificate"];
 const DETAILS_PATH: &str = "/api/clients";
 /// How long to wait for logins and bytes if the sessions are already known.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -287,6 +287,8 @@ pub fn sessions(ctx: &mut CommandContext<'_>, args: &SessionsArgs) -> Result<()>
         // Scripts depend on the number of fields in plain output.
         if ctx.printer.output != OutputFormat::Plain {
             columns.extend(DETAILS);
+            // The certificate is an object, which does not fit in a table.
+            columns.pop_if(|_| !ctx.printer.is_json());
         }
         let rows = answers.into_iter().flatten().flat_map(|list| list.rows);
         let rows = rows.map(|row| row.into_iter().take(columns.len()).collect()).collect();

@@ -137,3 +137,108 @@ fn without_a_leader_each_host_is_asked_for_the_membership_once() {
     let calls = hosts.read("calls");
     assert_eq!(calls.lines().filter(|call| call.contains("members")).count(), 3, "{calls}");
 }
+
+#[test]
+fn an_outdated_copy_of_the_ca_revokes_what_another_copy_has_issued() {
+    let hosts = SshHosts::secured(3);
+    has(&hosts.job(0, "add-app billing --days 800"), "with: zkctl ensemble renew billing");
+    hosts.ok("cp -r zk-tls second");
+    hosts.job(0, "renew billing admin");
+    hosts.job(0, "add-app orders");
+    let lifetimes =
+        hosts.ok("awk '$2 == \"billing\" { print ($5 - $4) / 86400 }' @1/etc/issued-certificates");
+    assert_eq!(lifetimes, "801\n801\n", "a certificate is backdated by a day");
+
+    for arguments in ["billing --superseded", "admin --superseded", "second/admin.pem"] {
+        let output = hosts.job(10, &format!("revoke {arguments} --dir second"));
+        has(&output, "second lacks the newest certificate");
+    }
+    has(&hosts.job(10, "revoke admin"), "the administrator uses a certificate");
+    hosts.job(0, "revoke admin --superseded");
+    assert!(
+        !hosts.admits(1, "--cert second/admin.pem") && hosts.admits(1, "--cert zk-tls/admin.pem")
+    );
+
+    assert!(!hosts.job(0, "revoke billing orders --dir second").contains("restart"));
+    has(&hosts.ok("zkctl ensemble renew @3 && zkctl ensemble revoke @3 --superseded"), "restart");
+    for file in ["zk-tls/billing.pem", "second/billing.pem", "zk-tls/orders.pem"] {
+        assert!(!hosts.admits(2, &format!("--cert {file}")), "{file}");
+    }
+    has(&hosts.job(9, "add-app orders --dir second"), "is revoked");
+}
+
+#[test]
+fn a_revocation_fails_while_the_certificate_is_connected() {
+    let hosts = SshHosts::secured(3);
+    hosts.ok("zkctl ensemble add-app billing && mkdir @2/bin");
+    let serial = hosts.ok("sed -n 's/^0*\\(.*\\) billing$/\\1/p' zk-tls/issued.txt");
+    // The second form is from a release that reports no certificates.
+    for session in [
+        format!(r#"{{"certificate":{{"subject":"CN=billing","serial":"{}"}}}}"#, serial.trim()),
+        r#"{"login":["x509:CN=billing"]}"#.to_owned(),
+    ] {
+        let zkctl = format!(
+            "#!/bin/sh\ncase $* in *sessions) echo '[{session}]' ;; *) exec $TOP/bin/zkctl \"$@\" ;; esac\n"
+        );
+        hosts.add_program("@2/bin/zkctl", &zkctl);
+        has(&hosts.job(1, "revoke billing --wait 1"), "CN=billing is still connected to 127.0.0.2");
+    }
+}
+
+#[test]
+fn jobs_do_what_they_can_while_a_host_is_down() {
+    let hosts = SshHosts::secured(3);
+    let as_bob = "--user bob --password-file bob.pw";
+    hosts.ok("echo b > bob.pw && zkctl ensemble add-user bob --super --password-file bob.pw");
+    hosts.job(0, "add-app billing");
+    hosts.power_off(3);
+    hosts.ok("./ssh @1 'zkctl --timeout 60 wait --synced' && ./ssh @2 'zkctl --timeout 60 wait --synced'");
+
+    has(&hosts.job(0, "add-app orders"), "127.0.0.3:");
+    hosts.job(0, "renew orders @1");
+    has(&hosts.job(1, "renew"), "127.0.0.3 keeps its old certificate");
+    hosts.ok("cmp zk-tls/@2.pem @2/etc/@2.pem && cmp zk-tls/@3.pem @3/etc/@3.pem");
+    has(&hosts.job(1, "revoke billing"), "127.0.0.3 admits the revoked certificates until");
+    has(&hosts.job(1, "remove-user bob"), "127.0.0.3 admits bob until");
+    has(&hosts.job(9, "revoke @3"), "may be unable to rejoin");
+    for n in [1, 2] {
+        assert!(!hosts.admits(n, "--cert zk-tls/billing.pem") && !hosts.admits(n, as_bob));
+        assert!(hosts.admits(n, "--cert zk-tls/orders.pem"));
+    }
+
+    hosts.power_on(3);
+    assert!(hosts.admits(3, "--cert zk-tls/billing.pem") && hosts.admits(3, as_bob));
+    hosts.job(0, "revoke billing");
+    has(&hosts.job(0, "remove-user bob"), "127.0.0.1: restart");
+    assert!(!hosts.admits(3, "--cert zk-tls/billing.pem") && !hosts.admits(3, as_bob));
+}
+
+#[test]
+fn a_lost_ca_directory_is_replaced() {
+    let hosts = SshHosts::secured(3);
+    hosts.ok("zkctl ensemble add-app billing && zkctl ensemble add-app former");
+    hosts.ok("zkctl ensemble revoke former && mv zk-tls lost");
+    has(&hosts.job(9, "rotate-ca start"), "counts as lost");
+    hosts.job(0, "rotate-ca start --yes");
+    hosts.job(0, "rotate-ca finish --yes");
+    hosts.ok("zkctl ls /billing && test ! -e zk-tls/former.pem");
+    assert!(
+        hosts.admits(3, "--cert zk-tls/billing.pem") && !hosts.admits(3, "--cert lost/admin.pem")
+    );
+    hosts.ok("echo new | zkctl ensemble add-user admin");
+    assert!(hosts.admits(3, "--user admin --password-file zk-tls/admin.pw"));
+    assert!(!hosts.admits(3, "--user admin --password-file lost/admin.pw"));
+}
+
+#[test]
+fn every_job_warns_about_a_certificate_that_is_due_for_renewal() {
+    let hosts = SshHosts::secured(3);
+    assert!(!hosts.job(0, "add-app billing").contains("warning"));
+    // Of a lifetime of 70 days, 10 are left.
+    hosts.ok("now=$(date +%s); sed -i \"s/billing client [0-9]* [0-9]*/billing client \
+              $((now - 5184000)) $((now + 864000))/\" ./*/etc/issued-certificates");
+    let output = hosts.job(0, "restart --dry-run");
+    has(&output, "warning: billing: its certificate expires on");
+    has(&output, "run zkctl ensemble renew billing");
+    assert!(!hosts.job(0, "renew billing").contains("warning"));
+}

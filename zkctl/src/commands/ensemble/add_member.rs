@@ -16,10 +16,11 @@ use zkclient::Sasl;
 
 use super::args::AddMemberArgs;
 use super::credentials::host_subject;
+use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ListedMember, ManagedMember, command_line, zkctl};
 use super::stores::{self, CRL_FILE, KEY_STORE, TRUST_STORE};
-use super::{checks, new_host, saved_context};
+use super::{checks, new_host, revocation, saved_context, users};
 use crate::base::failure::Result;
 use crate::base::host;
 use crate::base::quoting::sh_quoted;
@@ -58,8 +59,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     };
     let mut conf = members::read_host(job, name)?;
     if own_entry.is_none() || !new_host::has_membership(&conf.document) {
-        let has_loopback_name = check_network(&conf.remote, model, &others)?;
-        set_up(job, args, model, &mut conf, has_loopback_name)?;
+        set_up(job, args, model, &others, &mut conf)?;
     }
 
     let ports = port_options(model);
@@ -113,6 +113,7 @@ fn check_replaceable(
 /// its own name to a loopback address, unlike the members.
 fn check_network(
     remote: &RemoteHost,
+    is_observer: bool,
     model: &ManagedMember,
     others: &[ManagedMember],
 ) -> Result<bool> {
@@ -124,8 +125,13 @@ fn check_network(
         let address = checks::resolve_names(member.remote(), &[name])?[0];
         has_loopback_name |= own_address.is_loopback() && !address.is_loopback();
         checks::resolve_names(remote, &[member.name()])?;
-        checks::check_routes(member.remote(), &[name], ports)?;
-        checks::check_routes(remote, &[member.name()], &member.listed.peer_ports)?;
+        // An observer makes its own connections to the voters.
+        if member.listed.is_voter {
+            checks::check_routes(remote, &[member.name()], &member.listed.peer_ports)?;
+        }
+        if !is_observer {
+            checks::check_routes(member.remote(), &[name], ports)?;
+        }
     }
     Ok(has_loopback_name)
 }
@@ -135,61 +141,96 @@ fn set_up(
     job: &mut EnsembleJob<'_, '_>,
     args: &AddMemberArgs,
     model: &ManagedMember,
+    others: &[ManagedMember],
     conf: &mut RemoteConfig,
-    has_loopback_name: bool,
 ) -> Result<()> {
     let key_store = conf.sibling_path(&format!("{}.pem", args.host));
-    let mut next = adapted_settings(model, &args.host, &key_store);
-    if has_loopback_name && !next.is_on(new_host::LISTEN_ON_ALL) {
-        // Without TLS, listening on every network would let more hosts act as members.
-        if !next.is_on("sslQuorum") || next.is_on("portUnification") {
-            return refuse(format!(
-                "{} maps its own name to a loopback address, where the members cannot reach it; \
-                 correct its /etc/hosts",
-                args.host
-            ));
+    let has_loopback_name = check_network(&conf.remote, args.observer, model, others)?;
+    let settings_like = |model: &ManagedMember| -> Result<PropertiesDocument> {
+        let mut settings = adapted_settings(model, &args.host, &key_store);
+        if has_loopback_name {
+            listen_on_all_addresses(&mut settings, &args.host)?;
         }
-        next.set(new_host::LISTEN_ON_ALL, "true");
-    }
+        Ok(settings)
+    };
+    let next = settings_like(model)?;
     new_host::check(conf, &next)?;
     new_host::check_ports(conf, &next, model.listed.peer_ports)?;
-    let mut files = shared_files(model)?;
+    shared_files(model)?;
+    if let Some(difference) = users::differences(others)?.first() {
+        return refuse(format!("the members' users differ: {difference}"));
+    }
 
-    let key_store_count = stores::paths(&model.conf, KEY_STORE).len();
-    if key_store_count > 0 {
-        let dir = &args.issuer.dir;
-        let authority = CertificateAuthority::open(dir)?;
-        if stores::certificates(model, &[authority.info()])?.len() < key_store_count {
-            return refuse(format!(
-                "{} has a certificate from another CA; {MANUAL_REMEDY}",
-                model.name()
-            ));
+    let has_key_store = !stores::paths(&model.conf, KEY_STORE).is_empty();
+    let record = has_key_store.then(|| issue_certificate(job, args, model, others)).transpose()?;
+    let description = format!("install the users and settings of {}", model.name());
+    job.step(&args.host, &description, |job| {
+        // Merging the revocation lists may have changed the files and the settings.
+        let model = ManagedMember::read(job, model.listed.clone())?;
+        for (path, bytes) in shared_files(&model)? {
+            conf.remote.install(&path, &bytes)?;
         }
-        let mut subject = host_subject(dir, &args.host)?;
-        if let Ok(previous) = authority::read(&authority.file_of(&subject.name)) {
-            for alias in previous.dns_names {
-                if !subject.hosts.contains(&alias) {
-                    subject.hosts.push(alias);
-                }
+        if let Some(record) = record {
+            let own = host::read(&args.issuer.dir.join(format!("{}.pem", args.host)))?;
+            conf.remote.install(&key_store, own.as_bytes())?;
+            record.install(conf)?;
+        }
+        new_host::configure(conf, &settings_like(&model)?)
+    })
+}
+
+/// Lets the members reach a host that maps its own name to a loopback address.
+fn listen_on_all_addresses(settings: &mut PropertiesDocument, host: &str) -> Result<()> {
+    // Without TLS, listening on every network would let more hosts act as members.
+    let requires_tls = settings.is_on("sslQuorum") && !settings.is_on("portUnification");
+    if !requires_tls && !settings.is_on(new_host::LISTEN_ON_ALL) {
+        return refuse(format!(
+            "{host} maps its own name to a loopback address, where the members cannot reach it; \
+             correct its /etc/hosts"
+        ));
+    }
+    settings.set(new_host::LISTEN_ON_ALL, "true");
+    Ok(())
+}
+
+/// Issues the host's certificate, and brings the members' records and revocation lists up to date.
+fn issue_certificate(
+    job: &mut EnsembleJob<'_, '_>,
+    args: &AddMemberArgs,
+    model: &ManagedMember,
+    others: &[ManagedMember],
+) -> Result<IssuedRecord> {
+    let dir = &args.issuer.dir;
+    let authority = CertificateAuthority::open(dir)?;
+    let key_store_count = stores::paths(&model.conf, KEY_STORE).len();
+    if stores::certificates(model, &[authority.info()])?.len() < key_store_count {
+        return refuse(format!(
+            "{} has a certificate from another CA; {MANUAL_REMEDY}",
+            model.name()
+        ));
+    }
+    let mut subject = host_subject(dir, &args.host)?;
+    if let Ok(previous) = authority::read(&authority.file_of(&subject.name)) {
+        for alias in previous.dns_names {
+            if !subject.hosts.contains(&alias) {
+                subject.hosts.push(alias);
             }
         }
-        job.step(
-            &dir.display().to_string(),
-            &format!("issue a certificate for {}", args.host),
-            |_| {
-                // A replacement must not get the key that is still on the failed host's disk.
-                let file = authority.issue(&subject, args.issuer.days, true)?;
-                files.insert(key_store, host::read(&file)?.into_bytes());
-                Ok(())
-            },
-        )?;
     }
-    job.step(&args.host, &format!("install the users and settings of {}", model.name()), |_| {
-        for (path, bytes) in &files {
-            conf.remote.install(path, bytes)?;
-        }
-        new_host::configure(conf, &next)
-    })
+    let mut record = IssuedRecord::merged(dir, others)?;
+
+    revocation::merge_lists(job, &authority, others)?;
+    job.step(
+        &dir.display().to_string(),
+        &format!("issue a certificate for {}", args.host),
+        |_| {
+            let days = record.days(&authority, &subject.name, args.issuer.days);
+            // A replacement must not get the key that is still on the failed host's disk.
+            authority.issue(&subject, days, true).map(drop)
+        },
+    )?;
+    record.publish(job, dir, others)?;
+    Ok(record)
 }
 
 fn shared_files(model: &ManagedMember) -> Result<BTreeMap<String, Vec<u8>>> {

@@ -1,4 +1,4 @@
-//! Implements `ensemble add-app`. An application logs in with a certificate, so no server changes.
+//! Implements `ensemble add-app`. An application logs in with a certificate, so no server reloads.
 
 use std::path::Path;
 
@@ -10,9 +10,10 @@ use super::args::AddApplicationArgs;
 use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
 use super::client_settings::{CERTIFICATE_DIR, ClientSettings, has_unrooted_clickhouse};
 use super::credentials::{client_subject, stored_password};
+use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember};
-use super::stores;
+use super::{expiry, stores};
 use crate::base::failure::Result;
 use crate::base::host;
 use crate::commands::quota::{self, QuotaRecord};
@@ -31,7 +32,8 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
     check_no_rotation(dir)?;
     let authority = CertificateAuthority::open(dir)?;
     let subject = client_subject(dir, name)?;
-    let members = members::reach_all(job)?;
+    let members::AvailableMembers { members, missed } = members::reach_available(job)?;
+    let mut record = IssuedRecord::merged(dir, &members)?;
     let mut servers = Vec::new();
     for member in &members {
         check_name(member, name)?;
@@ -41,6 +43,9 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
         };
         servers.push(HostPort { host: member.name().to_owned(), port });
     }
+    // A host that is down presumably uses the same port as the others.
+    let port = servers[0].port;
+    servers.extend(missed.into_iter().map(|(member, _)| HostPort { host: member.host, port }));
     if job.ctx.target.servers.contains('/') {
         return refuse("the subtree belongs below the real root; use a context without a chroot");
     }
@@ -56,7 +61,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
              to its ACL with zkctl acl set, keeping the entries that its current users need"
         ));
     }
-    let is_revoked = has_revoked_certificate(&authority, name, &members)?;
+    let is_revoked = has_revoked_certificate(&authority, &record, name, &members)?;
     if is_revoked {
         job.confirm(&format!(
             "the certificate of {name} is revoked or from an earlier CA, and a new one would \
@@ -90,15 +95,19 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
     let settings_dir = dir.join("apps").join(name);
     let dir = dir.display().to_string();
     job.step(&dir, "write the certificate and the client settings", |_| {
+        let days = record.days(&authority, name, args.issuer.days);
         if is_revoked {
-            authority.issue(&subject, args.issuer.days, true)?;
+            authority.issue(&subject, days, true)?;
         } else {
-            authority.issue_unless_valid(&subject, args.issuer.days)?;
+            authority.issue_unless_valid(&subject, days)?;
         }
         write_settings(&settings_dir, &settings)
     })?;
+    record.publish(job, authority.dir(), &members)?;
+    let reminder =
+        expiry::reminder(&authority.file_of(name), &format!("zkctl ensemble renew {name}"));
     job.finish(&format!(
-        "Copy {dir}/ca.pem and {dir}/{name}.pem to {CERTIFICATE_DIR} on the application's hosts.\n\
+        "{reminder}Copy {dir}/ca.pem and {dir}/{name}.pem to {CERTIFICATE_DIR} on the application's hosts.\n\
          Connect to {} with the settings in {}.\n\
          Java code must create znodes with CREATOR_ALL_ACL, or other applications can change them.",
         settings.connection_string(),
@@ -110,15 +119,16 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
 /// earlier CA, because a rotation reissues all certificates that are not revoked.
 fn has_revoked_certificate(
     authority: &CertificateAuthority,
+    record: &IssuedRecord,
     name: &str,
     members: &[ManagedMember],
 ) -> Result<bool> {
     let file = authority.file_of(name);
+    let revoked = with_installed_revocations(CrlFile::open(authority)?, members)?;
     if !file.exists() {
-        return Ok(false);
+        return Ok(record.newest(name).is_some_and(|newest| revoked.has_serial(&newest.serial)));
     }
     let current = authority::read(&file)?;
-    let revoked = with_installed_revocations(CrlFile::open(authority)?, members)?;
     Ok(!authority.has_issued(&current) || revoked.contains(&current))
 }
 

@@ -31,6 +31,13 @@ pub enum EnsembleCommand {
     RotateCa(RotateCaArgs),
 }
 
+impl EnsembleCommand {
+    /// Returns `false` for the jobs that must work even if the context's files do not exist.
+    pub fn needs_credentials(&self) -> bool {
+        !matches!(self, Self::Create(_) | Self::RotateCa(_))
+    }
+}
+
 /// The options that all jobs accept.
 #[derive(Clone, Debug, clap::Args)]
 pub struct JobArgs {
@@ -53,10 +60,10 @@ pub struct IssuerArgs {
     /// The directory on this host that holds the CA and the credentials
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,
-    /// How many days new certificates are valid
-    #[arg(long, value_name = "DAYS", default_value_t = 365)]
-    #[arg(value_parser = value_parser!(u32).range(1..3650))]
-    pub days: u32,
+    /// How many days new certificates are valid (default: 365, or longer if the previous ones
+    /// lasted longer)
+    #[arg(long, value_name = "DAYS", value_parser = value_parser!(u32).range(1..3650))]
+    pub days: Option<u32>,
 }
 
 /// The arguments of `ensemble create`.
@@ -129,6 +136,9 @@ pub struct AddEnsembleUserArgs {
     pub is_super: bool,
     #[command(flatten)]
     pub password: PasswordArgs,
+    /// The directory on this host that holds admin.pw, which follows that user's password
+    #[arg(long, value_name = "DIR", default_value = "zk-tls")]
+    pub dir: PathBuf,
     #[command(flatten)]
     pub user: EnsembleUserArgs,
 }

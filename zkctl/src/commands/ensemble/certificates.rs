@@ -1,19 +1,17 @@
-//! Implements `ensemble renew` and `ensemble revoke`.
+//! Implements `ensemble renew`, and provides what the jobs that issue certificates share.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::args::{RenewEverywhereArgs, RevokeEverywhereArgs};
+use super::args::RenewEverywhereArgs;
 use super::checks;
+use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember};
-use super::stores::{self, CRL_FILE, InstalledCertificate};
+use super::stores::{self, InstalledCertificate};
 use crate::base::failure::Result;
 use crate::base::host;
 use crate::commands::tls::authority::{self, CertificateAuthority, CertificateSubject};
 use crate::commands::tls::crl::CrlFile;
-use crate::commands::tls::revoke::{find_serials, may_be_host};
-use crate::commands::tls::serials::CertificateSerial;
 
 /// The setting that names the subject of the administrator's certificate.
 pub const X509_SUPERUSER: &str = "X509AuthenticationProvider.superUser";
@@ -34,9 +32,7 @@ pub fn check_no_rotation(dir: &Path) -> Result<()> {
 /// Adds the members' revocations to `list`, because the CA's directory may be an outdated copy.
 pub fn with_installed_revocations(mut list: CrlFile, members: &[ManagedMember]) -> Result<CrlFile> {
     for member in members {
-        for path in stores::paths(&member.conf, CRL_FILE) {
-            stores::merge_revocations(member, &path, &mut list)?;
-        }
+        list = stores::with_revocations_of(&member.conf, list)?;
     }
     Ok(list)
 }
@@ -71,17 +67,26 @@ pub fn install(
 pub fn renew(job: &mut EnsembleJob<'_, '_>, args: &RenewEverywhereArgs) -> Result<()> {
     let dir = &args.issuer.dir;
     let authority = CertificateAuthority::open(dir)?;
-    let members = members::reach_all(job)?;
+    let available = members::reach_available(job)?;
+    let members = &available.members;
+    let mut record = IssuedRecord::merged(dir, members)?;
     let is_selected = |name: &String| args.names.is_empty() || args.names.contains(name);
     let mut subjects = if args.names.is_empty() {
-        unrevoked_subjects(dir, &members)?
+        unrevoked_subjects(dir, members)?
     } else {
         authority::issued(dir)?.into_iter().map(|(subject, _)| subject).collect()
     };
+    // Another copy of the directory may have issued a client's certificate.
+    for client in record.newest_of_clients().filter(|client| args.names.contains(&client.name)) {
+        if !subjects.iter().any(|known| known.name == client.name) {
+            subjects.push(client.subject());
+        }
+    }
     let mut installations = Vec::new();
-    for member in &members {
+    for member in members {
         for installed in stores::certificates(member, &[authority.info()])? {
             let subject = installed.subject()?;
+            record.add(&installed.info);
             if is_selected(&subject.name) {
                 stores::check_separate(member)?;
                 installations.push((member, installed));
@@ -92,103 +97,48 @@ pub fn renew(job: &mut EnsembleJob<'_, '_>, args: &RenewEverywhereArgs) -> Resul
         }
     }
     subjects.retain(|subject| is_selected(&subject.name));
-    let names: Vec<_> = subjects.iter().map(|subject| subject.name.clone()).collect();
-    let dir = dir.display().to_string();
-    if let Some(unknown) = args.names.iter().find(|name| !names.contains(name)) {
+    let is_known = |name: &str| {
+        subjects.iter().any(|subject| subject.name == name)
+            || available.missed_hosts().any(|host| host == name)
+    };
+    if let Some(unknown) = args.names.iter().find(|name| !is_known(name)) {
+        let dir = dir.display();
         return refuse(format!("{dir} has no certificate for {unknown}; check the name and --dir"));
     }
-
-    job.step(&dir, &format!("renew {}", names.join(", ")), |_| {
-        subjects
+    for host in available.missed_hosts() {
+        let is_installed = |name: &str| {
+            installations.iter().any(|(_, own)| own.info.subject == format!("CN={name}"))
+        };
+        let own = subjects
             .iter()
-            .try_for_each(|subject| authority.issue(subject, args.issuer.days, true).map(drop))
-    })?;
+            .position(|subject| subject.covers(host) && !is_installed(&subject.name));
+        let name = own.map_or(host.to_owned(), |index| subjects.remove(index).name);
+        if is_selected(&name) {
+            job.leave(format!(
+                "{host} keeps its old certificate until you run zkctl ensemble renew {name}"
+            ));
+        }
+    }
+
+    if !subjects.is_empty() {
+        let names: Vec<_> = subjects.iter().map(|subject| subject.name.as_str()).collect();
+        job.step(&dir.display().to_string(), &format!("renew {}", names.join(", ")), |_| {
+            subjects.iter().try_for_each(|subject| {
+                let days = record.days(&authority, &subject.name, args.issuer.days);
+                authority.issue(subject, days, true).map(drop)
+            })
+        })?;
+        record.publish(job, dir, members)?;
+    }
     for (member, installed) in installations {
         job.step(member.name(), "install the new certificate", |_| {
             install(member, &installed, &authority)
         })?;
     }
-    checks::confirm_in_sync(job, &members)?;
+    checks::confirm_in_sync(job, members)?;
+    let dir = dir.display();
     if subjects.iter().all(|subject| subject.is_server) {
         return job.finish("The certificates are renewed.");
     }
     job.finish(&format!("The certificates are renewed. Give each client its new file from {dir}."))
-}
-
-/// Revokes certificates, and installs the revocation list on every member.
-pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Result<()> {
-    check_no_rotation(&args.dir)?;
-    let authority = CertificateAuthority::open(&args.dir)?;
-    let mut serials = BTreeSet::new();
-    for target in &args.certificates {
-        serials.extend(find_serials(&authority, target)?);
-    }
-    if args.superseded {
-        for (subject, _) in authority::issued(&args.dir)? {
-            let current = authority::read(&authority.file_of(&subject.name))?;
-            // A copy under another file name is not a current certificate.
-            if current.subject == format!("CN={}", subject.name) {
-                serials.remove(&CertificateSerial::of(&current));
-            }
-        }
-    }
-    if serials.is_empty() {
-        return refuse("no certificate has been superseded; first run zkctl ensemble renew");
-    }
-    let members = members::reach_all(job)?;
-    let mut list = with_installed_revocations(CrlFile::open(&authority)?, &members)?;
-    for serial in serials {
-        list.add(serial);
-    }
-    for member in &members {
-        check_not_in_use(member, &authority, &list)?;
-    }
-
-    let mut file = PathBuf::new();
-    job.step(&args.dir.display().to_string(), "update the revocation list", |_| {
-        file = list.save(&authority)?;
-        Ok(())
-    })?;
-    for member in &members {
-        job.step(member.name(), "install the revocation list", |_| {
-            stores::install_revocations(member, &mut list, &file)
-        })?;
-    }
-    checks::confirm_in_sync(job, &members)?;
-    if args.certificates.iter().any(|target| may_be_host(&authority, target)) {
-        return job.finish(
-            "The certificates are revoked. To close a revoked host's links to the members, run: \
-             zkctl ensemble restart",
-        );
-    }
-    job.finish(
-        "The certificates are revoked. Servers close their connections, except that release 0.2.0 \
-         and earlier need a restart.",
-    )
-}
-
-/// Fails if `list` would lock out a member or its administrator.
-fn check_not_in_use(
-    member: &ManagedMember,
-    authority: &CertificateAuthority,
-    list: &CrlFile,
-) -> Result<()> {
-    let in_use = |holder: &str, name: &str| {
-        refuse(format!(
-            "{holder} uses a certificate that would be revoked; run zkctl ensemble renew {name}, \
-             and then zkctl ensemble revoke {name} --superseded"
-        ))
-    };
-    for installed in stores::certificates(member, &[authority.info()])? {
-        if list.contains(&installed.info) {
-            return in_use(member.name(), &installed.subject()?.name);
-        }
-    }
-    if let Some(subject) = member.conf.document.value(X509_SUPERUSER)
-        && let Some(name) = subject.strip_prefix("CN=")
-        && authority::read(&authority.file_of(name)).is_ok_and(|current| list.contains(&current))
-    {
-        return in_use("the administrator", name);
-    }
-    Ok(())
 }

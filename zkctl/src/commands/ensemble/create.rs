@@ -14,16 +14,17 @@ use zkclient::Tls;
 use super::application::protect;
 use super::args::CreateEnsembleArgs;
 use super::certificates::X509_SUPERUSER;
-use super::credentials::{client_subject, host_subject, stored_password};
+use super::credentials::{ADMINISTRATOR, client_subject, host_subject, stored_password};
+use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, configured_hosts, is_same_host, zkctl};
 use super::stores::{CRL_FILE, KEY_STORE, TRUST_STORE};
-use super::{checks, new_host, users};
+use super::{checks, expiry, new_host, users};
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::host;
 use crate::commands::context::{self, ContextOptions};
 use crate::commands::quota;
-use crate::commands::tls::authority::{self, CertificateAuthority};
+use crate::commands::tls::authority::{self, CertificateAuthority, DEFAULT_DAYS};
 use crate::commands::tls::crl::CrlFile;
 use crate::commands::user::is_superuser_key;
 use crate::ensemble::client_addresses::join_host_port;
@@ -31,8 +32,6 @@ use crate::ensemble::remote::{SshArgs, is_this_host};
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::session::client_session::ClientSession;
 
-/// The administrator's user name, and the common name of the administrator's certificate.
-const ADMINISTRATOR: &str = "admin";
 const TLS_PORT: u16 = 2281;
 /// The quorum and election ports that `cluster init` configures.
 const PEER_PORTS: [u16; 2] = [2888, 3888];
@@ -72,7 +71,7 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
     job.step(&dir.display().to_string(), "create the CA and the credentials", |_| {
         let authority = CertificateAuthority::open_or_create(dir)?;
         for subject in &subjects {
-            authority.issue_unless_valid(subject, args.issuer.days)?;
+            authority.issue_unless_valid(subject, args.issuer.days.unwrap_or(DEFAULT_DAYS))?;
         }
         CrlFile::open(&authority)?.save(&authority).map(drop)
     })?;
@@ -106,9 +105,11 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
         Ok(())
     })?;
     let selection = if is_default { String::new() } else { format!(" --context {}", args.name) };
+    let own = dir.join(format!("{ADMINISTRATOR}.pem"));
+    let reminder = expiry::reminder(&own, &format!("zkctl{selection} ensemble renew"));
     job.finish(&format!(
         "The ensemble is serving. Keep a safe copy of {}, which holds the CA's key.\n\
-         Next, run: zkctl{selection} ensemble add-app NAME",
+         {reminder}Next, run: zkctl{selection} ensemble add-app NAME",
         dir.display()
     ))
 }
@@ -244,6 +245,7 @@ fn configure(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> Result<()> {
     for (_, file) in tls_files(conf) {
         conf.remote.install(&conf.sibling_path(&file), host::read(&dir.join(&file))?.as_bytes())?;
     }
+    IssuedRecord::merged(dir, &[])?.install(conf)?;
     let password = stored_password(&dir.join(format!("{ADMINISTRATOR}.pw")))?;
     users::add_on_host(&conf.remote, ADMINISTRATOR, &password, true)?;
     let mut conf = conf.read_again()?;

@@ -10,6 +10,9 @@ use crate::commands::tls::authority::{self, CertificateSubject, KEY_MODE};
 use crate::commands::tls::{names_and_addresses, validate_name};
 use crate::session::secure;
 
+/// The administrator's user name, and the common name of the administrator's certificate.
+pub const ADMINISTRATOR: &str = "admin";
+
 /// Returns the password in a file, which is first created with 128 random bits if it is missing.
 pub fn stored_password(path: &Path) -> Result<String> {
     if !path.exists() {

@@ -7,6 +7,7 @@ use serde_json::json;
 use super::args::JobArgs;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::ask_confirmation;
+use crate::ensemble::remote_config::RemoteConfig;
 use crate::ensemble::rollout::RolloutWait;
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
@@ -19,6 +20,10 @@ pub struct EnsembleJob<'a, 'b> {
     changed: Vec<String>,
     /// The target of the step that has started but not completed.
     unfinished: Option<String>,
+    /// The work that the job had to leave undone, which makes it fail when it finishes.
+    left: Vec<String>,
+    /// The configuration of each member that the job has reached.
+    pub reached: Vec<RemoteConfig>,
 }
 
 /// Returns the error for a job that must not continue.
@@ -33,7 +38,14 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
         args: &'a JobArgs,
         work: impl FnOnce(&mut Self) -> Result<()>,
     ) -> Result<()> {
-        let mut job = EnsembleJob { ctx, args, changed: Vec::new(), unfinished: None };
+        let mut job = EnsembleJob {
+            ctx,
+            args,
+            changed: Vec::new(),
+            unfinished: None,
+            left: Vec::new(),
+            reached: Vec::new(),
+        };
         work(&mut job).map_err(|failure| {
             // Ctrl-C also ends ssh, whose error would be misleading.
             let failure = job.ctx.check_interrupt().err().unwrap_or(failure);
@@ -83,6 +95,31 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
         Ok(())
     }
 
+    /// Like [`Self::step`], but lets the job continue if the change fails. `consequence` describes
+    /// the effect of that failure.
+    pub fn step_or_leave(
+        &mut self,
+        target: &str,
+        description: &str,
+        consequence: &str,
+        change: impl FnOnce(&mut Self) -> Result<()>,
+    ) -> Result<()> {
+        match self.step(target, description, change) {
+            // Without an unfinished step, the job was interrupted or cannot print.
+            Err(failure) if self.unfinished.take().is_some() => {
+                print_notice(&format!("warning: {failure}"));
+                self.leave(format!("{target} {consequence}"));
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    /// Records work that remains to be done.
+    pub fn leave(&mut self, work: String) {
+        self.left.push(work);
+    }
+
     /// Prints a line of progress.
     pub fn report(&mut self, target: &str, event: &str) -> Result<()> {
         if self.ctx.printer.is_json() {
@@ -91,8 +128,12 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
         self.ctx.printer.line(&format!("{target}: {event}"))
     }
 
-    /// Prints the result of the job.
+    /// Prints the result of the job. Fails if any work is left.
     pub fn finish(&mut self, summary: &str) -> Result<()> {
+        if !self.left.is_empty() {
+            let message = format!("the job is incomplete: {}", self.left.join("; "));
+            return Err(CommandFailure::new(exit::FAILED, message));
+        }
         let dry_run = self.args.dry_run;
         let summary = if dry_run { "This was a dry run, so nothing was changed." } else { summary };
         if self.ctx.printer.is_json() {

@@ -20,6 +20,7 @@ use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE, SERVICE_CONFIG};
 use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::remote::{RemoteHost, last_lines};
 use crate::ensemble::remote_config::RemoteConfig;
+use crate::output::printer::print_notice;
 use crate::session::client_session::{DEFAULT_SERVERS, addresses};
 use crate::session::four_letter::host;
 
@@ -267,24 +268,63 @@ pub fn list(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMember>> {
     })
 }
 
+/// The members of an ensemble, divided by whether the job could read their hosts.
+pub struct AvailableMembers {
+    pub members: Vec<ManagedMember>,
+    pub missed: Vec<(ListedMember, CommandFailure)>,
+}
+
+impl AvailableMembers {
+    /// Reaches as many of the listed members as possible. Fails if it reaches none.
+    pub fn reach(job: &mut EnsembleJob<'_, '_>, listed: Vec<ListedMember>) -> Result<Self> {
+        let mut members = Vec::new();
+        let mut missed = Vec::new();
+        for member in listed {
+            match ManagedMember::read(job, member.clone()) {
+                Ok(member) => members.push(member),
+                Err(failure) => missed.push((member, failure)),
+            }
+        }
+        job.ctx.check_interrupt()?;
+        if members.is_empty() && !missed.is_empty() {
+            return Err(missed.remove(0).1);
+        }
+        check_port(job, &members)?;
+        job.reached = members.iter().map(|member| member.conf.clone()).collect();
+        Ok(AvailableMembers { members, missed })
+    }
+
+    /// Prints why each missed host could not be read.
+    pub fn warn_of_missed(&self) {
+        for (_, failure) in &self.missed {
+            print_notice(&format!("warning: {failure}"));
+        }
+    }
+
+    pub fn missed_hosts(&self) -> impl Iterator<Item = &str> {
+        self.missed.iter().map(|(member, _)| member.host.as_str())
+    }
+}
+
 /// Reaches each of the listed members.
-pub fn reach(job: &EnsembleJob<'_, '_>, listed: Vec<ListedMember>) -> Result<Vec<ManagedMember>> {
+pub fn reach(
+    job: &mut EnsembleJob<'_, '_>,
+    listed: Vec<ListedMember>,
+) -> Result<Vec<ManagedMember>> {
     let has_leader = listed.iter().any(|member| member.is_leader);
-    let members = listed
-        .into_iter()
-        .map(|member| {
-            let ListedMember { id, is_serving, .. } = member;
-            ManagedMember::read(job, member).map_err(|mut failure| {
-                if has_leader && !is_serving {
-                    failure.message += &format!(
-                        "; if server {id} has failed permanently, first run zkctl cluster remove \
-                         {id} on a member"
-                    );
-                }
-                failure
-            })
-        })
-        .collect::<Result<Vec<_>>>()?;
+    let AvailableMembers { members, missed } = AvailableMembers::reach(job, listed)?;
+    let Some((member, mut failure)) = missed.into_iter().next() else { return Ok(members) };
+    if has_leader && !member.is_serving {
+        failure.message += &format!(
+            "; if server {0} has failed permanently, first run zkctl cluster remove {0} on a member",
+            member.id
+        );
+    }
+    Err(failure)
+}
+
+/// Fails if the context or `-s` names a port that no member uses.
+fn check_port(job: &EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result<()> {
     // Another port may belong to a demo or a tunnel, and thus to another ensemble.
     let named = &addresses(&job.ctx.target.servers)?[0];
     let ports =
@@ -294,10 +334,17 @@ pub fn reach(job: &EnsembleJob<'_, '_>, listed: Vec<ListedMember>) -> Result<Vec
             "{named} is not a client port of zk-agent.service; correct the context or -s"
         ));
     }
-    Ok(members)
+    Ok(())
 }
 
 /// Reaches all members. Fails if any host is unreachable.
-pub fn reach_all(job: &EnsembleJob<'_, '_>) -> Result<Vec<ManagedMember>> {
+pub fn reach_all(job: &mut EnsembleJob<'_, '_>) -> Result<Vec<ManagedMember>> {
     reach(job, list(job)?)
+}
+
+/// Reaches the members whose hosts are up, and warns about the others.
+pub fn reach_available(job: &mut EnsembleJob<'_, '_>) -> Result<AvailableMembers> {
+    let available = AvailableMembers::reach(job, list(job)?)?;
+    available.warn_of_missed();
+    Ok(available)
 }

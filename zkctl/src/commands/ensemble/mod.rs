@@ -11,7 +11,10 @@ mod checks;
 mod saved_context;
 mod restart;
 mod stores;
+mod issued_record;
+mod expiry;
 mod certificates;
+mod revocation;
 mod rotate_ca;
 mod new_host;
 mod credentials;
@@ -25,36 +28,33 @@ pub use args::EnsembleCommand;
 
 use crate::base::failure::Result;
 use crate::session::context::CommandContext;
+use args::JobArgs;
 use job::EnsembleJob;
 
 pub fn run(ctx: &mut CommandContext<'_>, command: &EnsembleCommand) -> Result<()> {
     match command {
-        EnsembleCommand::Create(args) => {
-            EnsembleJob::run(ctx, &args.job, |job| create::create(job, args))
-        }
-        EnsembleCommand::Restart(args) => {
-            EnsembleJob::run(ctx, &args.job, |job| restart::restart(job, args))
-        }
-        EnsembleCommand::AddApp(args) => {
-            EnsembleJob::run(ctx, &args.job, |job| application::add(job, args))
-        }
-        EnsembleCommand::AddUser(args) => {
-            EnsembleJob::run(ctx, &args.user.job, |job| users::add(job, args))
-        }
-        EnsembleCommand::RemoveUser(args) => {
-            EnsembleJob::run(ctx, &args.job, |job| users::remove(job, args))
-        }
-        EnsembleCommand::AddMember(args) => {
-            EnsembleJob::run(ctx, &args.job, |job| add_member::add(job, args))
-        }
-        EnsembleCommand::Renew(args) => {
-            EnsembleJob::run(ctx, &args.job, |job| certificates::renew(job, args))
-        }
-        EnsembleCommand::Revoke(args) => {
-            EnsembleJob::run(ctx, &args.job, |job| certificates::revoke(job, args))
-        }
-        EnsembleCommand::RotateCa(args) => {
-            EnsembleJob::run(ctx, &args.job, |job| rotate_ca::rotate(job, args))
-        }
+        EnsembleCommand::Create(args) => run_job(ctx, &args.job, args, create::create),
+        EnsembleCommand::Restart(args) => run_job(ctx, &args.job, args, restart::restart),
+        EnsembleCommand::AddApp(args) => run_job(ctx, &args.job, args, application::add),
+        EnsembleCommand::AddUser(args) => run_job(ctx, &args.user.job, args, users::add),
+        EnsembleCommand::RemoveUser(args) => run_job(ctx, &args.job, args, users::remove),
+        EnsembleCommand::AddMember(args) => run_job(ctx, &args.job, args, add_member::add),
+        EnsembleCommand::Renew(args) => run_job(ctx, &args.job, args, certificates::renew),
+        EnsembleCommand::Revoke(args) => run_job(ctx, &args.job, args, revocation::revoke),
+        EnsembleCommand::RotateCa(args) => run_job(ctx, &args.job, args, rotate_ca::rotate),
     }
+}
+
+/// Runs a job, and then warns about the certificates that are due for renewal.
+fn run_job<A>(
+    ctx: &mut CommandContext<'_>,
+    options: &JobArgs,
+    args: &A,
+    work: fn(&mut EnsembleJob<'_, '_>, &A) -> Result<()>,
+) -> Result<()> {
+    EnsembleJob::run(ctx, options, |job| {
+        work(job, args)?;
+        expiry::warn(&job.reached);
+        Ok(())
+    })
 }

@@ -7,16 +7,24 @@
 use std::fs;
 use std::path::Path;
 
+use zk_secure::certificate;
+
 use super::args::{IssuerArgs, RotateCaArgs, RotationPhase};
-use super::certificates::{self, next_ca_dir, unrevoked_subjects};
+use super::certificates::{self, next_ca_dir, unrevoked_subjects, with_installed_revocations};
 use super::checks;
+use super::issued_record::{IssuedCertificate, IssuedRecord};
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember};
-use super::stores::{self, TRUST_STORE, decode_certificates, encode_pem};
+use super::revocation::administrator;
+use super::stores::{self, KEY_STORE, TRUST_STORE, decode_certificates, encode_pem};
+use crate::base::durable_file::create_dirs;
 use crate::base::failure::Result;
 use crate::base::host;
-use crate::commands::tls::authority::{self, CertificateAuthority, file_failure};
+use crate::commands::tls::authority::{
+    self, CertificateAuthority, CertificateSubject, file_failure, now_s,
+};
 use crate::commands::tls::crl::CrlFile;
+use crate::commands::tls::validate_name;
 
 /// The copy of the old CA's certificate in the new CA's directory.
 const PREVIOUS_CA: &str = "previous-ca.crt";
@@ -73,13 +81,29 @@ fn start(
 ) -> Result<()> {
     let bundle = issuer.dir.join("ca.pem");
     let next_dir = next_ca_dir(&issuer.dir);
+    if !bundle.exists() {
+        fetch_lost_ca(job, &issuer.dir, &members[0])?;
+        if job.args.dry_run {
+            return job.finish("");
+        }
+    }
     let old_info = authority::read(&bundle)?;
+    let mut record = IssuedRecord::merged(&issuer.dir, members)?;
+    let mut subjects = unrevoked_subjects(&issuer.dir, members)?;
+    let mut elsewhere = clients_of_other_copies(&issuer.dir, &record, members)?;
     for member in members {
-        stores::certificates(member, &[&old_info])?;
+        for installed in stores::certificates(member, &[&old_info])? {
+            record.add(&installed.info);
+            elsewhere.push(installed.subject()?);
+        }
+    }
+    for subject in elsewhere {
+        if !subjects.iter().any(|known| known.name == subject.name) {
+            subjects.push(subject);
+        }
     }
     let old_ca = first_certificate(&bundle)?;
     let trust_stores = InstalledTrustStore::trusting(members, &old_ca)?;
-    let subjects = unrevoked_subjects(&issuer.dir, members)?;
 
     let mut new_ca = Vec::new();
     job.step(&next_dir.display().to_string(), "create the new CA and certificates", |_| {
@@ -89,7 +113,7 @@ fn start(
             return refuse("a rotation is unfinished; run zkctl ensemble rotate-ca finish");
         }
         for subject in &subjects {
-            next.issue_unless_valid(subject, issuer.days)?;
+            next.issue_unless_valid(subject, record.days(&next, &subject.name, issuer.days))?;
         }
         let both = [old_ca, new_ca.clone()];
         host::write(&next_dir.join(PREVIOUS_CA), &encode_pem("CERTIFICATE", &both[..1]))?;
@@ -111,6 +135,55 @@ fn start(
         bundle.display(),
         next_dir.display()
     ))
+}
+
+/// Begins a new directory with the certificate of the CA that a member's certificate comes from.
+fn fetch_lost_ca(job: &mut EnsembleJob<'_, '_>, dir: &Path, member: &ManagedMember) -> Result<()> {
+    let mut own = Vec::new();
+    for path in stores::paths(&member.conf, KEY_STORE) {
+        own.extend(stores::read_certificates(member.remote(), &path)?);
+    }
+    let mut trusted = Vec::new();
+    for path in stores::paths(&member.conf, TRUST_STORE) {
+        trusted.extend(decode_certificates(&member.remote().read_file(&path)?));
+    }
+    let Some(ca) = trusted.into_iter().find(|encoded| {
+        certificate::read(encoded)
+            .is_ok_and(|ca| own.iter().any(|own| own.issuer_der == ca.subject_der))
+    }) else {
+        return refuse(format!("{} has no PEM certificate and CA to replace", member.name()));
+    };
+    job.confirm(&format!(
+        "{} has no CA, so it counts as lost, and every client will need new files. If you still \
+         have the directory, select it with --dir instead",
+        dir.display()
+    ))?;
+    job.step(
+        &dir.display().to_string(),
+        &format!("copy the old CA's certificate from {}", member.name()),
+        |_| {
+            create_dirs(dir, 0o750).map_err(|error| file_failure(dir, error))?;
+            host::write(&dir.join("ca.pem"), &encode_pem("CERTIFICATE", &[ca]))
+        },
+    )
+}
+
+/// Returns the clients that have access, although `dir` may have no current certificate for them.
+fn clients_of_other_copies(
+    dir: &Path,
+    record: &IssuedRecord,
+    members: &[ManagedMember],
+) -> Result<Vec<CertificateSubject>> {
+    let revoked = with_installed_revocations(CrlFile::unverified(dir)?, members)?;
+    let valid = record
+        .newest_of_clients()
+        .filter(|client| client.not_after_s > now_s() && !revoked.has_serial(&client.serial));
+    let mut subjects: Vec<_> = valid.map(IssuedCertificate::subject).collect();
+    // An ensemble that an earlier release has created may have no record.
+    if let Some(Ok(name)) = administrator(&members[0]).map(validate_name) {
+        subjects.push(CertificateSubject { name, hosts: Vec::new(), is_server: false });
+    }
+    Ok(subjects)
 }
 
 fn finish(
@@ -146,16 +219,19 @@ fn finish(
     for (member, installed) in installations {
         job.step(member.name(), "install the new certificate", |_| {
             let subject = installed.subject()?;
-            let prepared = authority::read(&next.issue_unless_valid(&subject, issuer.days)?)?;
+            let previous_s = installed.info.not_after - installed.info.not_before;
+            let days = issuer.days.unwrap_or(next.renewal_days(previous_s));
+            let prepared = authority::read(&next.issue_unless_valid(&subject, days)?)?;
             // The member may have been given further names since the rotation started.
             if prepared.dns_names != installed.info.dns_names
                 || prepared.addresses != installed.info.addresses
             {
-                next.issue(&subject, issuer.days, true)?;
+                next.issue(&subject, days, true)?;
             }
             certificates::install(member, &installed, &next)
         })?;
     }
+    IssuedRecord::merged(&next_dir, members)?.publish(job, &next_dir, members)?;
     let mut list = CrlFile::open(&next)?;
     for member in members {
         job.step(member.name(), "stop trusting the old CA", |_| {

@@ -17,6 +17,7 @@ use crate::base::host;
 use crate::commands::tls::authority::{CertificateSubject, file_failure};
 use crate::commands::tls::crl::CrlFile;
 use crate::commands::tls::validate_name;
+use crate::ensemble::remote::RemoteHost;
 use crate::ensemble::remote_config::RemoteConfig;
 
 /// The endings of the keys that name TLS files. Each port has its own prefix.
@@ -66,10 +67,7 @@ pub fn certificates(
 ) -> Result<Vec<InstalledCertificate>> {
     let mut installed = Vec::new();
     for path in paths(&member.conf, KEY_STORE) {
-        let script =
-            command_line(&["sed", "-n", "--", "/BEGIN CERTIFICATE/,/END CERTIFICATE/p", &path]);
-        if let Some(encoded) = decode_certificates(&member.remote().run(&script, b"")?).first()
-            && let Ok(info) = certificate::read(encoded)
+        if let Some(info) = read_certificates(member.remote(), &path)?.into_iter().next()
             && issuers.iter().any(|issuer| issuer.subject_der == info.issuer_der)
         {
             installed.push(InstalledCertificate { path, info });
@@ -83,6 +81,13 @@ pub fn certificates(
         ));
     }
     Ok(installed)
+}
+
+/// Returns the certificates in a PEM store on a host, without fetching a private key.
+pub fn read_certificates(remote: &RemoteHost, path: &str) -> Result<Vec<CertificateInfo>> {
+    let script = command_line(&["sed", "-n", "--", "/BEGIN CERTIFICATE/,/END CERTIFICATE/p", path]);
+    let certificates = decode_certificates(&remote.run(&script, b"")?);
+    Ok(certificates.iter().map_while(|encoded| certificate::read(encoded).ok()).collect())
 }
 
 /// Returns the DER certificates in a store, or none if it is not a readable store.
@@ -103,16 +108,16 @@ pub fn encode_pem(label: &str, objects: &[Vec<u8>]) -> String {
 
 /// Adds the revocations in a member's file to `list`, and returns the file's lists from other CAs.
 pub fn merge_revocations(
-    member: &ManagedMember,
+    remote: &RemoteHost,
     path: &str,
     list: &mut CrlFile,
 ) -> Result<Vec<Vec<u8>>> {
-    let bytes = member.remote().read_file(path)?;
+    let bytes = remote.read_file(path)?;
     if bytes.is_empty() {
         return Ok(Vec::new());
     }
     let installed = store::load_crls(&bytes)
-        .map_err(|error| file_failure(Path::new(path), error).with_context(member.name()))?;
+        .map_err(|error| file_failure(Path::new(path), error).with_context(&remote.name))?;
     let mut foreign = Vec::new();
     for encoded in installed {
         if !list.merge(&encoded) {
@@ -120,6 +125,14 @@ pub fn merge_revocations(
         }
     }
     Ok(foreign)
+}
+
+/// Adds the revocations in all of a member's files to `list`.
+pub fn with_revocations_of(conf: &RemoteConfig, mut list: CrlFile) -> Result<CrlFile> {
+    for path in paths(conf, CRL_FILE) {
+        merge_revocations(&conf.remote, &path, &mut list)?;
+    }
+    Ok(list)
 }
 
 /// Installs `file`, the signed form of `list`, for every port that has a trust store.
@@ -134,7 +147,7 @@ pub fn install_revocations(member: &ManagedMember, list: &mut CrlFile, file: &Pa
         }
     }
     for path in paths(&next, CRL_FILE) {
-        let foreign = merge_revocations(member, &path, list)?;
+        let foreign = merge_revocations(member.remote(), &path, list)?;
         let text = host::read(file)? + &encode_pem("X509 CRL", &foreign);
         member.remote().install(&path, text.as_bytes())?;
     }

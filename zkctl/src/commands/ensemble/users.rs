@@ -3,17 +3,20 @@
 //! The first user and any change of administrators take effect only at a restart. A marker file
 //! records that this restart is due, because a repeated job finds the users already changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_config::names::SASL_USERS;
+use zk_secure::sasl::digest::user_lines;
 use zkclient::Sasl;
 
 use super::args::{AddEnsembleUserArgs, EnsembleUserArgs};
-use super::checks;
+use super::credentials::ADMINISTRATOR;
 use super::job::{EnsembleJob, refuse};
-use super::members::{self, ManagedMember, query, zkctl};
+use super::members::{self, AvailableMembers, ManagedMember, query, zkctl};
 use super::restart::{RollingRestart, SettingChanges};
-use crate::base::failure::Result;
+use super::{checks, stores};
+use crate::base::failure::{Result, exit};
+use crate::commands::tls::authority::{self, KEY_MODE};
 use crate::ensemble::remote::RemoteHost;
 use crate::output::printer::print_notice;
 
@@ -30,9 +33,30 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddEnsembleUserArgs) -> Result<
         needs_restart |= member.conf.document.value(SASL_USERS).is_none();
     }
     let password = if job.args.dry_run { String::new() } else { args.password.read()? };
-    apply(job, &members, needs_restart, &format!("save the user {name}"), |member| {
-        add_on_host(member.remote(), name, &password, args.is_super)
-    })?;
+    needs_restart |= is_restart_due(&members)?;
+    let restart = needs_restart
+        .then(|| RollingRestart::prepare(job, &members, SettingChanges::default()))
+        .transpose()?;
+    let is_own_directory = |ca| stores::certificates(&members[0], &[&ca]).is_ok();
+    let has_password_file = name == ADMINISTRATOR
+        && authority::read(&args.dir.join("ca.pem")).is_ok_and(is_own_directory);
+
+    for member in &members {
+        job.step(member.name(), &format!("save the user {name}"), |_| {
+            if needs_restart {
+                mark_restart_due(member)?;
+            }
+            add_on_host(member.remote(), name, &password, args.is_super)?;
+            if needs_restart { Ok(()) } else { member.reload() }
+        })?;
+    }
+    if has_password_file {
+        let file = args.dir.join(format!("{ADMINISTRATOR}.pw"));
+        job.step(&file.display().to_string(), "save the password", |_| {
+            authority::write(&file, &format!("{password}\n"), KEY_MODE, true)
+        })?;
+    }
+    complete(job, &members, restart)?;
     job.finish(&format!("{name} can log in on every member."))
 }
 
@@ -46,13 +70,14 @@ pub fn add_on_host(remote: &RemoteHost, name: &str, password: &str, is_super: bo
     remote.run(&zkctl(&words), format!("{password}\n").as_bytes()).map(drop)
 }
 
-/// Removes a user from every member that has it.
+/// Removes a user from every reachable member that has it.
 pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &EnsembleUserArgs) -> Result<()> {
     let name = &args.name;
-    let members = members::reach_all(job)?;
-    let mut needs_restart = false;
+    let available = members::reach_available(job)?;
+    let members = &available.members;
+    let mut needs_restart = is_restart_due(members)?;
     let mut holders = Vec::new();
-    for member in &members {
+    for member in members {
         let mut users = list(member.remote())?;
         let Some(is_super) = users.remove(name) else { continue };
         if is_super && !users.values().any(|is_super| *is_super) {
@@ -68,15 +93,29 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &EnsembleUserArgs) -> Result<
     if matches!(&job.ctx.target.sasl, Some(Sasl::Digest { user, .. }) if user == name) {
         return refuse(format!("this command logs in as {name}; run it as another user"));
     }
-    if holders.is_empty() {
+    if holders.is_empty() && available.missed.is_empty() {
         print_notice(&format!("no member has a user named {name}"));
     }
-    apply(job, &members, needs_restart, &format!("remove the user {name}"), |member| {
-        if holders.contains(&member.listed.id) {
-            member.remote().execute(&zkctl(&["user", "remove", "--", name]))?;
-        }
-        Ok(())
-    })?;
+    let restart =
+        if needs_restart { prepare_restart_after_removal(job, &available)? } else { None };
+
+    let consequence = format!("admits {name} until you repeat this job");
+    for member in members {
+        job.step_or_leave(member.name(), &format!("remove the user {name}"), &consequence, |_| {
+            if needs_restart {
+                mark_restart_due(member)?;
+            }
+            if holders.contains(&member.listed.id) {
+                member.remote().execute(&zkctl(&["user", "remove", "--", name]))?;
+            }
+            // This rejects new logins at once, even if a restart follows or is impossible.
+            member.reload()
+        })?;
+    }
+    for host in available.missed_hosts() {
+        job.leave(format!("{host} {consequence}"));
+    }
+    complete(job, members, restart)?;
     job.finish(&format!("{name} is not in any member's users file."))
 }
 
@@ -88,29 +127,46 @@ pub fn list(remote: &RemoteHost) -> Result<BTreeMap<String, bool>> {
     })
 }
 
-/// Changes the users of every member, and then reloads or restarts the servers.
-fn apply(
+/// Prepares the restart that ends an administrator's rights, or records why it has to wait.
+fn prepare_restart_after_removal<'a>(
+    job: &mut EnsembleJob<'_, '_>,
+    available: &'a AvailableMembers,
+) -> Result<Option<RollingRestart<'a>>> {
+    let prepared = match available.missed_hosts().next() {
+        Some(host) => refuse(format!("{host} is unreachable")),
+        None => RollingRestart::prepare(job, &available.members, SettingChanges::default()),
+    };
+    match prepared {
+        Err(failure) if failure.exit_code != exit::UNCONFIRMED => {
+            job.leave(format!(
+                "the members cannot restart now ({failure}), so a connected administrator keeps \
+                 its rights until you repeat this job"
+            ));
+            Ok(None)
+        }
+        prepared => prepared.map(Some),
+    }
+}
+
+fn is_restart_due(members: &[ManagedMember]) -> Result<bool> {
+    for member in members {
+        if member.remote().has_file(RESTART_MARKER)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn mark_restart_due(member: &ManagedMember) -> Result<()> {
+    member.remote().execute(&format!("touch {RESTART_MARKER}"))
+}
+
+/// Restarts the members if that is due, and confirms that they are in sync.
+fn complete(
     job: &mut EnsembleJob<'_, '_>,
     members: &[ManagedMember],
-    mut needs_restart: bool,
-    description: &str,
-    change: impl Fn(&ManagedMember) -> Result<()>,
+    restart: Option<RollingRestart<'_>>,
 ) -> Result<()> {
-    for member in members {
-        needs_restart |= member.remote().has_file(RESTART_MARKER)?;
-    }
-    let restart = needs_restart
-        .then(|| RollingRestart::prepare(job, members, SettingChanges::default()))
-        .transpose()?;
-    for member in members {
-        job.step(member.name(), description, |_| {
-            if needs_restart {
-                member.remote().execute(&format!("touch {RESTART_MARKER}"))?;
-            }
-            change(member)?;
-            if needs_restart { Ok(()) } else { member.reload() }
-        })?;
-    }
     let Some(restart) = restart else { return checks::confirm_in_sync(job, members) };
     restart.run(job)?;
     if !job.args.dry_run {
@@ -119,4 +175,38 @@ fn apply(
         }
     }
     Ok(())
+}
+
+/// Describes each user that is not the same on all members, with the remedy.
+pub fn differences(members: &[ManagedMember]) -> Result<Vec<String>> {
+    let mut passwords = Vec::new();
+    for member in members {
+        let path = member.conf.document.path(SASL_USERS);
+        let bytes = path.map(|path| member.remote().read_file(&path)).transpose()?;
+        let text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
+        let lines = user_lines(text.trim_start_matches('\u{feff}'));
+        let users =
+            lines.filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(':'));
+        passwords.push(BTreeMap::from_iter(
+            users.map(|(name, password)| (name.to_owned(), password.to_owned())),
+        ));
+    }
+
+    let mut differences = Vec::new();
+    for name in BTreeSet::from_iter(passwords.iter().flat_map(BTreeMap::keys)) {
+        let holders = members.iter().zip(&passwords).filter(|(_, users)| users.contains_key(name));
+        let holders: Vec<_> = holders.map(|(member, _)| member.name()).collect();
+        if holders.len() < members.len() {
+            differences.push(format!(
+                "the user {name} exists only on {}; run zkctl ensemble remove-user {name}, or \
+                 add-user {name}",
+                holders.join(", ")
+            ));
+        } else if passwords.iter().any(|users| users[name] != passwords[0][name]) {
+            differences.push(format!(
+                "the members have different passwords for {name}; run zkctl ensemble add-user {name}"
+            ));
+        }
+    }
+    Ok(differences)
 }

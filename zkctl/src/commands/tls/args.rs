@@ -59,10 +59,9 @@ pub struct RenewArgs {
     /// The directory that contains the CA
     #[arg(long, value_name = "DIR", default_value = "zk-tls")]
     pub dir: PathBuf,
-    /// How many days the certificates are valid
-    #[arg(long, value_name = "DAYS", default_value_t = 365)]
-    #[arg(value_parser = value_parser!(u32).range(1..3650))]
-    pub days: u32,
+    /// How many days the certificates are valid (default: 365, or longer if they lasted longer)
+    #[arg(long, value_name = "DAYS", value_parser = value_parser!(u32).range(1..3650))]
+    pub days: Option<u32>,
 }
 
 /// The arguments of `tls revoke`.

@@ -23,6 +23,10 @@ use crate::output::printer::print_notice;
 
 pub const DAY: Duration = Duration::from_secs(86_400);
 const CA_DAYS: u32 = 3650;
+/// Starts the common name of every CA that zkctl creates.
+const CA_NAME_PREFIX: &str = "zk-agent CA";
+/// The default lifetime of a certificate.
+pub const DEFAULT_DAYS: u32 = 365;
 /// The file mode of issued certificates. Unlike the CA's key, they are group-readable.
 const ISSUED_MODE: u32 = 0o640;
 pub const KEY_MODE: u32 = 0o600;
@@ -37,6 +41,13 @@ pub struct CertificateSubject {
     pub hosts: Vec<String>,
     /// Whether the certificate is valid for server authentication as well as client authentication.
     pub is_server: bool,
+}
+
+impl CertificateSubject {
+    /// Returns whether this is the certificate of a host with this name or address.
+    pub fn covers(&self, host: &str) -> bool {
+        self.hosts.iter().any(|name| name.eq_ignore_ascii_case(host))
+    }
 }
 
 /// An open CA that can issue certificates.
@@ -67,7 +78,7 @@ impl CertificateAuthority {
         // The suffix distinguishes CAs that were created on the same day.
         let suffix = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}"));
         let name = format!(
-            "zk-agent CA {} {}",
+            "{CA_NAME_PREFIX} {} {}",
             certificate::format_date(now_s()),
             suffix.collect::<String>()
         );
@@ -132,6 +143,15 @@ impl CertificateAuthority {
         certificate.issuer_der == self.info.subject_der
     }
 
+    /// Returns how many days a certificate lasts by default, if it replaces one that was valid for
+    /// `previous_s` seconds. It does not outlast the CA.
+    pub fn renewal_days(&self, previous_s: i64) -> u32 {
+        let days = |seconds: i64| u32::try_from(seconds / DAY.as_secs() as i64).unwrap_or(0);
+        // The previous certificate was backdated by a day.
+        let wanted = days(previous_s).saturating_sub(1).max(DEFAULT_DAYS);
+        wanted.min(days(self.info.not_after - now_s())).max(1)
+    }
+
     /// Returns the path of the file with a host's or client's certificate and key.
     pub fn file_of(&self, name: &str) -> PathBuf {
         self.dir.join(format!("{name}.pem"))
@@ -194,6 +214,11 @@ impl CertificateAuthority {
         serials::record(&self.dir, &subject.name, certificate)
             .map_err(|error| file_failure(&serials::path(&self.dir), error))
     }
+}
+
+/// Returns whether a CA's subject shows that zkctl has created it.
+pub fn is_zkctl_ca(subject: &str) -> bool {
+    subject.strip_prefix("CN=").is_some_and(|name| name.starts_with(CA_NAME_PREFIX))
 }
 
 /// Waits for an exclusive lock on a directory. If locking fails, warns and returns `None`.
@@ -265,8 +290,9 @@ fn params(name: &str, days: u32) -> CertificateParams {
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
     // Backdate the certificate, in case another host's clock is behind.
-    params.not_before = (SystemTime::now() - DAY).into();
-    params.not_after = (SystemTime::now() + DAY * days).into();
+    let now = SystemTime::now();
+    params.not_before = (now - DAY).into();
+    params.not_after = (now + DAY * days).into();
     params.use_authority_key_identifier_extension = true;
     params
 }
@@ -301,4 +327,20 @@ pub fn file_failure(path: &Path, error: impl std::fmt::Display) -> CommandFailur
 pub fn now_s() -> i64 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     since.as_secs() as i64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_renewal_keeps_a_longer_lifetime_but_does_not_outlast_the_ca() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut authority = CertificateAuthority::create(dir.path()).unwrap();
+        let day_s = DAY.as_secs() as i64;
+        assert_eq!(authority.renewal_days(31 * day_s), 365);
+        assert_eq!(authority.renewal_days(731 * day_s), 730);
+        authority.info.not_after = now_s() + 100 * day_s + 3600;
+        assert_eq!(authority.renewal_days(731 * day_s), 100);
+    }
 }

@@ -29,11 +29,16 @@ pub struct CrlFile {
 }
 
 impl CrlFile {
+    /// Returns an empty list for the CA with this DER-encoded name.
+    pub fn empty(issuer_der: &[u8]) -> CrlFile {
+        CrlFile { issuer_der: issuer_der.to_vec(), revoked_at_s: BTreeMap::new() }
+    }
+
     /// Reads a CA's list, which is empty if the CA has never revoked a certificate.
     pub fn open(authority: &CertificateAuthority) -> Result<CrlFile> {
         let issuer_der = authority.info().subject_der.clone();
         match CrlFile::read(authority.dir())? {
-            None => Ok(CrlFile { issuer_der, revoked_at_s: BTreeMap::new() }),
+            None => Ok(CrlFile::empty(&issuer_der)),
             Some((list, signed)) if list.issuer_der == issuer_der => {
                 check_signature(&signed, authority)?;
                 Ok(list)
@@ -71,7 +76,15 @@ impl CrlFile {
 
     /// Returns whether one of this CA's certificates is listed.
     pub fn contains(&self, certificate: &CertificateInfo) -> bool {
-        self.revoked_at_s.contains_key(&CertificateSerial::of(certificate))
+        self.has_serial(&CertificateSerial::of(certificate))
+    }
+
+    pub fn has_serial(&self, serial: &CertificateSerial) -> bool {
+        self.revoked_at_s.contains_key(serial)
+    }
+
+    pub fn serials(&self) -> impl Iterator<Item = &CertificateSerial> {
+        self.revoked_at_s.keys()
     }
 
     /// Signs the list and replaces its file atomically.

@@ -202,15 +202,17 @@ fn renew(ctx: &mut CommandContext<'_>, args: &RenewArgs) -> Result<()> {
     let revoked = if args.names.is_empty() { Some(CrlFile::open(&authority)?) } else { None };
     for (subject, old_expiry) in issued {
         let name = &subject.name;
+        let previous = authority::read(&authority.file_of(name))?;
         if let Some(revoked) = &revoked
-            && revoked.contains(&authority::read(&authority.file_of(name))?)
+            && revoked.contains(&previous)
         {
             print_notice(&format!(
                 "skipped {name}, which is revoked; to reissue it, renew it by name"
             ));
             continue;
         }
-        let file = authority.issue(&subject, args.days, true)?;
+        let default_days = authority.renewal_days(previous.not_after - previous.not_before);
+        let file = authority.issue(&subject, args.days.unwrap_or(default_days), true)?;
         let new_expiry = certificate::format_date(authority::read(&file)?.not_after);
         rows.push(vec![
             json!(file),

@@ -22,7 +22,7 @@ impl CertificateSerial {
             .expect("the certificate parser formats serial numbers in hexadecimal")
     }
 
-    fn from_hex(text: &str) -> Option<CertificateSerial> {
+    pub fn from_hex(text: &str) -> Option<CertificateSerial> {
         let byte = |index: usize| u8::from_str_radix(text.get(index..index + 2)?, 16).ok();
         (0..text.len()).step_by(2).map(byte).collect::<Option<_>>().map(CertificateSerial)
     }
@@ -62,13 +62,27 @@ pub fn issued_to(dir: &Path, name: &str) -> io::Result<Vec<CertificateSerial>> {
                 index + 1
             ))
         };
-        let (serial, holder) = line.trim().split_once(' ').ok_or_else(damaged)?;
-        let serial = CertificateSerial::from_hex(serial).ok_or_else(damaged)?;
+        let (serial, holder) = parse_line(line).ok_or_else(damaged)?;
         if holder == name {
             serials.push(serial);
         }
     }
     Ok(serials)
+}
+
+/// Returns the serial number and name on each intact line, oldest first.
+pub fn all(dir: &Path) -> io::Result<Vec<(CertificateSerial, String)>> {
+    let text = read(dir)?;
+    Ok(text
+        .lines()
+        .filter_map(parse_line)
+        .map(|(serial, name)| (serial, name.to_owned()))
+        .collect())
+}
+
+fn parse_line(line: &str) -> Option<(CertificateSerial, &str)> {
+    let (serial, name) = line.trim().split_once(' ')?;
+    Some((CertificateSerial::from_hex(serial)?, name))
 }
 
 fn read(dir: &Path) -> io::Result<String> {

@@ -1,0 +1,277 @@
+//! Implements `ensemble revoke`, which takes effect on every member that it can reach.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::args::RevokeEverywhereArgs;
+use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
+use super::checks;
+use super::issued_record::IssuedRecord;
+use super::job::{EnsembleJob, refuse};
+use super::members::{self, AvailableMembers, ManagedMember, query, zkctl};
+use super::stores;
+use crate::base::failure::{Result, exit};
+use crate::base::host;
+use crate::commands::tls::authority::{self, CertificateAuthority};
+use crate::commands::tls::crl::CrlFile;
+use crate::commands::tls::revoke::{find_serials, may_be_host};
+use crate::commands::tls::serials::CertificateSerial;
+
+/// How long a server may take to close the connections of revoked certificates.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Revokes certificates, and installs the revocation list on every member.
+pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Result<()> {
+    check_no_rotation(&args.dir)?;
+    let authority = CertificateAuthority::open(&args.dir)?;
+    let available = members::reach_available(job)?;
+    let revocation =
+        Revocation::prepare(&authority, &available, &args.certificates, args.superseded)?;
+    for host in available.missed_hosts() {
+        if revocation.names.contains(host) {
+            job.confirm(&format!(
+                "{host} is a member, and may be unable to rejoin with its certificate"
+            ))?;
+        }
+    }
+    let is_host = args.certificates.iter().any(|target| match revocation.record.newest(target) {
+        Some(newest) if newest.not_after_s != 0 => newest.is_host,
+        _ => may_be_host(&authority, target),
+    });
+    revocation.run(job)?;
+    checks::confirm_in_sync(job, &available.members)?;
+    job.finish(if is_host {
+        "The certificates are revoked. To close a revoked host's links to the members, run: zkctl \
+         ensemble restart"
+    } else {
+        "The certificates are revoked."
+    })
+}
+
+/// A revocation that has passed its checks.
+pub struct Revocation<'a> {
+    authority: &'a CertificateAuthority,
+    available: &'a AvailableMembers,
+    record: IssuedRecord,
+    /// All revoked certificates, including the new ones.
+    list: CrlFile,
+    /// The holders of the certificates that this job revokes.
+    names: BTreeSet<String>,
+}
+
+impl<'a> Revocation<'a> {
+    /// Finds the certificates of `targets`, which are names or files. Fails if revoking them would
+    /// lock out a member or the administrator.
+    pub fn prepare(
+        authority: &'a CertificateAuthority,
+        available: &'a AvailableMembers,
+        targets: &[String],
+        only_superseded: bool,
+    ) -> Result<Revocation<'a>> {
+        let members = &available.members;
+        let mut record = IssuedRecord::merged(authority.dir(), members)?;
+        let mut installed = Vec::new();
+        for member in members {
+            for certificate in stores::certificates(member, &[authority.info()])? {
+                record.add(&certificate.info);
+                installed.push((member, certificate));
+            }
+        }
+        let mut serials = BTreeSet::new();
+        for target in targets {
+            let recorded = record.certificates().filter(|entry| entry.name == *target);
+            serials.extend(recorded.map(|entry| entry.serial.clone()));
+            match find_serials(authority, target) {
+                // Only another copy of the directory knows this name.
+                Err(failure)
+                    if failure.exit_code == exit::USAGE && record.newest(target).is_some() => {}
+                found => serials.extend(found?),
+            }
+        }
+        let holders = record.certificates().filter(|entry| serials.contains(&entry.serial));
+        let names: BTreeSet<_> = holders.map(|entry| entry.name.clone()).collect();
+        if only_superseded {
+            for name in &names {
+                serials.remove(&newest_in_this_copy(authority, &record, name)?);
+            }
+        }
+        if serials.is_empty() {
+            return refuse("no certificate has been superseded; first run zkctl ensemble renew");
+        }
+        let mut list = with_installed_revocations(CrlFile::open(authority)?, members)?;
+        for serial in serials {
+            list.add(serial);
+        }
+
+        for (member, certificate) in installed {
+            if list.contains(&certificate.info) {
+                return refuse_in_use(member.name(), &certificate.subject()?.name);
+            }
+            if let Some(name) = administrator(member).filter(|name| names.contains(*name))
+                && list.has_serial(&newest_in_this_copy(authority, &record, name)?)
+            {
+                return refuse_in_use("the administrator", name);
+            }
+        }
+        Ok(Revocation { authority, available, record, list, names })
+    }
+
+    /// Installs the list on each reachable member, and records the work that is left.
+    pub fn run(mut self, job: &mut EnsembleJob<'_, '_>) -> Result<()> {
+        let file = save_list(job, self.authority, &self.list)?;
+        let consequence = "admits the revoked certificates until you repeat this job";
+        let mut updated = Vec::new();
+        for member in &self.available.members {
+            job.step_or_leave(member.name(), "install the revocation list", consequence, |_| {
+                stores::install_revocations(member, &mut self.list, &file)?;
+                updated.push(member);
+                self.record.install(&member.conf)
+            })?;
+        }
+        for host in self.available.missed_hosts() {
+            job.leave(format!("{host} {consequence}"));
+        }
+        let timeout = CLOSE_TIMEOUT.min(Duration::from_secs(job.args.wait.into()));
+        for member in updated.into_iter().filter(|member| member.listed.is_serving) {
+            match self.remaining_client(member, timeout) {
+                Ok(None) => {}
+                Ok(Some(login)) => job.leave(format!(
+                    "{login} is still connected to {}, so run zkctl ensemble restart",
+                    member.name()
+                )),
+                Err(failure) => {
+                    job.leave(format!("the connections could not be checked ({failure})"))
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a client that a member keeps connected although its certificate is revoked.
+    fn remaining_client(
+        &self,
+        member: &ManagedMember,
+        timeout: Duration,
+    ) -> Result<Option<String>> {
+        let list_sessions =
+            || query(member.remote(), &zkctl(&["sessions"]), |rows| rows.as_array().cloned());
+        let mut sessions = Ok(Vec::new());
+        host::wait_for(timeout, || {
+            sessions = list_sessions();
+            !sessions.iter().flatten().any(|session| self.is_revoked(&session["certificate"]))
+        });
+        for session in sessions? {
+            let certificate = &session["certificate"];
+            if self.is_revoked(certificate) {
+                return Ok(Some(certificate["subject"].as_str().unwrap_or("a client").to_owned()));
+            }
+            // An earlier release neither reports the serial number nor closes the connection.
+            let logins =
+                session["login"].as_array().into_iter().flatten().filter_map(Value::as_str);
+            let names = logins.filter_map(|login| login.strip_prefix("x509:CN="));
+            for name in names.filter(|name| certificate.is_null() && self.names.contains(*name)) {
+                if self
+                    .record
+                    .newest(name)
+                    .is_some_and(|newest| self.list.has_serial(&newest.serial))
+                {
+                    return Ok(Some(format!("CN={name}")));
+                }
+                let warning = format!(
+                    "this release does not report which certificate {name} is connected with; to \
+                     close a revoked connection, run zkctl ensemble restart"
+                );
+                checks::warn(member.name(), &warning);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns whether the list has a certificate from the output of `zkctl sessions`.
+    fn is_revoked(&self, certificate: &Value) -> bool {
+        let Some(reported) = certificate["serial"].as_str() else { return false };
+        self.list.serials().any(|serial| serial.to_string().trim_start_matches('0') == reported)
+    }
+}
+
+/// Returns the common name of the administrator's certificate.
+pub fn administrator(member: &ManagedMember) -> Option<&str> {
+    member.conf.document.value(X509_SUPERUSER)?.strip_prefix("CN=")
+}
+
+/// Returns the serial number of the newest certificate of `name`. Fails if the CA's directory has
+/// another certificate, which its users would go on distributing.
+fn newest_in_this_copy(
+    authority: &CertificateAuthority,
+    record: &IssuedRecord,
+    name: &str,
+) -> Result<CertificateSerial> {
+    let own = authority::read(&authority.file_of(name)).map(|info| CertificateSerial::of(&info));
+    match (own, record.newest(name)) {
+        (Ok(own), Some(newest)) if own == newest.serial => Ok(own),
+        _ => refuse(format!(
+            "{} lacks the newest certificate of {name}; get {name}.pem from the copy of the \
+             directory that issued it, or run zkctl ensemble renew {name}",
+            authority.dir().display()
+        )),
+    }
+}
+
+fn refuse_in_use<T>(holder: &str, name: &str) -> Result<T> {
+    refuse(format!(
+        "{holder} uses a certificate that would be revoked; run zkctl ensemble renew {name}, and \
+         then zkctl ensemble revoke {name} --superseded"
+    ))
+}
+
+/// Signs a list, and returns the path of its file. The path is empty in a dry run.
+fn save_list(
+    job: &mut EnsembleJob<'_, '_>,
+    authority: &CertificateAuthority,
+    list: &CrlFile,
+) -> Result<PathBuf> {
+    let mut file = PathBuf::new();
+    job.step(&authority.dir().display().to_string(), "update the revocation list", |_| {
+        file = list.save(authority)?;
+        Ok(())
+    })?;
+    Ok(file)
+}
+
+/// Returns the revoked serial numbers that a member's own files lack.
+pub fn missing_on(
+    member: &ManagedMember,
+    list: &CrlFile,
+    issuer_der: &[u8],
+) -> Result<Vec<CertificateSerial>> {
+    let own = stores::with_revocations_of(&member.conf, CrlFile::empty(issuer_der))?;
+    Ok(list.serials().filter(|serial| !own.has_serial(serial)).cloned().collect())
+}
+
+/// Gives every member the revocations that it has missed.
+pub fn merge_lists(
+    job: &mut EnsembleJob<'_, '_>,
+    authority: &CertificateAuthority,
+    members: &[ManagedMember],
+) -> Result<()> {
+    let mut list = with_installed_revocations(CrlFile::open(authority)?, members)?;
+    let mut outdated = Vec::new();
+    for member in members {
+        if !missing_on(member, &list, &authority.info().subject_der)?.is_empty() {
+            outdated.push(member);
+        }
+    }
+    if outdated.is_empty() {
+        return Ok(());
+    }
+    let file = save_list(job, authority, &list)?;
+    for member in outdated {
+        job.step(member.name(), "install the revocation list", |_| {
+            stores::install_revocations(member, &mut list, &file)
+        })?;
+    }
+    Ok(())
+}
