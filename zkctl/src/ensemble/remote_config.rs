@@ -4,7 +4,9 @@
 //! connection leaves the old file intact. `zoo.cfg` keeps its owner and mode. The server's key is
 //! owned by the user who owns the data directory.
 
-use std::path::Path;
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
 
 use zk_secure::store;
 use zk_wire::properties::PropertiesDocument;
@@ -12,8 +14,8 @@ use zk_wire::tool_output::config_warnings;
 
 use super::remote::RemoteHost;
 use crate::base::failure::{CommandFailure, Result, exit};
-use crate::base::host::SERVICE_USER;
-use crate::base::quoting::sh_quoted;
+use crate::base::host::{SERVICE_USER, file_failure};
+use crate::base::quoting::{sh_path, sh_quoted};
 
 /// Validates the configuration file `$n`, with the running service's credentials if it has any.
 const CHECK_SCRIPT: &str = "{ c=/run/credentials/zk-agent.service; [ ! -r $c ] || export \
@@ -29,14 +31,41 @@ pub struct RemoteConfig {
 }
 
 /// Returns a script that copies standard input to `$n`, and fails unless its size is `bytes`.
-pub fn receive_script(bytes: usize) -> String {
+fn receive_script(bytes: usize) -> String {
+    format!("cat > \"$n\" && {}", size_check(bytes as u64))
+}
+
+fn size_check(bytes: u64) -> String {
     format!(
-        "cat > \"$n\" && {{ [ \"$(wc -c < \"$n\")\" -eq {bytes} ] || {{ echo the connection was \
-         lost >&2; false; }}; }}"
+        "{{ [ \"$(wc -c < \"$n\")\" -eq {bytes} ] || {{ echo the connection was lost >&2; false; }}; }}"
     )
 }
 
 impl RemoteHost {
+    /// Runs a script in a temporary directory that holds copies of local files, named by their
+    /// position and their extension, such as `0.deb`. Returns the script's output.
+    pub fn run_with_files(&self, files: &[PathBuf], script: &str) -> Result<Vec<u8>> {
+        let mut steps = vec![
+            "d=$(mktemp -d /var/tmp/zkctl.XXXXXX) && trap 'rm -rf \"$d\"' EXIT && cd \"$d\""
+                .to_owned(),
+        ];
+        let mut input: Box<dyn Read + Send> = Box::new(std::io::empty());
+        for (index, path) in files.iter().enumerate() {
+            let failed = |error| file_failure(path, &error);
+            let file = File::open(path).map_err(failed)?;
+            let bytes = file.metadata().map_err(failed)?.len();
+            let name =
+                Path::new(&index.to_string()).with_extension(path.extension().unwrap_or_default());
+            steps.push(format!(
+                "n={} && head -c {bytes} > \"$n\" && {}",
+                sh_path(&name),
+                size_check(bytes)
+            ));
+            input = Box::new(input.chain(file.take(bytes)));
+        }
+        self.run_streaming(&format!("{} && {{ {script}; }}", steps.join(" && ")), input)
+    }
+
     /// Returns whether a file or directory exists.
     pub fn has_file(&self, path: &str) -> Result<bool> {
         Ok(!self.run(&format!("[ ! -e {} ] || echo yes", sh_quoted(path)), b"")?.is_empty())

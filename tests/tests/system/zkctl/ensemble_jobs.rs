@@ -200,6 +200,7 @@ fn jobs_do_what_they_can_while_a_host_is_down() {
     hosts.ok("cmp zk-tls/@2.pem @2/etc/@2.pem && cmp zk-tls/@3.pem @3/etc/@3.pem");
     has(&hosts.job(1, "revoke billing"), "127.0.0.3 admits the revoked certificates until");
     has(&hosts.job(1, "remove-user bob"), "127.0.0.3 admits bob until");
+    has(&hosts.job(10, "status"), "run zkctl ensemble remove-member 127.0.0.3");
     has(&hosts.job(9, "revoke @3"), "may be unable to rejoin");
     for n in [1, 2] {
         assert!(!hosts.admits(n, "--cert zk-tls/billing.pem") && !hosts.admits(n, as_bob));
@@ -208,8 +209,12 @@ fn jobs_do_what_they_can_while_a_host_is_down() {
 
     hosts.power_on(3);
     assert!(hosts.admits(3, "--cert zk-tls/billing.pem") && hosts.admits(3, as_bob));
+    let status = hosts.job(10, "status");
+    has(&status, "problem: 127.0.0.3 still admits revoked certificates of billing");
+    has(&status, "problem: the user bob exists only on 127.0.0.3");
     hosts.job(0, "revoke billing");
     has(&hosts.job(0, "remove-user bob"), "127.0.0.1: restart");
+    has(&hosts.job(0, "status"), "The next certificate to expire");
     assert!(!hosts.admits(3, "--cert zk-tls/billing.pem") && !hosts.admits(3, as_bob));
 }
 
@@ -241,4 +246,116 @@ fn every_job_warns_about_a_certificate_that_is_due_for_renewal() {
     has(&output, "warning: billing: its certificate expires on");
     has(&output, "run zkctl ensemble renew billing");
     assert!(!hosts.job(0, "renew billing").contains("warning"));
+}
+
+#[test]
+fn a_member_is_removed_from_every_file_and_loses_its_access() {
+    let hosts = SshHosts::secured(3);
+    hosts.ok(
+        "for n in 1 2 3; do cp -p @$n/etc/zoo.cfg @$n/three.cfg; done; cp zkctl/contexts three",
+    );
+    has(&hosts.job(9, "remove-member @3"), "fewer than three voters");
+    hosts.search_failures(
+        1,
+        |round| {
+            if round > 0 {
+                // The host joins again, with a new certificate.
+                hosts
+                    .ok("zkctl tls renew @3 && cp zk-tls/@3.pem @3/etc && cp three zkctl/contexts");
+                hosts.on_all("systemctl stop zk-agent && cp three.cfg etc/zoo.cfg");
+                hosts.on_all("zk-agent set-aside --config etc/zoo.cfg && systemctl start zk-agent");
+                hosts.wait_until_synced();
+            }
+            "remove-member @3 --yes".to_owned()
+        },
+        |_| {
+            hosts.ok(
+                "! grep -F @3 @1/etc/zoo.cfg @2/etc/zoo.cfg zkctl/contexts && test ! -e @3/pid",
+            );
+            hosts.ok("grep 'disable --now.*zk-agent-backup.timer' @3/systemctl-calls");
+            assert_eq!(hosts.ok("zkctl members | cut -f 1"), "1\n2\n");
+            assert!(
+                !hosts.admits(1, "--cert zk-tls/@3.pem")
+                    && !hosts.admits(2, "--cert zk-tls/@3.pem")
+            );
+        },
+    );
+}
+
+#[test]
+fn a_dead_member_is_removed_without_a_ca() {
+    let hosts = SshHosts::unsecured(3);
+    hosts.power_off(1);
+    hosts.ok("./ssh @2 'zkctl --timeout 60 wait --synced' && ./ssh @3 'zkctl --timeout 60 wait --synced'");
+    has(&hosts.job(10, "remove-member @2"), "no quorum");
+    has(&hosts.job(0, "remove-member @1"), "if this host comes back");
+    hosts.ok("! grep -F @1 @2/etc/zoo.cfg @3/etc/zoo.cfg zkctl/contexts");
+    has(&hosts.job(0, "status"), "no member has a backup");
+
+    // A host that has never been a member keeps running.
+    hosts.ok("rm @1/down && sed -i /^server/d @1/etc/zoo.cfg");
+    has(&hosts.job(10, "remove-member @1"), "is not a member");
+    hosts.ok("! grep disable @1/systemctl-calls");
+}
+
+/// Installs the program that is in a package, and leaves the restart to the job.
+const APT_GET: &str = r#"#!/bin/sh
+case $* in *--simulate*) exit ;; esac
+[ ! -e "$HOME/broken" ] || { echo 'E: No space left on device'; exit 100; }
+cmp 1.deb "$TOP/zkctl.deb" && chmod +x 0.deb && mkdir -p "$HOME/bin" && mv 0.deb "$HOME/bin/zk-agent"
+"#;
+
+#[test]
+fn an_upgrade_leaves_every_member_running_the_new_program() {
+    let hosts = SshHosts::unsecured(3);
+    hosts.add_program("bin/apt-get", APT_GET);
+    let upgrade = |round| {
+        hosts.ok(&format!(
+            "cp bin/zk-agent agent.deb && echo {round} | tee -a agent.deb > zkctl.deb"
+        ));
+        "upgrade agent.deb zkctl.deb".to_owned()
+    };
+    hosts.search_failures(1, upgrade, |_| hosts.on_all("cmp /proc/$(cat pid)/exe $TOP/agent.deb"));
+
+    hosts.ok("./ssh @1 'zkctl cluster move-leader 1' && touch @3/broken");
+    has(&hosts.job(1, &upgrade(1000)), "127.0.0.3: E: No space left on device");
+    hosts.ok("cmp @2/bin/zk-agent agent.deb && ! cmp @1/bin/zk-agent agent.deb");
+    hosts.ok("cp agent.deb @1/new && chmod +x @1/new && mv @1/new @1/bin/zk-agent");
+    has(&hosts.job(10, "status"), "127.0.0.1 is not running the installed version");
+}
+
+#[test]
+fn a_restore_replaces_the_data_of_every_member() {
+    let hosts = SshHosts::secured(3);
+    hosts.ok("zkctl create /saved && ./ssh @2 'zkctl --timeout 60 wait --synced'");
+    hosts.ok("mkdir @2/data-backup && ./ssh @2 'zk-agent backup --config etc/zoo.cfg --to $HOME/data-backup'");
+    hosts.ok("bin/zk-agent backup --config @2/etc/zoo.cfg --to - > zk.backup");
+    assert!(!hosts.job(0, "status").contains("no member has a backup"));
+    let has_znodes = |names: &str| {
+        for n in 1..=3 {
+            let listed = hosts.ok(&format!("zkctl --context test -s @{n}:$PORT ls / | xargs"));
+            assert_eq!(listed.trim(), names, "host {n}");
+        }
+    };
+    has(&hosts.job(9, "restore zk.backup"), "stop the clients");
+    has(&hosts.job(1, "restore zk-tls/ca.pem --yes"), "Nothing was changed");
+    has(&hosts.job(2, "restore zk.backup --yes --epoch 1"), "already reached epoch");
+    hosts.search_failures(
+        1,
+        |_| {
+            hosts.ok("zkctl create /later && rm -f @1/etc/restore-in-progress");
+            "restore zk.backup --yes".to_owned()
+        },
+        |_| has_znodes("saved zookeeper"),
+    );
+
+    // The job is killed after the servers have started, and a client writes before it is repeated.
+    let restore = "restore \"@2:$TOP/@2/data-backup\" --yes --epoch 900000";
+    hosts.on_all("systemctl stop zk-agent");
+    let killing = "--ssh 'case $2 in *--synced*) kill -9 $PPID;; esac; ./ssh'";
+    hosts.ok(&format!("! zkctl ensemble {restore} {killing}"));
+    hosts.wait_until_synced();
+    hosts.ok("zkctl create /newer");
+    has(&hosts.job(0, restore), "The interrupted restore is finished");
+    has_znodes("newer saved zookeeper");
 }

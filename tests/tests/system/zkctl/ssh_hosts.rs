@@ -30,7 +30,7 @@ lost() { echo "Connection to $1 closed by remote host." >&2; exit 255; }
 cd "$TOP/$1" && [ ! -e down ] || { echo "ssh: connect to host $1: No route to host" >&2; exit 255; }
 [ "$call $when" != "$failing before" ] || lost "$1"
 echo 'Authorized use only.' >&2; echo 'Welcome!'
-export PATH="$TOP/bin:$PATH" HOME="$PWD" ZKCTL_ADMIN="$PWD/run/admin.sock" ZKCTL_SERVERS="$1:$PORT"
+export PATH="$PWD/bin:$TOP/bin:$PATH" HOME="$PWD" ZKCTL_ADMIN="$PWD/run/admin.sock" ZKCTL_SERVERS="$1:$PORT"
 script=$(printf %s "$2" | sed "s|$TOP|@TOP@|g; s|/etc/zk-agent|$PWD/etc|g; s|/run/|$PWD/run/|g
     s|/var/lib/zk-agent|$PWD/data|g; s|/var/tmp|$PWD|g; s|localhost:2181|$1:$PORT|g; s|@TOP@|$TOP|g")
 sh -c "$script"

@@ -161,13 +161,16 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
             .unwrap_or_default()
             .to_string(),
         None => reconfig(ctx, None, Some(id), -1).map_err(|failure| match failure.code {
-            // Enabling reconfiguration would take a restart, which the admin socket does not need.
-            Some(Code::RECONFIG_DISABLED) => {
-                let message = format!("cannot remove server {id} through a client port; {AS_ROOT}");
+            Some(code @ (Code::NO_AUTH | Code::RECONFIG_DISABLED)) => {
+                let host = &removed.addresses[0].host;
+                let remedy = format!("run zkctl ensemble remove-member {host}, or {AS_ROOT}");
+                // Enabling reconfiguration would take a restart, which neither remedy needs.
+                let message = if code == Code::RECONFIG_DISABLED {
+                    format!("cannot remove server {id} through a client port; {remedy}")
+                } else {
+                    format!("{failure}; or {remedy}")
+                };
                 CommandFailure { message, ..failure }
-            }
-            Some(Code::NO_AUTH) => {
-                CommandFailure { message: format!("{failure}; or {AS_ROOT}"), ..failure }
             }
             _ => failure,
         })?,

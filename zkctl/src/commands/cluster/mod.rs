@@ -19,6 +19,7 @@ mod clear_data;
 
 pub use args::{ClusterCommand, DEFAULT_DATA_DIR};
 pub use local_server::{StoredDataSummary, is_loopback};
+pub use peers::RECOVERY_EPOCH_INCREASE;
 
 use crate::base::failure::{Result, exit};
 use crate::ensemble::member_tls::{TlsConnectTarget, with_route};

@@ -75,9 +75,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     let (serving, stopped): (Vec<_>, Vec<_>) =
         others.iter().partition(|member| member.listed.is_serving);
     for remote in serving.into_iter().map(ManagedMember::remote).chain([&conf.remote]) {
-        job.step(&remote.name, "save the membership", |job| {
-            job.retry(&remote.name, |_| remote.execute(&zkctl(&["cluster", "save-list"])))
-        })?;
+        members::save_membership(job, remote)?;
     }
     let uses_tls = job.ctx.target.tls().is_some();
     let address = join_host_port(name, &model.client_port(uses_tls).to_string());

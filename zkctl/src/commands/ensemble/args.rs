@@ -13,8 +13,14 @@ use crate::ensemble::remote::SshArgs;
 pub enum EnsembleCommand {
     /// Create a secured ensemble on hosts that have the packages installed
     Create(CreateEnsembleArgs),
+    /// Show the members, their backups and certificates, and how to fix any problems
+    Status(EnsembleStatusArgs),
     /// Restart the members one at a time, optionally with changed settings
     Restart(RestartArgs),
+    /// Install other packages on the members, one at a time
+    Upgrade(UpgradeArgs),
+    /// Replace all data with a backup
+    Restore(RestoreEnsembleArgs),
     /// Give an application a certificate, a private subtree and client settings
     AddApp(AddApplicationArgs),
     /// Add a user or change a user's password on all members
@@ -23,6 +29,8 @@ pub enum EnsembleCommand {
     RemoveUser(EnsembleUserArgs),
     /// Add a host to the ensemble, or let it replace a failed member
     AddMember(AddMemberArgs),
+    /// Remove a host from the ensemble, stop its server and revoke its certificate
+    RemoveMember(RemoveHostArgs),
     /// Renew certificates, and install them on the members
     Renew(RenewEverywhereArgs),
     /// Revoke certificates on all members
@@ -34,7 +42,7 @@ pub enum EnsembleCommand {
 impl EnsembleCommand {
     /// Returns `false` for the jobs that must work even if the context's files do not exist.
     pub fn needs_credentials(&self) -> bool {
-        !matches!(self, Self::Create(_) | Self::RotateCa(_))
+        !matches!(self, Self::Create(_) | Self::RotateCa(_) | Self::Status(_) | Self::Restore(_))
     }
 }
 
@@ -96,6 +104,50 @@ pub struct RestartArgs {
     /// Remove this setting from every member. You can repeat this option
     #[arg(long, value_name = "KEY")]
     pub unset: Vec<String>,
+    #[command(flatten)]
+    pub job: JobArgs,
+}
+
+/// The arguments of `ensemble status`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct EnsembleStatusArgs {
+    #[command(flatten)]
+    pub remote: SshArgs,
+}
+
+/// The arguments of `ensemble upgrade`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct UpgradeArgs {
+    /// The .deb or .rpm files on this host (default: the newest version in the hosts' repositories)
+    pub files: Vec<PathBuf>,
+    /// Install this version from the hosts' repositories. It may be an earlier one
+    #[arg(long, value_name = "VERSION", conflicts_with = "files")]
+    pub to: Option<String>,
+    #[command(flatten)]
+    pub job: JobArgs,
+}
+
+/// The arguments of `ensemble restore`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct RestoreEnsembleArgs {
+    /// A backup file on this host, or MEMBER:PATH for a file or directory on a member. Of a
+    /// directory with several backups, the newest is used
+    pub backup: String,
+    /// The new epoch (default: the highest epoch of any member or the backup, plus 1000)
+    #[arg(long, value_name = "N", value_parser = value_parser!(i64).range(1..))]
+    pub epoch: Option<i64>,
+    #[command(flatten)]
+    pub job: JobArgs,
+}
+
+/// The arguments of `ensemble remove-member`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct RemoveHostArgs {
+    /// The host, by its name in the membership
+    pub host: String,
+    /// The directory on this host that holds the CA
+    #[arg(long, value_name = "DIR", default_value = "zk-tls")]
+    pub dir: PathBuf,
     #[command(flatten)]
     pub job: JobArgs,
 }

@@ -144,7 +144,9 @@ pub fn server_warnings(remote: &RemoteHost) -> Result<BTreeSet<String>> {
     let script = format!("{} 2>&1 > /dev/null || true", zkctl(&["cluster", "status"]));
     let output = remote.run(&script, b"")?;
     let output = String::from_utf8_lossy(&output);
-    Ok(output.lines().map(|line| line.trim_start_matches("zkctl: ").to_owned()).collect())
+    // The command's own verdict about the members is not one of the server's warnings.
+    let lines = output.lines().filter_map(|line| line.strip_prefix("zkctl: "));
+    Ok(lines.filter(|line| !line.starts_with("cluster: ")).map(str::to_owned).collect())
 }
 
 /// Confirms that the members that were serving at the start of the job are still in sync.

@@ -32,20 +32,24 @@ pub fn refuse<T>(message: impl Into<String>) -> Result<T> {
 }
 
 impl<'a, 'b> EnsembleJob<'a, 'b> {
-    /// Runs a job. If it fails, the error also lists what was changed.
-    pub fn run(
-        ctx: &'a mut CommandContext<'b>,
-        args: &'a JobArgs,
-        work: impl FnOnce(&mut Self) -> Result<()>,
-    ) -> Result<()> {
-        let mut job = EnsembleJob {
+    pub fn new(ctx: &'a mut CommandContext<'b>, args: &'a JobArgs) -> Self {
+        EnsembleJob {
             ctx,
             args,
             changed: Vec::new(),
             unfinished: None,
             left: Vec::new(),
             reached: Vec::new(),
-        };
+        }
+    }
+
+    /// Runs a job. If it fails, the error also lists what was changed.
+    pub fn run(
+        ctx: &'a mut CommandContext<'b>,
+        args: &'a JobArgs,
+        work: impl FnOnce(&mut Self) -> Result<()>,
+    ) -> Result<()> {
+        let mut job = EnsembleJob::new(ctx, args);
         work(&mut job).map_err(|failure| {
             // Ctrl-C also ends ssh, whose error would be misleading.
             let failure = job.ctx.check_interrupt().err().unwrap_or(failure);

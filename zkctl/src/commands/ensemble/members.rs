@@ -11,6 +11,7 @@ use serde_json::Value;
 use zk_config::client::ClientEndpoints;
 use zk_config::hosts::is_wildcard;
 use zk_config::{ServerConfig, membership};
+use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::PropertiesDocument;
 
 use super::job::{EnsembleJob, refuse};
@@ -50,6 +51,8 @@ pub struct ManagedMember {
     /// The configuration at the start of the job.
     pub conf: RemoteConfig,
     pub endpoints: ClientEndpoints,
+    /// The membership in the member's own files, which may be outdated.
+    pub configured: Vec<ListedMember>,
 }
 
 /// Returns whether two names are the same. An IPv6 address has several spellings.
@@ -64,6 +67,22 @@ impl ListedMember {
     /// Returns whether the member runs on this host.
     pub fn is_on(&self, host: &str) -> bool {
         is_same_host(&self.host, host)
+    }
+
+    /// Lists the members in a configuration on `own_host`, as if none of them were serving.
+    fn all_in(membership: &Ensemble, own_host: &str) -> Vec<ListedMember> {
+        let members = membership.servers.iter().map(|(id, server)| {
+            let address = &server.addresses[0];
+            ListedMember {
+                id: *id,
+                host: if is_wildcard(&address.host) { own_host } else { &address.host }.to_owned(),
+                peer_ports: [address.quorum_port, address.election_port],
+                is_voter: !server.observer,
+                is_leader: false,
+                is_serving: false,
+            }
+        });
+        members.collect()
     }
 
     fn from_json(row: &Value, asked_host: &str) -> Option<ListedMember> {
@@ -84,17 +103,11 @@ impl ListedMember {
 impl ManagedMember {
     pub fn read(job: &EnsembleJob<'_, '_>, listed: ListedMember) -> Result<ManagedMember> {
         let conf = read_host(job, &listed.host)?;
-        let mut settings = conf.document.clone();
-        if let Some(path) = settings.path(DYNAMIC_CONFIG_FILE) {
-            let dynamic = RemoteConfig::read(&conf.remote, &conf.sibling_path(&path))?;
-            for (key, value) in dynamic.document.entries() {
-                settings.set(key, value);
-            }
-        }
-        let config = ServerConfig::of_document(Path::new(SERVICE_CONFIG), &settings);
+        let config = server_config(&conf)?;
         let lines = membership::static_membership(config.values())?;
         let endpoints = config.client_endpoints(&lines, Some(listed.id))?;
-        Ok(ManagedMember { listed, conf, endpoints })
+        let configured = ListedMember::all_in(&lines.ensemble, &listed.host);
+        Ok(ManagedMember { listed, conf, endpoints, configured })
     }
 
     pub fn name(&self) -> &str {
@@ -117,10 +130,28 @@ impl ManagedMember {
         endpoint.map_or(DEFAULT_PORT, |endpoint| endpoint.port)
     }
 
+    /// Returns whether the member's own files list exactly these members.
+    pub fn is_configured_with<'a>(&self, listed: impl Iterator<Item = &'a ListedMember>) -> bool {
+        let role = |member: &ListedMember| (member.id, member.is_voter);
+        BTreeMap::from_iter(self.configured.iter().map(role)) == listed.map(role).collect()
+    }
+
     /// Makes the server reload its files, if it is running.
     pub fn reload(&self) -> Result<()> {
         control_server(self.remote(), "try-reload-or-restart")
     }
+}
+
+/// Interprets a configuration file together with its dynamic configuration file.
+fn server_config(conf: &RemoteConfig) -> Result<ServerConfig> {
+    let mut settings = conf.document.clone();
+    if let Some(path) = settings.path(DYNAMIC_CONFIG_FILE) {
+        let dynamic = RemoteConfig::read(&conf.remote, &conf.sibling_path(&path))?;
+        for (key, value) in dynamic.document.entries() {
+            settings.set(key, value);
+        }
+    }
+    Ok(ServerConfig::of_document(Path::new(SERVICE_CONFIG), &settings))
 }
 
 /// Checks that a job can manage a host, and reads its configuration file.
@@ -174,6 +205,13 @@ pub fn with_server_log(remote: &RemoteHost, mut failure: CommandFailure) -> Comm
 pub fn control_server(remote: &RemoteHost, command: &str) -> Result<()> {
     let script = format!("systemctl {command} zk-agent");
     remote.execute(&script).map_err(|failure| with_server_log(remote, failure))
+}
+
+/// Writes the active membership to a serving member's configuration file.
+pub fn save_membership(job: &mut EnsembleJob<'_, '_>, remote: &RemoteHost) -> Result<()> {
+    job.step(&remote.name, "save the membership", |job| {
+        job.retry(&remote.name, |_| remote.execute(&zkctl(&["cluster", "save-list"])))
+    })
 }
 
 /// Returns the hosts in a file's `server.N` lines, in ID order.
@@ -268,6 +306,26 @@ pub fn list(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMember>> {
     })
 }
 
+/// Like [`list`], but falls back to a configuration file if no server is running.
+pub fn list_even_if_stopped(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMember>> {
+    list(job).or_else(|failure| {
+        for address in addresses(&job.ctx.target.servers)? {
+            if let Ok(configured) = configured_on(job, host(&address))
+                && !configured.is_empty()
+            {
+                return Ok(configured);
+            }
+        }
+        Err(failure)
+    })
+}
+
+/// Returns the membership in a host's files.
+pub fn configured_on(job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
+    let config = server_config(&read_host(job, name)?)?;
+    Ok(ListedMember::all_in(&membership::static_membership(config.values())?.ensemble, name))
+}
+
 /// The members of an ensemble, divided by whether the job could read their hosts.
 pub struct AvailableMembers {
     pub members: Vec<ManagedMember>,
@@ -316,8 +374,8 @@ pub fn reach(
     let Some((member, mut failure)) = missed.into_iter().next() else { return Ok(members) };
     if has_leader && !member.is_serving {
         failure.message += &format!(
-            "; if server {0} has failed permanently, first run zkctl cluster remove {0} on a member",
-            member.id
+            "; if it has failed permanently, first run zkctl ensemble remove-member {}",
+            member.host
         );
     }
     Err(failure)

@@ -23,6 +23,10 @@ mod application;
 mod users;
 mod create;
 mod add_member;
+mod remove_member;
+mod upgrade;
+mod restore;
+mod status;
 
 pub use args::EnsembleCommand;
 
@@ -35,6 +39,10 @@ pub fn run(ctx: &mut CommandContext<'_>, command: &EnsembleCommand) -> Result<()
     match command {
         EnsembleCommand::Create(args) => run_job(ctx, &args.job, args, create::create),
         EnsembleCommand::Restart(args) => run_job(ctx, &args.job, args, restart::restart),
+        EnsembleCommand::Status(args) => status::status(ctx, args),
+        EnsembleCommand::Upgrade(args) => run_job(ctx, &args.job, args, upgrade::upgrade),
+        EnsembleCommand::Restore(args) => run_job(ctx, &args.job, args, restore::restore),
+        EnsembleCommand::RemoveMember(args) => run_job(ctx, &args.job, args, remove_member::remove),
         EnsembleCommand::AddApp(args) => run_job(ctx, &args.job, args, application::add),
         EnsembleCommand::AddUser(args) => run_job(ctx, &args.user.job, args, users::add),
         EnsembleCommand::RemoveUser(args) => run_job(ctx, &args.job, args, users::remove),

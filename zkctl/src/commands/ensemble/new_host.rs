@@ -26,8 +26,9 @@ use crate::ensemble::remote_config::RemoteConfig;
 
 /// The services that need access to the data and log directories.
 const DATA_SERVICES: [&str; 3] = ["zk-agent", "zk-agent-backup", "zk-agent-verify"];
+const UNITS: &str = "zk-agent zk-agent-backup.timer zk-agent-verify.timer";
 /// Summarizes a server's data. The path of its configuration file must follow.
-const SUMMARY_COMMAND: &str = "zk-agent recover --dry-run --json --config";
+pub const SUMMARY_COMMAND: &str = "zk-agent recover --dry-run --json --config";
 
 /// The setting that makes the quorum and election ports listen on all addresses.
 pub const LISTEN_ON_ALL: &str = "quorumListenOnAllIPs";
@@ -211,7 +212,12 @@ pub fn configure(conf: &mut RemoteConfig, next: &PropertiesDocument) -> Result<(
     conf.write(next)
 }
 
+/// Stops the server and its timers, also after the next boot.
+pub fn disable_units(remote: &RemoteHost) -> Result<()> {
+    remote.execute(&format!("systemctl disable --now {UNITS}"))
+}
+
 /// Starts the server at boot, and schedules daily backups and weekly checks of its files.
 pub fn enable_units(remote: &RemoteHost) -> Result<()> {
-    remote.execute("systemctl enable --now zk-agent zk-agent-backup.timer zk-agent-verify.timer")
+    remote.execute(&format!("systemctl enable --now {UNITS}"))
 }

@@ -3,6 +3,8 @@
 //! A host keeps its old configuration in `zoo.cfg.before-restart` until its server has passed the
 //! checks, so that a repeated job can still revert the change of an interrupted one.
 
+use std::collections::BTreeMap;
+
 use zk_config::keys::is_membership_key;
 use zk_config::names::{
     CLIENT_PORT, DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE, SECURE_CLIENT_PORT,
@@ -60,7 +62,7 @@ impl SettingChanges {
             let reason = if key.is_empty() || !key.chars().all(is_allowed) {
                 "is not the name of a setting"
             } else if is_membership_key(key) || key == DYNAMIC_CONFIG_FILE {
-                "changes the membership; use zkctl ensemble add-member or zkctl cluster remove"
+                "changes the membership; use zkctl ensemble add-member or remove-member"
             } else if key == DATA_DIR || key == DATA_LOG_DIR {
                 "would leave the data behind; use zk-agent move-data on each host"
             } else if is_secret(key) && value.is_some() {
@@ -140,21 +142,40 @@ impl<'a> RollingRestart<'a> {
 
     /// Restarts every member, and stops at the first one that fails.
     pub fn run(&self, job: &mut EnsembleJob<'_, '_>) -> Result<()> {
-        let mut remaining = Vec::new();
+        let mut interrupted = BTreeMap::new();
         for member in self.members {
-            remaining.push((member, self.interrupted_change(&member.conf)?));
+            if let Some(previous) = self.interrupted_change(&member.conf)? {
+                interrupted.insert(member.listed.id, previous);
+            }
         }
+        let first_ids = Vec::from_iter(interrupted.keys().copied());
+        self.for_each(job, &first_ids, &self.changes.describe_restart(), |job, member| {
+            self.change(job, member, interrupted.remove(&member.listed.id))
+        })
+    }
+
+    /// Runs a step for one member at a time, as soon as that member is safe to stop. The members
+    /// that may be down come first, including `first_ids`, and the leader comes last.
+    pub fn for_each(
+        &self,
+        job: &mut EnsembleJob<'_, '_>,
+        first_ids: &[i64],
+        description: &str,
+        mut change: impl FnMut(&mut EnsembleJob<'_, '_>, &ManagedMember) -> Result<()>,
+    ) -> Result<()> {
+        let mut remaining = Vec::from_iter(self.members);
         while !remaining.is_empty() {
             let leader_id = job.retry("ensemble", |job| self.leader(job))?.id;
-            remaining.sort_by_key(|(member, previous)| {
-                let may_be_down = previous.is_some()
-                    || !member.listed.is_serving
-                    || self.unreachable_ids.contains(&member.listed.id);
-                restart_rank(may_be_down, member.listed.id == leader_id)
+            remaining.sort_by_key(|member| {
+                let ListedMember { id, is_serving, .. } = member.listed;
+                let may_be_down =
+                    !is_serving || first_ids.contains(&id) || self.unreachable_ids.contains(&id);
+                restart_rank(may_be_down, id == leader_id)
             });
-            let (member, previous) = remaining.remove(0);
-            job.step(member.name(), &self.changes.describe_restart(), |job| {
-                self.change(job, member, previous)
+            let member = remaining.remove(0);
+            job.step(member.name(), description, |job| {
+                self.wait_until_safe(job, member)?;
+                change(job, member)
             })?;
         }
         Ok(())
@@ -182,7 +203,6 @@ impl<'a> RollingRestart<'a> {
         member: &ManagedMember,
         previous: Option<PropertiesDocument>,
     ) -> Result<()> {
-        self.wait_until_safe(job, member)?;
         let mut conf = member.conf.read_again()?;
         let previous = previous.unwrap_or_else(|| conf.document.clone());
         let next = self.changes.applied_to(&conf.document);
@@ -213,7 +233,12 @@ impl<'a> RollingRestart<'a> {
         })
     }
 
-    fn wait_until_safe(&self, job: &mut EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<()> {
+    /// Waits until the other members can keep a quorum without this one.
+    pub fn wait_until_safe(
+        &self,
+        job: &mut EnsembleJob<'_, '_>,
+        member: &ManagedMember,
+    ) -> Result<()> {
         if !self.can_keep_quorum {
             return Ok(());
         }
@@ -228,6 +253,15 @@ impl<'a> RollingRestart<'a> {
 
     fn restart_server(&self, job: &mut EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<()> {
         members::control_server(member.remote(), "restart")?;
+        self.confirm_back(job, member)
+    }
+
+    /// Waits until a restarted member is in sync and accepts the job's login.
+    pub fn confirm_back(
+        &self,
+        job: &mut EnsembleJob<'_, '_>,
+        member: &ManagedMember,
+    ) -> Result<()> {
         members::wait_until_synced(job, member.remote())?;
         // The restart may have changed the client port.
         let restarted = ManagedMember::read(job, member.listed.clone())?;

@@ -1,0 +1,204 @@
+//! Implements `ensemble restore`, which replaces the data of all members with a backup.
+//!
+//! No server starts until one member has the backup's data and all others are empty. The members
+//! keep their IDs, roles and settings, and their old data is set aside.
+//!
+//! While the job runs, the file `restore-in-progress` next to that one member's `zoo.cfg` has the
+//! line `EPOCH ZXID TIME_MS`, with the new epoch and the backup's last transaction. A repeated job
+//! keeps all data from that epoch or a later one, because clients may already have written to it.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::args::RestoreEnsembleArgs;
+use super::checks;
+use super::job::{EnsembleJob, refuse};
+use super::members::{self, ManagedMember, command_line, query};
+use super::new_host::SUMMARY_COMMAND;
+use crate::base::failure::{CommandFailure, Result};
+use crate::base::quoting::sh_quoted;
+use crate::commands::cluster::{RECOVERY_EPOCH_INCREASE, StoredDataSummary};
+use crate::output::printer::date;
+
+const PROGRESS_FILE: &str = "restore-in-progress";
+
+/// A backup, and the voter on which it is restored.
+struct BackupSource<'a> {
+    member: &'a ManagedMember,
+    /// The file on this host, if the backup has to be copied to the member.
+    local_file: Option<PathBuf>,
+    /// The path on the member, as a word for the shell.
+    path: String,
+}
+
+impl<'a> BackupSource<'a> {
+    fn find(backup: &str, members: &'a [ManagedMember]) -> Result<BackupSource<'a>> {
+        let mut voters = members.iter().filter(|member| member.listed.is_voter);
+        if Path::new(backup).is_file() {
+            let member = voters.next().expect("a membership has a voter");
+            return Ok(BackupSource {
+                member,
+                local_file: Some(backup.into()),
+                path: "./0*".to_owned(),
+            });
+        }
+        let on_member = backup.split_once(":/").and_then(|(host, path)| {
+            let member =
+                voters.find(|member| member.listed.is_on(host.trim_matches(['[', ']'])))?;
+            Some(BackupSource { member, local_file: None, path: sh_quoted(&format!("/{path}")) })
+        });
+        on_member.ok_or_else(|| {
+            CommandFailure::usage(format!(
+                "{backup} is neither a file on this host nor MEMBER:/PATH for a voting member"
+            ))
+        })
+    }
+
+    /// Runs `zk-agent recover` on the backup with further options, and summarizes the backup.
+    fn recover(&self, options: &str) -> Result<StoredDataSummary> {
+        let conf = sh_quoted(&self.member.conf.path);
+        let script =
+            format!("zk-agent recover --json --config {conf} --from {} {options}", self.path);
+        let output = self.member.remote().run_with_files(self.local_file.as_slice(), &script)?;
+        let json = serde_json::from_slice(&output).unwrap_or_default();
+        StoredDataSummary::from_json(&json).map_or_else(
+            || refuse(format!("{}: unexpected output from zk-agent recover", self.member.name())),
+            Ok,
+        )
+    }
+}
+
+/// Restores the backup, or finishes an interrupted restore of the same backup.
+pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Result<()> {
+    let members = members::reach(job, members::list_even_if_stopped(job)?)?;
+    let source = BackupSource::find(&args.backup, &members)?;
+    let backup = source.recover("--dry-run")?;
+    if let Some(warning) = &backup.warning {
+        checks::warn(source.member.name(), warning);
+    }
+    let mut stored = Vec::new();
+    for member in &members {
+        check_can_start(member, &members)?;
+        stored.push(summarize(member)?);
+    }
+    let progress_file = source.member.conf.sibling_path(PROGRESS_FILE);
+    let progress = source.member.remote().read_file(&progress_file)?;
+    let backup_id = format!(" {} {}\n", backup.zxid, backup.time_ms);
+    let data_epoch = |data: &Option<StoredDataSummary>| data.as_ref().map(|data| data.zxid.epoch());
+    let resumed_epoch = String::from_utf8_lossy(&progress)
+        .strip_suffix(&backup_id)
+        .and_then(|epoch| epoch.parse::<i64>().ok())
+        .filter(|epoch| args.epoch.is_none_or(|wanted| wanted == *epoch))
+        .filter(|epoch| stored.iter().any(|data| data_epoch(data) >= Some(*epoch)));
+    let epoch = match resumed_epoch {
+        Some(epoch) => epoch,
+        None => new_epoch(args, &backup, &stored)?,
+    };
+    let outdated = members.iter().zip(&stored).filter(|(_, data)| data_epoch(data) < Some(epoch));
+    let outdated: Vec<_> = outdated.map(|(member, _)| member).collect();
+    if !outdated.is_empty() {
+        job.confirm(&format!(
+            "restoring {} znodes as of {} discards all later writes on {} and ends all sessions. \
+             First stop the clients, and shut down any former members",
+            backup.recoverable_znodes,
+            date(backup.time_ms),
+            Vec::from_iter(outdated.iter().map(|member| member.name())).join(", ")
+        ))?;
+    }
+
+    for member in &outdated {
+        job.step(member.name(), "stop the server", |_| {
+            members::control_server(member.remote(), "stop")
+        })?;
+    }
+    let is_restored_on = |member: &ManagedMember| {
+        resumed_epoch.is_none() && member.listed.id == source.member.listed.id
+    };
+    if resumed_epoch.is_none() {
+        job.step(source.member.name(), &format!("restore the backup in epoch {epoch}"), |_| {
+            source
+                .member
+                .remote()
+                .install(&progress_file, format!("{epoch}{backup_id}").as_bytes())?;
+            source.recover(&format!("--epoch {epoch}")).map(drop)
+        })?;
+    }
+    for member in outdated.iter().filter(|member| !is_restored_on(member)) {
+        job.step(member.name(), "set the old data aside", |_| {
+            member.remote().execute(&command_line(&[
+                "zk-agent",
+                "set-aside",
+                "--config",
+                &member.conf.path,
+            ]))
+        })?;
+    }
+    start_all(job, &members, source.member)?;
+    // A failure here must not invite another run, which might find no record of this one.
+    if !job.args.dry_run
+        && let Err(failure) =
+            source.member.remote().execute(&command_line(&["rm", "-f", &progress_file]))
+    {
+        checks::warn(&failure.message, &format!("delete {progress_file} there"));
+    }
+    job.finish(match resumed_epoch {
+        None => "The backup is restored, and all members are in sync. Start the clients.",
+        Some(_) => "The interrupted restore is finished, and any writes since then are kept. Start the clients.",
+    })
+}
+
+/// Fails if a member could not join the others with only its configuration files.
+fn check_can_start(member: &ManagedMember, members: &[ManagedMember]) -> Result<()> {
+    if !member.is_configured_with(members.iter().map(|member| &member.listed)) {
+        return refuse(format!(
+            "the configuration of {} has another membership; run zkctl cluster save-list there, or \
+             correct its server lines",
+            member.name()
+        ));
+    }
+    member.conf.check(&member.conf.document).map(drop)
+}
+
+/// Summarizes a member's data. Returns `None` if the data cannot be read.
+fn summarize(member: &ManagedMember) -> Result<Option<StoredDataSummary>> {
+    let script = format!("{SUMMARY_COMMAND} {} || echo null", sh_quoted(&member.conf.path));
+    query(member.remote(), &script, |json| match json {
+        Value::Null => Some(None),
+        json => StoredDataSummary::from_json(&json).map(Some),
+    })
+}
+
+fn new_epoch(
+    args: &RestoreEnsembleArgs,
+    backup: &StoredDataSummary,
+    stored: &[Option<StoredDataSummary>],
+) -> Result<i64> {
+    let highest =
+        stored.iter().flatten().fold(backup.epoch, |highest, data| highest.max(data.epoch));
+    match args.epoch {
+        Some(epoch) if epoch <= highest => Err(CommandFailure::usage(format!(
+            "--epoch {epoch}: a member or the backup has already reached epoch {highest}; specify a \
+             higher one"
+        ))),
+        epoch => Ok(epoch.unwrap_or(highest + RECOVERY_EPOCH_INCREASE)),
+    }
+}
+
+/// Starts the member that has the data, and then the others. Waits until all are in sync.
+fn start_all(
+    job: &mut EnsembleJob<'_, '_>,
+    members: &[ManagedMember],
+    first: &ManagedMember,
+) -> Result<()> {
+    let others = members.iter().filter(|member| member.listed.id != first.listed.id);
+    for member in [first].into_iter().chain(others) {
+        job.step(member.name(), "start the server", |_| {
+            members::control_server(member.remote(), "start")
+        })?;
+    }
+    if job.args.dry_run {
+        return Ok(());
+    }
+    members.iter().try_for_each(|member| members::wait_until_synced(job, member.remote()))
+}

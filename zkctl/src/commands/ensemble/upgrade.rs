@@ -1,0 +1,122 @@
+//! Implements `ensemble upgrade`, which installs packages on one member at a time.
+//!
+//! A package restarts its server only if it finds that safe, so the job compares the running
+//! program with the installed one, and restarts the server itself if they differ.
+
+use std::collections::BTreeSet;
+
+use super::args::UpgradeArgs;
+use super::job::{EnsembleJob, refuse};
+use super::members;
+use super::restart::{RollingRestart, SettingChanges};
+use crate::base::failure::{CommandFailure, Result};
+use crate::ensemble::remote::RemoteHost;
+
+/// Prints the installed version, and then `current` if the service is running that program. If the
+/// process cannot be inspected, the package's record of a postponed restart decides.
+const VERSION_SCRIPT: &str = "zk-agent --version && p=$(systemctl show --value -p MainPID zk-agent) && \
+    if [ \"${p:-0}\" != 0 ]; then cmp -s \"/proc/$p/exe\" \"$(command -v zk-agent)\"; case $? in \
+    0) echo current;; 2) [ -e /run/zk-agent-restart-required ] || echo current;; esac; fi";
+const APT_INSTALL: &str = "DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-remove \
+    --allow-downgrades -o DPkg::Lock::Timeout=120 -o Dpkg::Options::=--force-confold";
+
+/// The version of zk-agent that is installed on a host.
+pub struct InstalledVersion {
+    pub number: String,
+    /// Whether the service is running this version.
+    pub is_running: bool,
+}
+
+impl InstalledVersion {
+    pub fn read(remote: &RemoteHost) -> Result<InstalledVersion> {
+        let output = remote.run(VERSION_SCRIPT, b"")?;
+        let output = String::from_utf8_lossy(&output);
+        Ok(InstalledVersion {
+            number: output.split_whitespace().nth(1).unwrap_or("unknown").to_owned(),
+            is_running: output.lines().nth(1) == Some("current"),
+        })
+    }
+}
+
+/// Installs the packages on every member, and stops at the first one that does not catch up.
+pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> {
+    let trial = install_script(args, true)?;
+    let install = install_script(args, false)?;
+    let members = members::reach_all(job)?;
+    let restart = RollingRestart::prepare(job, &members, SettingChanges::default())?;
+    for member in &members {
+        job.ctx.check_interrupt()?;
+        member.remote().run_with_files(&args.files, &trial)?;
+    }
+
+    let mut versions = BTreeSet::new();
+    restart.for_each(job, &[], "install the packages", |job, member| {
+        let remote = member.remote();
+        remote.run_with_files(&args.files, &install)?;
+        if !InstalledVersion::read(remote)?.is_running {
+            let conf = member.conf.read_again()?;
+            conf.check(&conf.document).map_err(|failure| {
+                failure.with_context("the installed version rejects the configuration")
+            })?;
+            restart.wait_until_safe(job, member)?;
+            members::control_server(remote, "restart")?;
+        }
+        restart.confirm_back(job, member)?;
+        let InstalledVersion { number, is_running } = InstalledVersion::read(remote)?;
+        if !is_running {
+            return refuse(format!(
+                "{} is not running the installed version {number}; check the ExecStart of its unit",
+                member.name()
+            ));
+        }
+        job.report(member.name(), &format!("running version {number}"))?;
+        versions.insert(number);
+        Ok(())
+    })?;
+    let is_mixed = versions.len() > 1;
+    let versions = Vec::from_iter(versions).join(", ");
+    if is_mixed {
+        return refuse(format!("the members run the versions {versions}; select one with --to"));
+    }
+    job.finish(&format!("All members run version {versions} and are in sync."))
+}
+
+/// Returns the script that installs the packages, or that only checks whether it could.
+fn install_script(args: &UpgradeArgs, is_trial: bool) -> Result<String> {
+    let apt = format!("{APT_INSTALL}{}", if is_trial { " --simulate" } else { "" });
+    let dnf = if is_trial { "dnf -y --setopt=tsflags=test" } else { "dnf -y" };
+    let from_repositories = |deb_arguments: &str, rpm_arguments: &str| {
+        // The trial comes first, so the installation can use its package lists. A repository that
+        // fails to update may be an unrelated one.
+        let update = if is_trial { "apt-get update -q; " } else { "" };
+        format!(
+            "if command -v apt-get; then {update}{apt} {deb_arguments}; else {dnf} {rpm_arguments}; fi"
+        )
+    };
+    let are_all = |ending: &str| {
+        args.files.iter().all(|file| file.extension().is_some_and(|own| own == ending))
+    };
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || ".+-~:".contains(c);
+    let command = match &args.to {
+        Some(version) if version.is_empty() || !version.chars().all(is_allowed) => {
+            return Err(CommandFailure::usage(format!("--to {version:?} is not a version number")));
+        }
+        Some(version) => {
+            // A .deb's version may end in a revision.
+            let pattern =
+                if version.contains('-') { version.clone() } else { format!("{version}*") };
+            from_repositories(
+                &format!("'zk-agent={pattern}' 'zkctl={pattern}'"),
+                &format!("--refresh install zk-agent-{version} zkctl-{version}"),
+            )
+        }
+        None if args.files.is_empty() => {
+            from_repositories("zk-agent zkctl", "--refresh upgrade zk-agent zkctl")
+        }
+        None if are_all("deb") => format!("{apt} ./*.deb"),
+        None if are_all("rpm") => format!("{dnf} install ./*.rpm"),
+        None => return Err(CommandFailure::usage("specify either .deb files or .rpm files")),
+    };
+    // Writing to a lost connection would end the package manager halfway.
+    Ok(format!("{{ {command}; }} < /dev/null > log 2>&1 || {{ tail log >&2; false; }}"))
+}
