@@ -180,7 +180,7 @@ install_hosts() {
     done
     if [ "$admin_host" = admin ]; then
         host_start admin zk "$net.10"
-        host_copy "$debs"/zkctl_*.deb admin:/srv
+        host_copy "$debs"/zk-agent_*.deb "$debs"/zkctl_*.deb admin:/srv
         on admin 'dpkg --force-unsafe-io -i zkctl_*.deb'
     fi
     on "$admin_host" "ssh-keygen -q -N '' -f ~/.ssh/id_ed25519 && ssh-keyscan -T $DEADLINE_S zk{1..5} > ~/.ssh/known_hosts"
@@ -294,7 +294,7 @@ membership_procedures() {
     if is_secured; then log_in zk5; fi
     prints zk4 'zkctl members | grep -c participant' 5
     holds "$three zk4 zk5" '1 2 3 4 5' a
-    job 'Remove a server'
+    job 'Remove a server without SSH'
     holds "$three" '1 2 3' a
 }
 
@@ -310,7 +310,8 @@ routine_procedures() {
         prints zk1 'zkctl --user alice --password-file alice.pw quota del /app; echo $?' "$ACCESS_DENIED"
     fi
     on zk1 'zkctl quota del /app && zkctl create /app/third && zkctl rm -R /app'
-    job 'Rolling upgrade'
+    job 'Upgrade without SSH'
+    on "$three" 'test ! -e /run/zk-agent-restart-required'
     job 'Move the transaction log'
     # The page describes moving the data directory as a variation of these steps.
     steps 'Move the transaction log' 's/^zk3/zk2/; s/zk-log/zk-data/g; s/log.conf/data.conf/
@@ -338,7 +339,7 @@ restore_procedures() {
     on zk1 'zkctl create /b'
     job 'Schedule daily backups'
     on zk1 'zkctl create /later'
-    job 'Restore an ensemble'
+    job 'Restore an ensemble without SSH'
     holds "$three" '1 2 3' 'a b'
 
     job 'Replace the data of a member'

@@ -13,6 +13,7 @@ host_states() {
     local host
     for host in $three zk4; do try "$host" 'sha256sum /etc/zk-agent/*; systemctl show -P InvocationID zk-agent'; done
 }
+server_states() { host_states | grep -v issued-certificates; }
 all_states() {
     host_states
     try admin 'find zk-tls ~/.config -type f -exec sha256sum {} + 2> /dev/null | sort'
@@ -61,6 +62,17 @@ log_disk_on_a_new_host() {
     reinstall 'zk4 zk5'
 }
 
+# Gives the hosts a sudo user and a login banner, and two of them Debian's line for their own names.
+stock_host_setup() {
+    local host
+    on "$three zk4 zk5" 'useradd -m -p "*" deploy && cp -r ~/.ssh ~deploy && chown -R deploy ~deploy
+        echo "deploy ALL=(ALL) NOPASSWD: ALL" > /etc/sudoers.d/deploy
+        echo "Authorized use only." > /etc/issue.net && echo Banner /etc/issue.net >> /etc/ssh/sshd_config && systemctl restart ssh'
+    for host in zk2 zk4; do
+        on "$host" "sed -E 's/^\\S+(\\s+$host)\$/127.0.1.1\\1/' /etc/hosts > hosts && cat hosts > /etc/hosts && getent hosts $host | grep 127.0.1.1"
+    done
+}
+
 unusual_directories() {
     local home create
     on 'zk4 zk5' 'useradd zk && mkdir -p ~zk/log'
@@ -94,7 +106,9 @@ creation_jobs() {
 
     wipe "$three"
     on admin 'rm -r zk-tls ~/.config/zkctl'
-    time job 'Create an ensemble'
+    # The context remembers this login for the later jobs.
+    time steps 'Create an ensemble' "s/\$/ --ssh 'ssh -l deploy' --sudo/"
+    verify 'Create an ensemble'
     has_members "$three" '1 2 3'
     refused 'create zk4 zk5 --name staging' 'both ensembles would accept the same credentials'
 }
@@ -110,7 +124,7 @@ remote_diagnosis() {
 application_jobs() {
     local name
     dry_run 'Add an application'
-    unchanged host_states job 'Add an application'
+    unchanged server_states job 'Add an application'
     unchanged all_states steps 'Add an application'
     for name in admin ZK2 zookeeper; do refused "add-app $name" 'choose another name'; done
     on admin 'zkctl ensemble add-app billing --hard-count 1'
@@ -242,19 +256,21 @@ member_jobs() {
     on admin 'zkctl ensemble add-member zk4 --observer && zkctl members | grep observer'
     job 'Add a server'
     has_members "$three zk4 zk5" '1 2 3 4 5'
-    steps 'Remove a server'
+    dry_run 'Remove a server' /zk4/d
+    job 'Remove a server'
+    has_members "$three" '1 2 3'
+    prints zk5 'systemctl is-active zk-agent zk-agent-backup.timer' 'inactive inactive'
+    on admin '! zkctl tls check --cert zk-tls/zk5.pem zk1:2281 && ! zkctl context list | grep zk5'
 }
 
-# These jobs log in as an ordinary user.
 replacement_with_the_same_name() {
-    local sudo="--ssh 'ssh -l deploy' --sudo"
-    on "$three" 'useradd -m -p "*" deploy && cp -r ~/.ssh ~deploy && chown -R deploy ~deploy
-        echo "deploy ALL=(ALL) NOPASSWD: ALL" > /etc/sudoers.d/deploy'
     on admin 'cp zk-tls/zk2.pem failed.pem'
     wipe zk2
-    refused "add-member zk2 --replace 2 --ssh 'ssh -l deploy'" 'add --sudo'
-    steps 'Replace a failed server' "s/zk4 --replace 3/zk2 --replace 2 $sudo/"
-    steps 'Revoke a certificate' "s/billing/zk2 --superseded $sudo/"
+    on admin 'zkctl context set default --unset sudo'
+    refused 'add-member zk2 --replace 2' 'add --sudo'
+    on admin 'zkctl context set default --sudo'
+    steps 'Replace a failed server' 's/zk4 --replace 3/zk2 --replace 2/'
+    steps 'Revoke a certificate' 's/billing/zk2 --superseded/'
     verify 'Replace a failed server'
     has_members "$three" '1 2 3'
     on admin '! zkctl tls check --cert failed.pem zk1:2281'
@@ -330,7 +346,17 @@ reset_jobs() {
     local path
     on 'zk4 zk5' 'systemctl stop zk-agent'
     on admin 'zkctl context set default --servers zk1:2281,zk2:2281,zk3:2281'
-    steps 'Restore an ensemble'
+    steps 'Restore an ensemble without SSH'
+    has_members "$three" '1 2 3'
+    on zk1 'systemctl start zk-agent-backup'
+    on admin 'zkctl create /later'
+    dry_run 'Restore an ensemble'
+    job 'Restore an ensemble'
+    has_members "$three" '1 2 3'
+    on admin 'zkctl ls / > listed && ! grep later listed'
+    job 'Add a second administrator'
+    on admin 'rm -r zk-tls'
+    job 'Replace a lost directory'
     has_members "$three" '1 2 3'
     steps 'Reset an ensemble' s/NAME/default/
     verify 'Reset an ensemble'
@@ -363,6 +389,7 @@ recommended_procedures() {
     host_copy "$top/tests/hosts/packages/jobs/interrupting-ssh.sh" admin:/srv
     on admin 'echo StrictHostKeyChecking accept-new > ~/.ssh/config'
     log_disk_on_a_new_host
+    stock_host_setup
     unusual_directories
     creation_jobs
     application_jobs
