@@ -3,6 +3,8 @@
 //! Goal: a job that reports success has worked, and a job that has failed can be repeated.
 //! Method: real servers on [`SshHosts`], with a failure injected at the job's SSH calls.
 
+use zk_tests::wait;
+
 use super::ssh_hosts::SshHosts;
 
 #[track_caller]
@@ -15,7 +17,7 @@ fn restart_changes_every_member() {
     let hosts = SshHosts::secured(3);
     let setting = |round| format!("maxClientCnxns={}", 100 + round);
     hosts.search_failures(
-        1,
+        45,
         |round| format!("restart --set {}", setting(round)),
         |round| {
             hosts.on_all("zkctl cluster status && test ! -e etc/zoo.cfg.before-restart");
@@ -45,81 +47,81 @@ fn a_dry_run_shows_the_warnings_that_a_change_would_cause() {
 
 #[test]
 fn users_are_added_and_removed_everywhere() {
-    let hosts = SshHosts::secured(3);
+    let hosts = SshHosts::secured(2);
     hosts.ok("echo 'a $secret' > user.pw");
     let add = |round| format!("add-user user{round} --password-file user.pw");
     let logins = |round| {
         hosts.each(|n| hosts.admits(n, &format!("--user user{round} --password-file user.pw")))
     };
-    hosts.search_failures(1, add, |round| assert_eq!(logins(round), [true; 3]));
+    hosts.search_failures(16, add, |round| assert_eq!(logins(round), [true; 2]));
     hosts.search_failures(
-        1,
+        18,
         |round| {
             hosts.job(0, &add(round));
             format!("remove-user user{round}")
         },
-        |round| assert_eq!(logins(round), [false; 3]),
+        |round| assert_eq!(logins(round), [false; 2]),
     );
 }
 
 #[test]
 fn certificates_are_issued_renewed_and_revoked_everywhere() {
-    let hosts = SshHosts::secured(3);
+    let hosts = SshHosts::secured(2);
     let admissions =
         |round| hosts.each(|n| hosts.admits(n, &format!("--cert zk-tls/app{round}.pem")));
     let add = |round| format!("add-app app{round}");
-    hosts.search_failures(1, add, |round| assert_eq!(admissions(round), [true; 3]));
+    hosts.search_failures(22, add, |round| assert_eq!(admissions(round), [true; 2]));
     hosts.search_failures(
-        1,
+        28,
         |_| {
-            hosts.ok("cp zk-tls/@3.pem previous.pem");
+            hosts.ok("cp zk-tls/@2.pem previous.pem");
             "renew".to_owned()
         },
         |_| {
-            hosts.ok("! cmp previous.pem zk-tls/@3.pem");
+            hosts.ok("! cmp previous.pem zk-tls/@2.pem");
             hosts.each(|n| hosts.ok(&format!("cmp zk-tls/@{n}.pem @{n}/etc/@{n}.pem")));
         },
     );
     hosts.search_failures(
-        1,
+        28,
         |round| {
             hosts.job(0, &add(round));
             format!("revoke app{round}")
         },
-        |round| assert_eq!(admissions(round), [false; 3]),
+        |round| assert_eq!(admissions(round), [false; 2]),
     );
 }
 
 #[test]
 fn both_phases_of_a_ca_rotation_can_be_repeated() {
-    let hosts = SshHosts::secured(3);
+    let hosts = SshHosts::secured(2);
     let admissions = |file: &str| hosts.each(|n| hosts.admits(n, &format!("--cert {file}")));
     hosts.search_failures(
-        1,
+        20,
         |_| "rotate-ca start".to_owned(),
         |_| {
-            assert_eq!(admissions("zk-tls/admin.pem"), [true; 3]);
-            assert_eq!(admissions("zk-tls/next/admin.pem"), [true; 3]);
+            assert_eq!(admissions("zk-tls/admin.pem"), [true; 2]);
+            assert_eq!(admissions("zk-tls/next/admin.pem"), [true; 2]);
             hosts.job(0, "rotate-ca finish --yes");
         },
     );
     hosts.search_failures(
-        1,
+        36,
         |_| {
             hosts.ok("cp zk-tls/admin.pem previous.pem");
             hosts.job(0, "rotate-ca start");
             "rotate-ca finish --yes".to_owned()
         },
         |_| {
-            assert_eq!(admissions("zk-tls/admin.pem"), [true; 3]);
-            assert_eq!(admissions("previous.pem"), [false; 3]);
+            assert_eq!(admissions("zk-tls/admin.pem"), [true; 2]);
+            assert_eq!(admissions("previous.pem"), [false; 2]);
         },
     );
 }
 
 #[test]
 fn the_context_supplies_the_options_that_the_command_line_omits() {
-    let hosts = SshHosts::secured(3);
+    let hosts = SshHosts::secured(2);
     hosts.ok("mkdir elsewhere && cd elsewhere && zkctl ensemble renew -- admin");
     has(&hosts.job(1, "renew --dir elsewhere"), "elsewhere/ca.pem");
     has(&hosts.job(1, "renew --ssh 'echo closed; false'"), "closed");
@@ -140,7 +142,7 @@ fn without_a_leader_each_host_is_asked_for_the_membership_once() {
 
 #[test]
 fn an_outdated_copy_of_the_ca_revokes_what_another_copy_has_issued() {
-    let hosts = SshHosts::secured(3);
+    let hosts = SshHosts::secured(2);
     has(&hosts.job(0, "add-app billing --days 800"), "with: zkctl ensemble renew billing");
     hosts.ok("cp -r zk-tls second");
     hosts.job(0, "renew billing admin");
@@ -160,7 +162,7 @@ fn an_outdated_copy_of_the_ca_revokes_what_another_copy_has_issued() {
     );
 
     assert!(!hosts.job(0, "revoke billing orders --dir second").contains("restart"));
-    has(&hosts.ok("zkctl ensemble renew @3 && zkctl ensemble revoke @3 --superseded"), "restart");
+    has(&hosts.ok("zkctl ensemble renew @2 && zkctl ensemble revoke @2 --superseded"), "restart");
     for file in ["zk-tls/billing.pem", "second/billing.pem", "zk-tls/orders.pem"] {
         assert!(!hosts.admits(2, &format!("--cert {file}")), "{file}");
     }
@@ -168,11 +170,22 @@ fn an_outdated_copy_of_the_ca_revokes_what_another_copy_has_issued() {
 }
 
 #[test]
-fn a_revocation_fails_while_the_certificate_is_connected() {
-    let hosts = SshHosts::secured(3);
+fn a_revocation_succeeds_only_once_the_certificate_is_disconnected() {
+    let hosts = SshHosts::secured(2);
     hosts.ok("zkctl ensemble add-app billing && mkdir @2/bin");
+    let mut client =
+        hosts.spawn("exec zkctl --cert zk-tls/billing.pem --timeout 600 wait /billing/never");
+    let sessions =
+        || hosts.ok("./ssh @1 'zkctl sessions -o json'; ./ssh @2 'zkctl sessions -o json'");
+    wait::until("billing has connected", || sessions().contains(r#""subject":"CN=billing""#));
+    hosts.job(0, "revoke billing");
+    assert!(!sessions().contains("CN=billing"));
+    client.kill().unwrap();
+    client.wait().unwrap();
+
     let serial = hosts.ok("sed -n 's/^0*\\(.*\\) billing$/\\1/p' zk-tls/issued.txt");
-    // The second form is from a release that reports no certificates.
+    // These answers are from servers that keep the connection. The second is from a release that
+    // reports no certificates.
     for session in [
         format!(r#"{{"certificate":{{"subject":"CN=billing","serial":"{}"}}}}"#, serial.trim()),
         r#"{"login":["x509:CN=billing"]}"#.to_owned(),
@@ -220,7 +233,7 @@ fn jobs_do_what_they_can_while_a_host_is_down() {
 
 #[test]
 fn a_lost_ca_directory_is_replaced() {
-    let hosts = SshHosts::secured(3);
+    let hosts = SshHosts::secured(2);
     hosts.ok("zkctl ensemble add-app billing && zkctl ensemble add-app former");
     hosts.ok("zkctl ensemble revoke former && mv zk-tls lost");
     has(&hosts.job(9, "rotate-ca start"), "counts as lost");
@@ -228,16 +241,16 @@ fn a_lost_ca_directory_is_replaced() {
     hosts.job(0, "rotate-ca finish --yes");
     hosts.ok("zkctl ls /billing && test ! -e zk-tls/former.pem");
     assert!(
-        hosts.admits(3, "--cert zk-tls/billing.pem") && !hosts.admits(3, "--cert lost/admin.pem")
+        hosts.admits(2, "--cert zk-tls/billing.pem") && !hosts.admits(2, "--cert lost/admin.pem")
     );
     hosts.ok("echo new | zkctl ensemble add-user admin");
-    assert!(hosts.admits(3, "--user admin --password-file zk-tls/admin.pw"));
-    assert!(!hosts.admits(3, "--user admin --password-file lost/admin.pw"));
+    assert!(hosts.admits(2, "--user admin --password-file zk-tls/admin.pw"));
+    assert!(!hosts.admits(2, "--user admin --password-file lost/admin.pw"));
 }
 
 #[test]
 fn every_job_warns_about_a_certificate_that_is_due_for_renewal() {
-    let hosts = SshHosts::secured(3);
+    let hosts = SshHosts::secured(2);
     assert!(!hosts.job(0, "add-app billing").contains("warning"));
     // Of a lifetime of 70 days, 10 are left.
     hosts.ok("now=$(date +%s); sed -i \"s/billing client [0-9]* [0-9]*/billing client \
@@ -256,7 +269,7 @@ fn a_member_is_removed_from_every_file_and_loses_its_access() {
     );
     has(&hosts.job(9, "remove-member @3"), "fewer than three voters");
     hosts.search_failures(
-        1,
+        32,
         |round| {
             if round > 0 {
                 // The host joins again, with a new certificate.
@@ -266,6 +279,7 @@ fn a_member_is_removed_from_every_file_and_loses_its_access() {
                 hosts.on_all("zk-agent set-aside --config etc/zoo.cfg && systemctl start zk-agent");
                 hosts.wait_until_synced();
             }
+            hosts.ok("./ssh @1 'zkctl cluster move-leader 3'");
             "remove-member @3 --yes".to_owned()
         },
         |_| {
@@ -315,7 +329,7 @@ fn an_upgrade_leaves_every_member_running_the_new_program() {
         ));
         "upgrade agent.deb zkctl.deb".to_owned()
     };
-    hosts.search_failures(1, upgrade, |_| hosts.on_all("cmp /proc/$(cat pid)/exe $TOP/agent.deb"));
+    hosts.search_failures(45, upgrade, |_| hosts.on_all("cmp /proc/$(cat pid)/exe $TOP/agent.deb"));
 
     hosts.ok("./ssh @1 'zkctl cluster move-leader 1' && touch @3/broken");
     has(&hosts.job(1, &upgrade(1000)), "127.0.0.3: E: No space left on device");
@@ -341,7 +355,7 @@ fn a_restore_replaces_the_data_of_every_member() {
     has(&hosts.job(1, "restore zk-tls/ca.pem --yes"), "Nothing was changed");
     has(&hosts.job(2, "restore zk.backup --yes --epoch 1"), "already reached epoch");
     hosts.search_failures(
-        1,
+        28,
         |_| {
             hosts.ok("zkctl create /later && rm -f @1/etc/restore-in-progress");
             "restore zk.backup --yes".to_owned()

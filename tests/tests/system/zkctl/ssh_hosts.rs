@@ -17,8 +17,9 @@ use zk_tests::search_size::search_size;
 
 use super::{Ran, binary, finish, isolate};
 
-/// Selects the failure points of the short search.
+/// Selects the failure of the short search.
 const SEED: u64 = 1;
+const NO_FAILURE: &str = "0 never";
 
 /// Call N fails before its script runs if the file `fail` contains `N before`, and after the script
 /// has run if it contains `N after`.
@@ -139,7 +140,7 @@ impl SshHosts {
         hosts.add_program("bin/id", "#!/bin/sh\necho 0\n");
         hosts.add_program("bin/journalctl", "#!/bin/sh\ntail -n 3 \"$HOME/log\"\n");
         symlink(agent_binary(), hosts.path("bin/zk-agent")).unwrap();
-        fs::write(hosts.path("fail"), "0 never\n").unwrap();
+        fs::write(hosts.path("fail"), NO_FAILURE).unwrap();
 
         let members = hosts.each(|n| format!("server.{n}=127.0.0.{n}:{}:{}\n", port + 1, port + 2));
         for n in 1..=count {
@@ -254,14 +255,14 @@ impl SshHosts {
         self.wait_until_synced();
     }
 
-    /// Runs a job once without a failure, and then with a failure at each of its SSH calls. The
-    /// short search tries only `sample_size` of these failures.
+    /// Runs a job with a failure at each of its SSH calls. The short search tries one seeded failure
+    /// among the first `call_count_min` calls, which saves the run that counts them.
     ///
     /// `prepare` gives the job new work for a round, and returns its arguments. A job that fails is
     /// repeated, and must then succeed. `check` runs as soon as the job has reported success.
     pub fn search_failures(
         &self,
-        sample_size: usize,
+        call_count_min: usize,
         prepare: impl Fn(usize) -> String,
         check: impl Fn(usize),
     ) {
@@ -273,24 +274,30 @@ impl SshHosts {
             fs::write(self.path("fail"), format!("{failure}\n")).unwrap();
             let first = self.sh(&job_line(&arguments));
             let call_count = self.read("calls").lines().count();
-            fs::write(self.path("fail"), "0 never\n").unwrap();
+            fs::write(self.path("fail"), NO_FAILURE).unwrap();
+            let failing_call: usize = failure.split(' ').next().unwrap().parse().unwrap();
+            assert!(
+                round > 0 || failing_call <= call_count,
+                "the job made only {call_count} calls"
+            );
             if first.exit != 0 {
                 println!("{first:?}");
-                assert!(round > 0, "the job failed without an injected failure");
+                assert_ne!(failure, NO_FAILURE, "the job failed by itself");
                 self.job(0, &arguments);
             }
             check(round);
             call_count
         };
 
-        let call_count = run(0, "0 never");
-        let mut failures: Vec<_> = (1..=call_count)
-            .flat_map(|call| [format!("{call} before"), format!("{call} after")])
-            .collect();
-        let mut rng = Rng::new(SEED);
-        for round in 1..=search_size(sample_size, failures.len()) {
-            let index = rng.below(failures.len());
-            run(round, &failures.swap_remove(index));
+        let failures = |call_count: usize| -> Vec<String> {
+            let calls = 1..=call_count;
+            calls.flat_map(|call| [format!("{call} before"), format!("{call} after")]).collect()
+        };
+        let sample = Rng::new(SEED + call_count_min as u64).pick(&failures(call_count_min)).clone();
+        let call_count = run(0, search_size(sample.as_str(), NO_FAILURE));
+        println!("the first round made {call_count} calls");
+        for (round, failure) in (1..).zip(search_size(Vec::new(), failures(call_count))) {
+            run(round, &failure);
         }
     }
 }
