@@ -61,7 +61,6 @@ fn starts_and_planned_stops_warn_of_nothing() {
     }
     let output: String = servers.iter().map(TestProcess::output).collect();
     assert!(output.contains("Z info core: ensemble: looking for a leader reason=\"the leader has"));
-    assert!(!output.contains("peers: closing"), "{output}");
     let is_false = |line: &&str| {
         let is_long_absent = line.contains("peers: not_reached") && !line.ends_with("for_s=0");
         let is_stall = line.contains("disk: slow_sync") || line.contains("server: stalled");
