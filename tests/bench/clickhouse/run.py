@@ -14,14 +14,13 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import workloads  # noqa: E402
 from clickhouse_server import start_replicas  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
+from launcher import Ensemble, zk_agent_command, zookeeper_command  # noqa: E402
 from namespace import isolate_network  # noqa: E402
 from workloads import Figures  # noqa: E402
 
 ZOOKEEPER, FEATURES_OFF, FEATURES_ON = SYSTEMS = ("ZooKeeper", "zk-agent, off", "zk-agent, on")
-JARS = f"{os.environ.get('ZKPEER', '/opt/zkpeer')}/zk39/*"
 # The heap limit is the default of zkServer.sh.
-ZOOKEEPER_COMMAND = ["java", "-Xmx1000m", "-cp", JARS, "org.apache.zookeeper.server.quorum.QuorumPeerMain"]
+ZOOKEEPER_COMMAND = zookeeper_command("-Xmx1000m")
 WARM_UP_SCANS = 3
 # chdb lowers the sizes of these pools. With its single fetch thread, replication falls far behind the inserts.
 THREAD_POOLS = """
@@ -82,22 +81,22 @@ def parse_options() -> argparse.Namespace:
 
 def start_servers(stack: ExitStack, directory: str) -> dict[str, Ensemble]:
     """Starts the ensembles and ClickHouse, which knows each member as the auxiliary ZooKeeper `memberPORT`."""
-    home = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=directory))).resolve()
+    home = Path(directory).resolve()
     clickhouse_home = Path(stack.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm")))
 
     @stack.push
     def print_logs_on_failure(error_type: object, *_: object) -> None:
         if error_type:
-            for log in sorted([*home.glob("*.log"), *clickhouse_home.glob("*.log")]):
+            for log in sorted(clickhouse_home.glob("*.log")):
                 lines = log.read_text(errors="replace").splitlines()
                 print(f"---- {log.name}", *lines[-30:], sep="\n", file=sys.stderr)
 
-    command = [os.environ["ZK_AGENT_BIN"], "--config"]
-    unmeasured = Ensemble(stack, home, command, size=1)
+    command = zk_agent_command()
+    unmeasured = Ensemble(stack, command, size=1, parent=home)
     ensembles = {
-        ZOOKEEPER: Ensemble(stack, home, ZOOKEEPER_COMMAND),
-        FEATURES_OFF: Ensemble(stack, home, command),
-        FEATURES_ON: Ensemble(stack, home, command, "agent.keeperFeatures=true"),
+        ZOOKEEPER: Ensemble(stack, ZOOKEEPER_COMMAND, parent=home),
+        FEATURES_OFF: Ensemble(stack, command, parent=home),
+        FEATURES_ON: Ensemble(stack, command, settings=lambda _index: ["agent.keeperFeatures=true"], parent=home),
     }
 
     def connection(name: str, port: int) -> str:

@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from clickhouse_server import REPLICAS, QueryError, expect, query
-from ensemble import Ensemble
+from launcher import Ensemble
+from usage import cpu_s, resident_bytes
 
 Figures = dict[str, float]
 
@@ -21,7 +22,7 @@ TABLE_NAMES = (f"events{number}" for number in itertools.count())
 
 def inserts(ensemble: Ensemble, count: int) -> Figures:
     with replicated_table(ensemble) as table:
-        cpu_before_s = ensemble.cpu_s()
+        cpu_before_s = cpu_s(ensemble)
         figures = insert_rows(table, count)
         return figures | resource_use(ensemble, cpu_before_s)
 
@@ -49,7 +50,7 @@ def fill_map(ensemble: Ensemble, rows: int, has_keeper_features: bool) -> None:
 
 
 def scan(ensemble: Ensemble, rows: int) -> Figures:
-    cpu_before_s = ensemble.cpu_s()
+    cpu_before_s = cpu_s(ensemble)
     start_s = time.monotonic()
     totals = query(1, f"SELECT count(), sum(value) FROM {map_name(ensemble)}")
     elapsed_s = time.monotonic() - start_s
@@ -111,6 +112,6 @@ def insert_rows(table: str, count: int, fault: Callable[[], None] | None = None)
 
 def resource_use(ensemble: Ensemble, cpu_before_s: float) -> Figures:
     return {
-        "ensemble CPU time, ms": 1000 * (ensemble.cpu_s() - cpu_before_s),
-        "ensemble memory, MB": ensemble.resident_bytes() / 1e6,
+        "ensemble CPU time, ms": 1000 * (cpu_s(ensemble) - cpu_before_s),
+        "ensemble memory, MB": resident_bytes(ensemble) / 1e6,
     }

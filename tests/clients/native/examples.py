@@ -21,6 +21,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import zk
+from launcher import Ensemble, zk_agent_command
 from programs import LIBRARY, TOP, Program, build, run
 from secure_ensemble import SERVICE_ROOT, SecureEnsemble
 
@@ -41,12 +42,11 @@ def build_example(work: Path, source: str, *flags: str) -> Path:
 
 class StandaloneServer:
     def __init__(self, cleanup: ExitStack) -> None:
-        port, admin_port = zk.free_ports(2)
-        data = cleanup.enter_context(tempfile.TemporaryDirectory())
-        ports = ["-DclientPortAddress=127.0.0.1", f"-DclientPort={port}", f"-Dadmin.serverPort={admin_port}"]
-        Program(cleanup, [os.environ["ZK_AGENT_BIN"], f"-DdataDir={data}", *ports])
-        zk.wait("the server", lambda: zk.mode(port))
-        self.address = f"127.0.0.1:{port}"
+        [admin_port] = zk.free_ports(1)
+        admin = ["admin.enableServer=true", "admin.serverAddress=127.0.0.1", f"admin.serverPort={admin_port}"]
+        server = Ensemble(cleanup, zk_agent_command(), size=1, settings=lambda _index: admin)
+        server.wait_until_serving()
+        self.address = f"127.0.0.1:{server.ports[0]}"
         self.zkctl = [os.environ["ZKCTL_BIN"], "--servers", self.address, "--admin", f"127.0.0.1:{admin_port}"]
 
     def expire_owner(self, path: str) -> None:
