@@ -21,3 +21,4 @@ mod races;
 mod releases;
 mod rules;
 mod secrets;
+mod tls_handover;
