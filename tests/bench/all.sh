@@ -40,9 +40,11 @@ suites slow-disk --suites slowdisk --rounds 3
 part disk-sharing tests/bench/disk_sharing.py "$target"
 part large-tree tests/bench/large_tree/run.sh --program "$ZK_AGENT_BIN"
 part upgrade env ZK_TEST="$target/release/zk-test" tests/bench/large_tree/upgrade.sh
+part upgrade-tls env ZK_TEST="$target/release/zk-test" TLS=1 tests/bench/large_tree/upgrade.sh
 part threads tests/bench/threads/bench.sh 2 3 2
 part large-requests tests/bench/stalls.py
 part many-sessions "$target/release/zk-test" many-sessions --nice --rest-ms 50000
 part failover "$target/release/zk-test" failover 3 1000000
 part hold "$target/release/zk-test" hold 10000 5
+part hold-tls "$target/release/zk-test" hold --tls 1000 5 1000000
 [ ${#failed[@]} = 0 ] || fail "these parts failed: ${failed[*]}"

@@ -6,7 +6,9 @@
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Read, Write};
+use std::mem::take;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
@@ -14,15 +16,32 @@ use std::time::{Duration, Instant};
 
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
+use zk_secure::tls::{TlsClient, TlsStream};
 use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::frame::{self, FrameStatus};
 use zk_wire::{Code, Op, Reader};
 
 use crate::fixture::decode_stat;
 use crate::raw::{RawReply, framed, new_session, request};
-use crate::{record, wait};
+use crate::{record, tunnel, wait};
 
 const TIMEOUT_MS: i32 = 30_000;
+
+/// How the clients connect, and where they write. The default is plaintext, below the root.
+#[derive(Default)]
+pub struct CrowdAccess {
+    pub tls: Option<TlsClient>,
+    /// The parent of the clients' znodes, which is empty for the root.
+    pub parent: String,
+}
+
+impl CrowdAccess {
+    /// Returns access over TLS with a client certificate.
+    pub fn with_certificate(ca: &Path, certificate: &Path) -> CrowdAccess {
+        let tls = TlsClient::new(&tunnel::settings(ca, Some(certificate)));
+        CrowdAccess { tls: Some(tls.expect("invalid TLS settings")), parent: String::new() }
+    }
+}
 
 /// Statistics for the clients of one server.
 #[derive(Clone, Debug, Default)]
@@ -50,7 +69,11 @@ enum ExpectedFrame {
 
 #[derive(Default)]
 struct CrowdClient {
+    path: String,
     stream: Option<TcpStream>,
+    tls: Option<TlsStream>,
+    /// Requests that wait for the end of the TLS handshake.
+    output: Vec<u8>,
     session: Option<ConnectResponse>,
     input: Vec<u8>,
     expected: VecDeque<ExpectedFrame>,
@@ -61,15 +84,22 @@ struct CrowdClient {
 
 impl CrowdClient {
     fn send(&mut self, frames: &[Vec<u8>], expected: &[ExpectedFrame]) {
-        let bytes: Vec<u8> = frames.iter().flat_map(|body| framed(body)).collect();
-        if let Some(stream) = &mut self.stream {
-            // If the connection is broken, the next read will detect it.
-            let _ = stream.write_all(&bytes);
-        }
+        self.output.extend(frames.iter().flat_map(|body| framed(body)));
         self.expected.extend(expected);
+        self.flush();
     }
 
-    fn connect(&mut self, number: usize, address: SocketAddr, poll: &Poll) {
+    /// Writes the waiting requests. If the connection is broken, the next read will detect it.
+    fn flush(&mut self) {
+        let Some(stream) = &mut self.stream else { return };
+        let _ = match &mut self.tls {
+            Some(tls) if !tls.is_open() || self.output.is_empty() => tls.flush(stream),
+            Some(tls) => tls.write_frames(stream, &take(&mut self.output)).map(drop),
+            None => stream.write_all(&take(&mut self.output)),
+        };
+    }
+
+    fn connect(&mut self, number: usize, address: SocketAddr, access: &CrowdAccess, poll: &Poll) {
         let Ok(stream) = std::net::TcpStream::connect(address) else { return };
         stream
             .set_nonblocking(true)
@@ -79,6 +109,9 @@ impl CrowdClient {
         poll.registry()
             .register(stream, Token(number), Interest::READABLE)
             .expect("cannot register the socket");
+        let open = |tls: &TlsClient| tls.open(&address.ip().to_string()).expect("invalid address");
+        self.tls = access.tls.as_ref().map(open);
+        self.path = format!("{}/crowd-{number}", access.parent);
 
         let (session_id, password) = match &self.session {
             Some(session) => (session.session_id, &session.password[..]),
@@ -87,15 +120,15 @@ impl CrowdClient {
         let mut handshake = Vec::new();
         ConnectRequest { session_id, password: Some(password), ..new_session(TIMEOUT_MS) }
             .encode(&mut handshake);
-        let create = request(1, Op::CREATE, &record::create(&path(number), b"", 0));
+        let create = request(1, Op::CREATE, &record::create(&self.path, b"", 0));
         self.send(&[handshake, create], &[ExpectedFrame::Session, ExpectedFrame::Created]);
     }
 
-    fn send_requests(&mut self, number: usize) {
-        let path = path(number);
+    fn send_requests(&mut self) {
+        let path = &self.path;
         let version = self.version.unwrap_or(-1);
-        let read = request(2, Op::GET_DATA, &record::path_watch(&path, true));
-        let write = request(3, Op::SET_DATA, &record::set_data(&path, Some(&[7; 100]), version));
+        let read = request(2, Op::GET_DATA, &record::path_watch(path, true));
+        let write = request(3, Op::SET_DATA, &record::set_data(path, Some(&[7; 100]), version));
         self.sent_at = Some(Instant::now());
         self.send(
             &[read, write],
@@ -105,9 +138,19 @@ impl CrowdClient {
 
     fn read(&mut self, buffer: &mut [u8], stats: &mut CrowdStats) {
         while let Some(stream) = &mut self.stream {
-            match stream.read(buffer) {
+            let received = match &mut self.tls {
+                Some(tls) => tls.read(stream, buffer),
+                None => stream.read(buffer),
+            };
+            match received {
                 Ok(count @ 1..) => self.input.extend_from_slice(&buffer[..count]),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return self.flush(),
+                // The server has sent an alert, a wrongly encrypted record or plaintext.
+                Err(error) if error.kind() == ErrorKind::InvalidData => {
+                    stats.errors.push(error.to_string());
+                    self.close(stats);
+                    return;
+                }
                 _ => {
                     self.close(stats);
                     return;
@@ -166,10 +209,6 @@ impl CrowdClient {
     }
 }
 
-fn path(number: usize) -> String {
-    format!("/crowd-{number}")
-}
-
 /// A group of running clients, which stop when this value is dropped.
 pub struct ClientCrowd {
     count: usize,
@@ -182,6 +221,16 @@ impl ClientCrowd {
     /// Starts `count` clients. They are distributed evenly across `addresses`, and their requests
     /// are spread over `period`.
     pub fn start(addresses: &[SocketAddr], count: usize, period: Duration) -> ClientCrowd {
+        ClientCrowd::start_with(CrowdAccess::default(), addresses, count, period)
+    }
+
+    /// Like [`Self::start`], but optionally over TLS or below another znode.
+    pub fn start_with(
+        access: CrowdAccess,
+        addresses: &[SocketAddr],
+        count: usize,
+        period: Duration,
+    ) -> ClientCrowd {
         zk_agent::sys::limits::raise_open_files();
         let stats = Arc::new(Mutex::new(vec![CrowdStats::default(); addresses.len()]));
         let stop = Arc::new(AtomicBool::new(false));
@@ -203,9 +252,10 @@ impl ClientCrowd {
                     let number = turn % count;
                     match &mut clients[number] {
                         client if client.stream.is_none() => {
-                            client.connect(number, addresses[number % addresses.len()], &poll);
+                            let address = addresses[number % addresses.len()];
+                            client.connect(number, address, &access, &poll);
                         }
-                        client if client.expected.is_empty() => client.send_requests(number),
+                        client if client.expected.is_empty() => client.send_requests(),
                         _ => {}
                     }
                 }

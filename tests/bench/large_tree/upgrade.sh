@@ -16,6 +16,8 @@ znodes=${ZNODES:-1000000}
 clients=${CLIENTS:-1000}
 pause_ms_max=${PAUSE_MS_MAX:-1000}
 hosts=(h1 h2 h3)
+port=2181
+crowd_options=()
 failures=0
 
 install_on() { # install_on HOST old|new
@@ -28,6 +30,21 @@ wait_until_synced() {
     for host in "${hosts[@]}"; do host_exec "$host" zkctl --timeout "$DEADLINE_S" wait --synced; done
 }
 
+add_tls_port() { # add_tls_port HOST
+    if [ ! -d "$work/zk-tls" ]; then
+        host_exec "$1" zkctl tls init --dir /srv/zk-tls "$network".1{1,2,3} > /dev/null
+        host_exec "$1" tar -c -C /srv zk-tls | tar -x -C "$work"
+    fi
+    port=2281
+    crowd_options=(--ca "$work/zk-tls/ca.pem" --cert "$work/zk-tls/client.pem")
+    host_copy "$work"/zk-tls/{ca,"$network.1${1#h}"}.pem "$1:/etc/zk-agent"
+    host_exec "$1" sh -c 'chown zk-agent /etc/zk-agent/*.pem && cat >> /etc/zk-agent/zoo.cfg' << END
+secureClientPort=$port
+ssl.keyStore.location=/etc/zk-agent/$network.1${1#h}.pem
+ssl.trustStore.location=/etc/zk-agent/ca.pem
+END
+}
+
 start_ensemble() {
     local host
     for host in "${hosts[@]}"; do
@@ -37,6 +54,7 @@ start_ensemble() {
         install_on "$host" old
         # All clients come from one address.
         host_exec "$host" sh -c 'echo maxClientCnxns=0 >> /etc/zk-agent/zoo.cfg'
+        if [ "${TLS:-0}" = 1 ]; then add_tls_port "$host"; fi
         host_exec "$host" zkctl cluster init "$network".1{1,2,3} > /dev/null
     done
     wait_until_synced
@@ -89,7 +107,7 @@ network=$(host_network zk)
 start_ensemble
 create_tree
 # The clients exit when their input is closed.
-coproc crowd { "$zk_test" crowd "$clients" "$network".1{1,2,3}:2181; }
+coproc crowd { "$zk_test" crowd "$clients" "${crowd_options[@]}" "$network".1{1,2,3}:"$port"; }
 ask_clients
 ask_clients
 say "$znodes znodes and $clients clients before the upgrade: $noticed"

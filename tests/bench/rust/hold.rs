@@ -13,16 +13,16 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use super::failover::create_znodes;
-use crate::crowd::{ClientCrowd, CrowdStats};
+use crate::crowd::{ClientCrowd, CrowdAccess, CrowdStats};
 use crate::ensemble::{TestEnsemble, TestMember};
 use crate::program::root;
 use crate::server::ServerKind;
 use crate::tools::peer_root;
 
 /// The period in which each client reads once, writes once and receives one watch event.
-const PERIOD: Duration = Duration::from_secs(2);
+pub(super) const PERIOD: Duration = Duration::from_secs(2);
 
-fn report_rounds(scenario: &str, rounds: &[CrowdStats]) -> bool {
+pub(super) fn report_rounds(scenario: &str, rounds: &[CrowdStats]) -> bool {
     let sum = CrowdStats::sum(rounds);
     let mut pauses: Vec<_> = rounds.iter().map(|round| round.longest_wait).collect();
     pauses.sort();
@@ -107,22 +107,25 @@ pub fn main(clients: usize, rounds: usize, znodes: usize) -> ExitCode {
     if is_unnoticed {
         return ExitCode::SUCCESS;
     }
-    let output = ensemble.output();
-    for line in output.lines() {
+    print_reasons_for_closing(&ensemble);
+    ExitCode::FAILURE
+}
+
+pub(super) fn print_reasons_for_closing(ensemble: &TestEnsemble) {
+    for line in ensemble.output().lines() {
         let is_closing = line.contains(" closed=") || line.contains("not_adopted");
         if is_closing && line.contains("reason=") {
             println!("{line}");
         }
     }
-    ExitCode::FAILURE
 }
 
-pub fn crowd(count: usize, addresses: &[SocketAddr]) -> ExitCode {
+pub fn crowd(access: CrowdAccess, count: usize, addresses: &[SocketAddr]) -> ExitCode {
     if count < addresses.len() {
         eprintln!("zk-test crowd: there must be at least one client for each address");
         return ExitCode::from(2);
     }
-    let crowd = ClientCrowd::start(addresses, count, PERIOD);
+    let crowd = ClientCrowd::start_with(access, addresses, count, PERIOD);
     for _ in std::io::stdin().lines() {
         println!("{}", CrowdStats::sum(&crowd.take()));
     }

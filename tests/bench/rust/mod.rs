@@ -4,6 +4,7 @@
 pub mod many_sessions;
 pub mod failover;
 pub mod hold;
+pub mod hold_tls;
 pub mod reconnect;
 pub mod size;
 pub mod tls_cost;

@@ -15,6 +15,7 @@ use clap::Parser;
 use clap::builder::RangedU64ValueParser;
 use zk_tests::bench;
 use zk_tests::bench::many_sessions::command::ManySessionsArgs;
+use zk_tests::crowd::CrowdAccess;
 
 /// Long-running tests and benchmarks for zk-agent
 #[derive(Parser)]
@@ -62,6 +63,9 @@ enum TestCommand {
         /// Number of znodes to create first
         #[arg(default_value_t = 0)]
         znodes: usize,
+        /// Restart servers under TLS clients, and compare adopted connections with new ones
+        #[arg(long)]
+        tls: bool,
     },
     /// Run only the clients of `hold`, and print their statistics for each line on standard input
     Crowd {
@@ -70,6 +74,15 @@ enum TestCommand {
         /// Client addresses of the servers
         #[arg(required = true)]
         addresses: Vec<SocketAddr>,
+        /// Use TLS, and trust this CA
+        #[arg(long, requires = "cert")]
+        ca: Option<PathBuf>,
+        /// PEM file with the clients' certificate and key
+        #[arg(long, requires = "ca")]
+        cert: Option<PathBuf>,
+        /// Parent of the clients' znodes, instead of the root
+        #[arg(long)]
+        parent: Option<String>,
     },
     /// Measure memory usage, startup time and requests with a large tree
     Size {
@@ -101,8 +114,20 @@ fn main() -> ExitCode {
         TestCommand::Corpus { dir } => corpus::main(&dir),
         TestCommand::ManySessions(args) => bench::many_sessions::command::main(&args),
         TestCommand::Failover { rounds, znodes } => bench::failover::main(rounds, znodes),
-        TestCommand::Hold { clients, rounds, znodes } => bench::hold::main(clients, rounds, znodes),
-        TestCommand::Crowd { clients, addresses } => bench::hold::crowd(clients, &addresses),
+        TestCommand::Hold { clients, rounds, znodes, tls: false } => {
+            bench::hold::main(clients, rounds, znodes)
+        }
+        TestCommand::Hold { clients, rounds, znodes, tls: true } => {
+            bench::hold_tls::main(clients, rounds, znodes)
+        }
+        TestCommand::Crowd { clients, addresses, ca, cert, parent } => {
+            let mut access = match ca.zip(cert) {
+                Some((ca, cert)) => CrowdAccess::with_certificate(&ca, &cert),
+                None => CrowdAccess::default(),
+            };
+            access.parent = parent.unwrap_or_default();
+            bench::hold::crowd(access, clients, &addresses)
+        }
         TestCommand::Size { znodes } => bench::size::main(znodes),
         TestCommand::Reconnect { clients } => bench::reconnect::main(clients),
         TestCommand::TlsCost => bench::tls_cost::main(),
