@@ -1,12 +1,20 @@
 #!/usr/bin/env bash
-# unnoticed.sh - clients notice neither an upgrade by the package, nor an election, on three hosts with systemd.
+# unnoticed.sh [plaintext|tls] - clients notice neither an upgrade by the package, nor an election, on three hosts with
+# systemd. Both scenarios run by default, and unnoticed-tls.sh describes the second.
 # Beside `zk-test crowd`, each server has Curator's LeaderLatch, kazoo and Apache's C client. Kafka and Solr run too.
 # Needs root and cargo; run tests/setup.sh first. HOSTS_* as in tests/hosts/systemd/hosts.sh.
 #   CLIENTS   the size of the crowd (150); above that maxClientCnxns is lifted
 #   ZNODES    znodes of 100 bytes (0)          ZK_TEST  the program (target/debug/zk-test)
+#   DEBS, NEXT_DEBS  directories with the packages before and after the upgrade; by default, the script builds them
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/checks.sh"
+scenario=${1:-}
+case $scenario in
+    plaintext | '') ;;
+    tls) HOSTS_ROOT=ssh ;;
+    *) fail "usage: unnoticed.sh [plaintext|tls]" ;;
+esac
 . "$packages_top/tests/hosts/systemd/hosts.sh"
 clients=${CLIENTS:-150}
 work=$(mktemp -d)
@@ -20,7 +28,7 @@ install_on() { # install_on NAME FOLDER
     host_exec "$1" sh -c "DEBIAN_FRONTEND=noninteractive apt-get install -q -y --allow-downgrades /srv/$2/*.deb 2>&1"
 }
 
-start_ensemble() {
+install_servers() {
     local at
     for at in 1 2 3; do
         host_start "h$at" zk "$network.1$at"
@@ -28,8 +36,13 @@ start_ensemble() {
         host_copy "$next"/zk-agent_*.deb "$next"/zkctl_*.deb "h$at:/srv/next"
         install_on "h$at" first > /dev/null
         [ "$clients" -le 150 ] || host_exec "h$at" sh -c 'echo maxClientCnxns=0 >> /etc/zk-agent/zoo.cfg'
-        host_exec "h$at" zkctl cluster init "$network".1{1,2,3} > /dev/null
     done
+}
+
+start_ensemble() {
+    local name
+    install_servers
+    for name in h1 h2 h3; do host_exec "$name" zkctl cluster init "$network".1{1,2,3} > /dev/null; done
     all_serve
     awk -v count="${ZNODES:-0}" 'BEGIN {
         print "{\"path\":\"/tree\",\"data\":\"\"}"
@@ -45,15 +58,14 @@ all_serve() {
     for name in h1 h2 h3; do host_exec "$name" zkctl --timeout "$DEADLINE_S" wait --synced; done
 }
 
+# The scenario sets the arrays servers, crowd_options and libraries_command.
 start_clients() {
-    local servers=("$network".1{1,2,3}:2181)
     export ZKPEER
     mkfifo "$work"/{to,from}-{crowd,libraries}
     # Both end with their input.
-    "${ZK_TEST:-$packages_target/debug/zk-test}" crowd "$clients" "${servers[@]}" \
+    "${ZK_TEST:-$packages_target/debug/zk-test}" crowd "$clients" "${crowd_options[@]}" "${servers[@]}" \
         < "$work/to-crowd" > "$work/from-crowd" &
-    "$ZKPEER/kazoo-venv/bin/python" "$packages_top/tests/clients/held.py" "${servers[@]}" \
-        < "$work/to-libraries" > "$work/from-libraries" &
+    "${libraries_command[@]}" "${servers[@]}" < "$work/to-libraries" > "$work/from-libraries" &
     exec 4> "$work/to-crowd" 5< "$work/from-crowd" 6> "$work/to-libraries" 7< "$work/from-libraries"
 }
 
@@ -69,33 +81,51 @@ ask_clients() {
 is_unnoticed() { # is_unnoticed WHAT
     ask_clients
     check "$1: $crowd" says '^closed=0 errors=0 ' echo "$crowd"
-    check "... and the libraries are: $libraries" is "quiet quiet quiet" echo "$libraries"
+    check "... and the libraries are: $libraries" says '^quiet( quiet)*$' echo "$libraries"
+}
+
+upgrade_packages() {
+    local name before
+    for name in h1 h2 h3; do
+        before=$(host_exec "$name" systemctl show -P MainPID zk-agent)
+        install_on "$name" next > /dev/null
+        refuses "$name has a new process" is "$before" host_exec "$name" systemctl show -P MainPID zk-agent
+        is_unnoticed "$name is upgraded"
+        host_exec "$name" journalctl -u zk-agent -o cat | grep -E 'handed_over|adopted|recovered' | tail -n 3
+    done
+}
+
+plaintext_scenario() {
+    start_ensemble
+    servers=("$network".1{1,2,3}:2181)
+    crowd_options=()
+    libraries_command=("$ZKPEER/kazoo-venv/bin/python" "$packages_top/tests/clients/held.py")
+    start_clients
+    ask_clients
+    is_unnoticed "without a fault"
+    upgrade_packages
+    for at in 2 1; do
+        host_exec h1 zkctl cluster move-leader "$at" > /dev/null
+        is_unnoticed "the leader is moved to h$at"
+    done
+    host_exec h1 systemctl kill --kill-whom main -s KILL zk-agent
+    ask_clients
+    check "a killed leader loses only its own clients: $crowd" says "^closed=$(((clients + 2) / 3)) errors=0 " echo "$crowd"
+    check "... also of the libraries: $libraries" says '^C,Curator,(Kafka,)?(Solr,)?kazoo quiet quiet$' echo "$libraries"
+    host_exec h2 systemctl stop zk-agent
+    check "a stop leaves no connection" is "" host_exec h2 ss -Htn state established 'sport = :2181'
 }
 
 need dpkg-dev debhelper javac /usr/lib/zookeeper/bin/cli_mt "$ZKPEER/kazoo-venv/bin/python"
-build_two deb
+if [ -n "${DEBS:-}" ]; then first=$DEBS next=$NEXT_DEBS; else build_two deb; fi
+if [ -z "$scenario" ]; then
+    status=0
+    for scenario in plaintext tls; do DEBS=$first NEXT_DEBS=$next "$0" $scenario || status=1; done
+    exit $status
+fi
+. "$here/unnoticed-tls.sh"
 hosts_up
 network=$(host_network zk)
-start_ensemble
-start_clients
-ask_clients
-is_unnoticed "without a fault"
-for name in h1 h2 h3; do
-    before=$(host_exec "$name" systemctl show -P MainPID zk-agent)
-    install_on "$name" next > /dev/null
-    refuses "$name has a new process" is "$before" host_exec "$name" systemctl show -P MainPID zk-agent
-    is_unnoticed "$name is upgraded"
-    host_exec "$name" journalctl -u zk-agent -o cat | grep -E 'handed_over|adopted|recovered' | tail -n 3
-done
-for at in 2 1; do
-    host_exec h1 zkctl cluster move-leader "$at" > /dev/null
-    is_unnoticed "the leader is moved to h$at"
-done
-host_exec h1 systemctl kill --kill-whom main -s KILL zk-agent
-ask_clients
-check "a killed leader loses only its own clients: $crowd" says "^closed=$(((clients + 2) / 3)) errors=0 " echo "$crowd"
-check "... also of the libraries: $libraries" says '^C,Curator,(Kafka,)?(Solr,)?kazoo quiet quiet$' echo "$libraries"
-host_exec h2 systemctl stop zk-agent
-check "a stop leaves no connection" is "" host_exec h2 ss -Htn state established 'sport = :2181'
+"${scenario}_scenario"
 echo "unnoticed: $failures failures"
 [ "$failures" = 0 ]
