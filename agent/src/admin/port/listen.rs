@@ -377,10 +377,22 @@ impl AdminConnection {
         Some(lock(self.certificates.as_ref()?).in_use().server.clone())
     }
 
-    /// Returns whether the caller's certificate has been revoked since its handshake, and logs it.
+    /// Returns the client port's TLS endpoint, if there is one and the event loop responds.
+    fn client_port_tls(&self) -> Option<TlsServer> {
+        self.shared.queries.ask_unpaced(|view| view.clients.tls_server()).ok()?
+    }
+
+    /// Returns whether this port or the client port now considers the caller's certificate revoked,
+    /// and logs it. The two ports may have different revocation lists.
     fn is_revoked(&self, refusals: &Mutex<RepeatedLogLimiter>) -> bool {
-        let Some(tls) = self.current_tls() else { return false };
-        let Err(reason) = tls.check_revocation(self.http.stream.chain()) else { return false };
+        let chain = self.http.stream.chain();
+        if chain.is_empty() {
+            return false;
+        }
+        let mut endpoints = self.current_tls().into_iter().chain(self.client_port_tls());
+        let Some(reason) = endpoints.find_map(|tls| tls.check_revocation(chain).err()) else {
+            return false;
+        };
         lock(refusals).warn("admin: refused", self.origin.address, reason, clock::now().mono_ms);
         true
     }
@@ -441,8 +453,7 @@ impl AdminConnection {
         let leaf = self.http.stream.certificate()?;
         let asks_client_port = lock(&self.shared.clients).asks_client_port;
         if asks_client_port {
-            let client_port = self.shared.queries.ask(|view| view.clients.tls_server()).ok()??;
-            client_port.admit(self.http.stream.chain().into()).ok()?;
+            self.client_port_tls()?.admit(self.http.stream.chain().into()).ok()?;
         }
         lock(&self.shared.clients).ids.extract_id(leaf).ok()
     }

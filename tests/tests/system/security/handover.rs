@@ -385,11 +385,24 @@ fn a_handshake_that_began_before_the_revocation_is_refused() {
 
 #[test]
 fn a_revocation_also_ends_an_open_connection_to_the_admin_port() {
+    revoke_an_administrator(false);
+    revoke_an_administrator(true);
+}
+
+/// The admin port prefers the quorum stores, for which this configures no CRL.
+fn revoke_an_administrator(has_quorum_stores: bool) {
     let admin = free_address();
     let port = format!("admin.serverPort={}", admin.port());
     let address = format!("admin.serverAddress={}", admin.ip());
     let lines = ["admin.enableServer=true", "admin.forceHttps=true", "admin.needClientAuth=true"];
-    let secured = SecuredServer::start(&[&lines[..], &[&port, &address]].concat());
+    let mut secured = SecuredServer::start(&[&lines[..], &[&port, &address]].concat());
+    if has_quorum_stores {
+        for (store, file) in [("keyStore", "server"), ("trustStore", "ca")] {
+            let file = secured.certificate(file);
+            secured.server.configure(&format!("ssl.quorum.{store}.location={}", file.display()));
+        }
+        secured.restart();
+    }
     let leaked = secured.ca.issue_client("leaked");
     let tunnel = TlsTunnel::new(admin, &secured.client_settings(Some(&leaked)));
     let mut socket = TcpStream::connect(tunnel.address()).unwrap();
