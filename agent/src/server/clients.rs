@@ -178,6 +178,7 @@ impl ClientFrontend {
     /// `changes`.
     pub(super) fn reload(&mut self, new: &ServerSettings, changes: &mut Vec<String>) {
         changes.extend(self.sasl.replace(new.sasl.clone()));
+        self.tls_admission.record_client_auth(new);
         let limits = self.table.limits_mut();
         limits.connections_per_ip_max = new.limits.connections_per_ip_max;
         limits.connections_max = new.limits.connections_max;

@@ -86,7 +86,7 @@ impl AdmissionFingerprint {
     }
 
     /// Returns the fingerprint of the settings on which only TLS connections depend. `ports` are
-    /// the addresses that accept TLS. Reloads leave this fingerprint unchanged.
+    /// the addresses that accept TLS.
     ///
     /// The stores and most of their options are left out, because each connection is verified
     /// against them.
@@ -94,12 +94,18 @@ impl AdmissionFingerprint {
         let mut hashes: BTreeMap<_, _> = settings.effective.hashes(affects_tls_admission).collect();
         let ports = Vec::from_iter(ports.iter().map(ToString::to_string)).join(" ");
         hashes.insert("the TLS client port".to_owned(), hash(0, ports.as_bytes()));
-        // A client that was never asked for its certificate may have one.
+        let mut fingerprint = AdmissionFingerprint { settings: hashes, users: BTreeSet::new() };
+        fingerprint.record_client_auth(settings);
+        fingerprint
+    }
+
+    /// Records if clients are not asked for certificates, at startup or after a reload. Such a
+    /// client may have a certificate that would identify it on a new connection.
+    pub fn record_client_auth(&mut self, settings: &ServerSettings) {
         let policy = settings.secure.as_ref().map(|secure| secure.stores.clients);
         if policy == Some(ClientCertificatePolicy::None) {
-            hashes.insert("ssl.clientAuth".to_owned(), 1);
+            self.settings.insert("ssl.clientAuth".to_owned(), 1);
         }
-        AdmissionFingerprint { settings: hashes, users: BTreeSet::new() }
     }
 
     fn differing<'a>(

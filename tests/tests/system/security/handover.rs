@@ -215,17 +215,17 @@ fn unsent_records_are_not_lost() {
 /// reason. A plaintext connection beside it is kept.
 #[test]
 fn a_connection_that_would_not_be_admitted_is_closed() {
-    /// The server starts with this line, and then reloads `ssl.clientAuth=need`.
-    const RELOADED: &str = "ssl.clientAuth = none";
     type Change = fn(&mut SecuredServer);
-    let cases: [(&str, &str, Change); 11] = [
+    let cases: [(&str, &str, Change); 12] = [
         ("was revoked", "", |it| drop(it.ca.revoke(&it.certificate("app")))),
         ("not in the trust store", "", |it| it.distrust_ca()),
         ("ssl.clientAuth has changed", "", |it| it.server.configure("ssl.clientAuth=none")),
         ("ssl.clientAuth has changed", "ssl.clientAuth=none", |it| {
             it.server.configure("ssl.clientAuth=want");
         }),
-        ("no longer asks for", RELOADED, |it| it.server.configure("ssl.clientAuth=none")),
+        // A restart writes the file again without the reloaded line.
+        ("no longer asks for", "ssl.clientAuth=none, then ssl.clientAuth=need", |_| {}),
+        ("ssl.clientAuth has changed", "ssl.clientAuth=need, then ssl.clientAuth=none", |_| {}),
         ("now requires a client", "ssl.clientAuth=want", |it| {
             it.server.configure("ssl.clientAuth=need");
         }),
@@ -243,10 +243,11 @@ fn a_connection_that_would_not_be_admitted_is_closed() {
         }),
     ];
     for (reason, line, change) in cases {
+        let (line, reloaded) = line.split_once(", then ").unwrap_or((line, ""));
         let mut secured = SecuredServer::start(&[line]);
-        if line == RELOADED {
+        if !reloaded.is_empty() {
             let file = secured.server.home().join("zoo.cfg");
-            fs::write(&file, fs::read_to_string(&file).unwrap() + "\nssl.clientAuth=need\n")
+            fs::write(&file, format!("{}\n{reloaded}\n", fs::read_to_string(&file).unwrap()))
                 .unwrap();
             secured.server.signal("HUP");
             secured.server.wait_line("settings: reloaded");
