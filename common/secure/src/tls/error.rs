@@ -167,7 +167,8 @@ fn alert_text(alert: AlertDescription) -> String {
              to that trust store"
         }
         Alert::CertificateUnknown | Alert::UnsupportedCertificate => {
-            "it refuses the local certificate (issuer, dates or usage); its log has the reason"
+            "it refuses the local certificate (issuer, dates, usage or revocation); its log has \
+             the reason"
         }
         // zk-agent also sends this alert when a TLS client connects to its plaintext port.
         Alert::ProtocolVersion => {

@@ -184,7 +184,10 @@ pub fn certificate_remark(status: &ServerStatus) -> Option<String> {
         0..=EXPIRY_WARNING_DAYS => format!("expires in {days} days"),
         _ => return None,
     };
-    Some(format!("its certificate for {purpose} {expiry}: put a new one in its place"))
+    Some(format!(
+        "its certificate for {purpose} {expiry}: put a new one in its place, for example with \
+         zkctl ensemble renew"
+    ))
 }
 
 /// Adds a finding for each member whose address belongs to a different server, and marks members as
