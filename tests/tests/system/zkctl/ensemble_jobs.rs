@@ -268,6 +268,9 @@ fn a_member_is_removed_from_every_file_and_loses_its_access() {
         "for n in 1 2 3; do cp -p @$n/etc/zoo.cfg @$n/three.cfg; done; cp zkctl/contexts three",
     );
     has(&hosts.job(9, "remove-member @3"), "fewer than three voters");
+    hosts.ok("ln -s @3 alias");
+    has(&hosts.job(10, "remove-member alias --yes"), "the membership calls 127.0.0.3");
+    hosts.ok("! grep disable @3/systemctl-calls");
     hosts.search_failures(
         32,
         |round| {

@@ -10,6 +10,7 @@ use std::path::Path;
 use serde_json::Value;
 use zk_config::client::ClientEndpoints;
 use zk_config::hosts::is_wildcard;
+use zk_config::names::DATA_DIR;
 use zk_config::{ServerConfig, membership};
 use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::PropertiesDocument;
@@ -324,6 +325,33 @@ pub fn list_even_if_stopped(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMembe
 pub fn configured_on(job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
     let config = server_config(&read_host(job, name)?)?;
     Ok(ListedMember::all_in(&membership::static_membership(config.values())?.ensemble, name))
+}
+
+/// Returns the output of `safe-to-stop` for a host's own server, or null if it does not answer.
+pub fn own_stop_verdict(remote: &RemoteHost) -> Result<Value> {
+    let output = remote.run(&format!("{} || true", zkctl(&["safe-to-stop"])), b"")?;
+    Ok(serde_json::from_slice(&output).unwrap_or_default())
+}
+
+/// Returns the member that runs on a host, which the job may have reached by another name.
+pub fn find_by_id<'a>(
+    conf: &RemoteConfig,
+    listed: &'a [ListedMember],
+) -> Result<Option<&'a ListedMember>> {
+    let id_file = conf.document.path(DATA_DIR).map(|dir| format!("{dir}/myid"));
+    let bytes = id_file.map(|path| conf.remote.read_file(&path)).transpose()?.unwrap_or_default();
+    let id = match String::from_utf8_lossy(&bytes).trim().parse::<i64>() {
+        Ok(id) => Some(id),
+        Err(_) => own_stop_verdict(&conf.remote)?["id"].as_i64(),
+    };
+    // A former member's ID may have been given to another host. Its files still have its own name.
+    let config = server_config(conf)?;
+    let configured =
+        ListedMember::all_in(&membership::static_membership(config.values())?.ensemble, "");
+    if configured.iter().any(|own| Some(own.id) == id && own.is_on(&conf.remote.name)) {
+        return Ok(None);
+    }
+    Ok(listed.iter().find(|member| Some(member.id) == id))
 }
 
 /// The members of an ensemble, divided by whether the job could read their hosts.

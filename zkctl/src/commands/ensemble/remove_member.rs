@@ -31,7 +31,15 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &RemoveHostArgs) -> Result<()
         return refuse("no other member is serving; see zkctl ensemble status");
     };
     let conf = members::read_host(job, name);
-    if removed.is_empty() && conf.is_ok() {
+    if removed.is_empty()
+        && let Ok(conf) = &conf
+    {
+        if let Some(ListedMember { id, host, .. }) = members::find_by_id(conf, &remaining)? {
+            return refuse(format!(
+                "{name} is server {id}, which the membership calls {host}; to remove it, run zkctl \
+                 ensemble remove-member {host}"
+            ));
+        }
         let configured = members::configured_on(job, name)?;
         if !configured.iter().any(|other| remaining.iter().any(|member| member.is_on(&other.host)))
         {
