@@ -102,6 +102,8 @@ fn both_phases_of_a_ca_rotation_can_be_repeated() {
         |_| {
             assert_eq!(admissions("zk-tls/admin.pem"), [true; 2]);
             assert_eq!(admissions("zk-tls/next/admin.pem"), [true; 2]);
+            hosts.ok("rm -rf second && cp -r zk-tls second && rm -r second/next");
+            has(&hosts.job(10, "revoke admin --dir second"), "trusts a newer CA");
             hosts.job(0, "rotate-ca finish --yes");
         },
     );

@@ -12,7 +12,7 @@ use super::checks;
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, AvailableMembers, ManagedMember, query, zkctl};
-use super::stores;
+use super::stores::{self, TRUST_STORE};
 use crate::base::failure::{Result, exit};
 use crate::base::host;
 use crate::commands::tls::authority::{self, CertificateAuthority};
@@ -72,6 +72,7 @@ impl<'a> Revocation<'a> {
         only_superseded: bool,
     ) -> Result<Revocation<'a>> {
         let members = &available.members;
+        check_no_newer_ca(authority, members)?;
         let mut record = IssuedRecord::merged(authority.dir(), members)?;
         let mut installed = Vec::new();
         for member in members {
@@ -195,6 +196,32 @@ impl<'a> Revocation<'a> {
         let Some(reported) = certificate["serial"].as_str() else { return false };
         self.list.serials().any(|serial| serial.to_string().trim_start_matches('0') == reported)
     }
+}
+
+/// Fails if another copy of the directory has begun to replace the CA. Every client then has a
+/// second certificate, which this CA cannot revoke.
+fn check_no_newer_ca(authority: &CertificateAuthority, members: &[ManagedMember]) -> Result<()> {
+    let own = authority.info();
+    for member in members {
+        for path in stores::paths(&member.conf, TRUST_STORE) {
+            // A rotation cannot change a store that a job cannot read, such as a systemd credential.
+            let trusted = stores::read_certificates(member.remote(), &path).unwrap_or_default();
+            if let Some(newer) = trusted.iter().find(|ca| {
+                authority::is_zkctl_ca(&ca.subject)
+                    && ca.subject_der != own.subject_der
+                    && ca.not_before >= own.not_before
+            }) {
+                return refuse(format!(
+                    "{} trusts a newer CA ({}), whose certificates {} cannot revoke; finish the \
+                     rotation where it was started, and select that directory with --dir",
+                    member.name(),
+                    newer.subject,
+                    authority.dir().display()
+                ));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns the common name of the administrator's certificate.
