@@ -186,18 +186,20 @@ fn a_revocation_succeeds_only_once_the_certificate_is_disconnected() {
     client.wait().unwrap();
 
     let serial = hosts.ok("sed -n 's/^0*\\(.*\\) billing$/\\1/p' zk-tls/issued.txt");
-    // These answers are from servers that keep the connection. The second is from a release that
-    // reports no certificates.
-    for session in [
-        format!(r#"{{"certificate":{{"subject":"CN=billing","serial":"{}"}}}}"#, serial.trim()),
-        r#"{"login":["x509:CN=billing"]}"#.to_owned(),
-    ] {
+    let report = |session: &str| {
         let zkctl = format!(
             "#!/bin/sh\ncase $* in *sessions) echo '[{session}]' ;; *) exec $TOP/bin/zkctl \"$@\" ;; esac\n"
         );
         hosts.add_program("@2/bin/zkctl", &zkctl);
-        has(&hosts.job(1, "revoke billing --wait 1"), "CN=billing is still connected to 127.0.0.2");
-    }
+    };
+    let with_serial = |serial: &str| {
+        format!(r#"{{"certificate":{{"subject":"CN=billing","serial":"{serial}"}}}}"#)
+    };
+    report(&with_serial(serial.trim()));
+    has(&hosts.job(1, "revoke billing --wait 1"), "CN=billing is still connected to 127.0.0.2");
+    // Release 0.2.0 reports no certificates.
+    report(r#"{"login":["x509:CN=billing"]}"#);
+    has(&hosts.job(0, "revoke billing"), "does not report which certificate billing");
 }
 
 #[test]

@@ -174,13 +174,6 @@ impl<'a> Revocation<'a> {
                 session["login"].as_array().into_iter().flatten().filter_map(Value::as_str);
             let names = logins.filter_map(|login| login.strip_prefix("x509:CN="));
             for name in names.filter(|name| certificate.is_null() && self.names.contains(*name)) {
-                if self
-                    .record
-                    .newest(name)
-                    .is_some_and(|newest| self.list.has_serial(&newest.serial))
-                {
-                    return Ok(Some(format!("CN={name}")));
-                }
                 let warning = format!(
                     "this release does not report which certificate {name} is connected with; to \
                      close a revoked connection, run zkctl ensemble restart"
