@@ -197,6 +197,8 @@ fn a_revocation_succeeds_only_once_the_certificate_is_disconnected() {
     };
     report(&with_serial(serial.trim()));
     has(&hosts.job(1, "revoke billing --wait 1"), "CN=billing is still connected to 127.0.0.2");
+    report(&with_serial("abc123"));
+    has(&hosts.job(1, "revoke billing"), "the unrecorded serial number abc123");
     // Release 0.2.0 reports no certificates.
     report(r#"{"login":["x509:CN=billing"]}"#);
     has(&hosts.job(0, "revoke billing"), "does not report which certificate billing");

@@ -60,6 +60,8 @@ pub struct Revocation<'a> {
     list: CrlFile,
     /// The holders of the certificates that this job revokes.
     names: BTreeSet<String>,
+    /// The holders that must be left without any valid certificate.
+    banned_names: BTreeSet<String>,
 }
 
 impl<'a> Revocation<'a> {
@@ -117,7 +119,9 @@ impl<'a> Revocation<'a> {
                 return refuse_in_use("the administrator", name);
             }
         }
-        Ok(Revocation { authority, available, record, list, names })
+        let banned = targets.iter().filter(|target| !only_superseded && names.contains(*target));
+        let banned_names = banned.cloned().collect();
+        Ok(Revocation { authority, available, record, list, names, banned_names })
     }
 
     /// Installs the list on each reachable member, and records the work that is left.
@@ -139,10 +143,7 @@ impl<'a> Revocation<'a> {
         for member in updated.into_iter().filter(|member| member.listed.is_serving) {
             match self.remaining_client(member, timeout) {
                 Ok(None) => {}
-                Ok(Some(login)) => job.leave(format!(
-                    "{login} is still connected to {}, so run zkctl ensemble restart",
-                    member.name()
-                )),
+                Ok(Some(work)) => job.leave(work),
                 Err(failure) => {
                     job.leave(format!("the connections could not be checked ({failure})"))
                 }
@@ -151,7 +152,7 @@ impl<'a> Revocation<'a> {
         Ok(())
     }
 
-    /// Returns a client that a member keeps connected although its certificate is revoked.
+    /// Describes a client that is still connected although it should have lost its access.
     fn remaining_client(
         &self,
         member: &ManagedMember,
@@ -166,8 +167,19 @@ impl<'a> Revocation<'a> {
         });
         for session in sessions? {
             let certificate = &session["certificate"];
+            let subject = certificate["subject"].as_str().unwrap_or("a client");
+            let connected = format!("{subject} is still connected to {}", member.name());
             if self.is_revoked(certificate) {
-                return Ok(Some(certificate["subject"].as_str().unwrap_or("a client").to_owned()));
+                return Ok(Some(format!("{connected}, so run zkctl ensemble restart")));
+            }
+            if let Some(serial) = certificate["serial"].as_str()
+                && subject.strip_prefix("CN=").is_some_and(|name| self.banned_names.contains(name))
+            {
+                return Ok(Some(format!(
+                    "{connected} with the unrecorded serial number {serial}, so repeat this job \
+                     with that certificate's file or in the copy of the directory that issued it, \
+                     or rotate the CA"
+                )));
             }
             // An earlier release neither reports the serial number nor closes the connection.
             let logins =
