@@ -158,6 +158,10 @@ fn an_outdated_copy_of_the_ca_revokes_what_another_copy_has_issued() {
         has(&output, "second lacks the newest certificate");
     }
     has(&hosts.job(10, "revoke admin"), "the administrator uses a certificate");
+    hosts.ok("mv zk-tls/admin.pem kept.pem");
+    hosts.job(0, "revoke second/admin.pem --dry-run --cert kept.pem");
+    has(&hosts.job(10, "revoke kept.pem --cert kept.pem"), "the administrator uses a certificate");
+    hosts.ok("mv kept.pem zk-tls/admin.pem");
     hosts.job(0, "revoke admin --superseded");
     assert!(
         !hosts.admits(1, "--cert second/admin.pem") && hosts.admits(1, "--cert zk-tls/admin.pem")

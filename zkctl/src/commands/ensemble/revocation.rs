@@ -18,7 +18,7 @@ use crate::base::host;
 use crate::commands::tls::authority::{self, CertificateAuthority};
 use crate::commands::tls::crl::CrlFile;
 use crate::commands::tls::revoke::{find_serials, may_be_host};
-use crate::commands::tls::serials::CertificateSerial;
+use crate::commands::tls::serials::{CertificateSerial, issued_to};
 
 /// How long a server may take to close the connections of revoked certificates.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -113,10 +113,8 @@ impl<'a> Revocation<'a> {
             if list.contains(&certificate.info) {
                 return refuse_in_use(member.name(), &certificate.subject()?.name);
             }
-            if let Some(name) = administrator(member).filter(|name| names.contains(*name))
-                && list.has_serial(&newest_in_this_copy(authority, &record, name)?)
-            {
-                return refuse_in_use("the administrator", name);
+            if let Some(name) = administrator(member).filter(|name| names.contains(*name)) {
+                check_administrator(authority, &record, &list, name)?;
             }
         }
         let banned = targets.iter().filter(|target| !only_superseded && names.contains(*target));
@@ -232,6 +230,29 @@ fn check_no_newer_ca(authority: &CertificateAuthority, members: &[ManagedMember]
 /// Returns the common name of the administrator's certificate.
 pub fn administrator(member: &ManagedMember) -> Option<&str> {
     member.conf.document.value(X509_SUPERUSER)?.strip_prefix("CN=")
+}
+
+/// Fails if `list` has the administrator's newest certificate, or the one in the CA's directory.
+fn check_administrator(
+    authority: &CertificateAuthority,
+    record: &IssuedRecord,
+    list: &CrlFile,
+    name: &str,
+) -> Result<()> {
+    if authority::read(&authority.file_of(name)).is_ok_and(|own| list.contains(&own)) {
+        newest_in_this_copy(authority, record, name)?;
+        return refuse_in_use("the administrator", name);
+    }
+    // The record may lack the time of a certificate kept elsewhere, but `issued.txt` is in order.
+    let history = issued_to(authority.dir(), name)?;
+    let newest = match record.newest(name).map(|newest| &newest.serial) {
+        Some(serial) if history.contains(serial) => history.last(),
+        serial => serial,
+    };
+    if newest.is_none_or(|serial| list.has_serial(serial)) {
+        return refuse_in_use("the administrator", name);
+    }
+    Ok(())
 }
 
 /// Returns the serial number of the newest certificate of `name`. Fails if the CA's directory has
