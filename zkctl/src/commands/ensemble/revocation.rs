@@ -12,8 +12,8 @@ use super::checks;
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, AvailableMembers, ManagedMember, query, zkctl};
-use super::stores::{self, TRUST_STORE};
-use crate::base::failure::{Result, exit};
+use super::stores::{self, CRL_FILE, TRUST_STORE};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::commands::tls::authority::{self, CertificateAuthority};
 use crate::commands::tls::crl::CrlFile;
@@ -55,6 +55,8 @@ pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Res
 pub struct Revocation<'a> {
     authority: &'a CertificateAuthority,
     available: &'a AvailableMembers,
+    /// The reachable members whose files do not allow the job to install the list.
+    skipped: Vec<(&'a ManagedMember, CommandFailure)>,
     record: IssuedRecord,
     /// All revoked certificates, including the new ones.
     list: CrlFile,
@@ -76,12 +78,30 @@ impl<'a> Revocation<'a> {
         let members = &available.members;
         check_no_newer_ca(authority, members)?;
         let mut record = IssuedRecord::merged(authority.dir(), members)?;
+        let mut list = CrlFile::open(authority)?;
         let mut installed = Vec::new();
+        let mut skipped: Vec<(&ManagedMember, CommandFailure)> = Vec::new();
         for member in members {
-            for certificate in stores::certificates(member, &[authority.info()])? {
+            let (certificates, mut fault) = match stores::certificates(member, &[authority.info()])
+            {
+                // The member has no certificate that this CA could revoke.
+                Err(failure) if failure.exit_code == exit::CHECK_FAILED => {
+                    (Vec::new(), Some(failure))
+                }
+                certificates => (certificates?, None),
+            };
+            for certificate in certificates {
                 record.add(&certificate.info);
                 installed.push((member, certificate));
             }
+            for path in stores::paths(&member.conf, CRL_FILE) {
+                fault =
+                    fault.or(stores::merge_revocations(member.remote(), &path, &mut list).err());
+            }
+            skipped.extend(fault.map(|failure| (member, failure)));
+        }
+        if !skipped.is_empty() && skipped.len() == members.len() {
+            return Err(skipped.remove(0).1);
         }
         let mut serials = BTreeSet::new();
         for target in targets {
@@ -104,7 +124,6 @@ impl<'a> Revocation<'a> {
         if serials.is_empty() {
             return refuse("no certificate has been superseded; first run zkctl ensemble renew");
         }
-        let mut list = with_installed_revocations(CrlFile::open(authority)?, members)?;
         for serial in serials {
             list.add(serial);
         }
@@ -119,7 +138,7 @@ impl<'a> Revocation<'a> {
         }
         let banned = targets.iter().filter(|target| !only_superseded && names.contains(*target));
         let banned_names = banned.cloned().collect();
-        Ok(Revocation { authority, available, record, list, names, banned_names })
+        Ok(Revocation { authority, available, skipped, record, list, names, banned_names })
     }
 
     /// Installs the list on each reachable member, and records the work that is left.
@@ -128,6 +147,12 @@ impl<'a> Revocation<'a> {
         let consequence = "admits the revoked certificates until you repeat this job";
         let mut updated = Vec::new();
         for member in &self.available.members {
+            let skipped =
+                self.skipped.iter().find(|(other, _)| other.listed.id == member.listed.id);
+            if let Some((_, failure)) = skipped {
+                job.leave(format!("{} {consequence} ({failure})", member.name()));
+                continue;
+            }
             job.step_or_leave(member.name(), "install the revocation list", consequence, |_| {
                 stores::install_revocations(member, &mut self.list, &file)?;
                 updated.push(member);

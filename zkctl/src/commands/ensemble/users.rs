@@ -76,9 +76,18 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &EnsembleUserArgs) -> Result<
     let available = members::reach_available(job)?;
     let members = &available.members;
     let mut needs_restart = is_restart_due(members)?;
+    let consequence = format!("admits {name} until you repeat this job");
+    let mut readable = Vec::new();
     let mut holders = Vec::new();
     for member in members {
-        let mut users = list(member.remote())?;
+        let mut users = match list(member.remote()) {
+            Ok(users) => users,
+            Err(failure) => {
+                job.leave(format!("{} {consequence} ({failure})", member.name()));
+                continue;
+            }
+        };
+        readable.push(member);
         let Some(is_super) = users.remove(name) else { continue };
         if is_super && !users.values().any(|is_super| *is_super) {
             return refuse(format!(
@@ -93,14 +102,13 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &EnsembleUserArgs) -> Result<
     if matches!(&job.ctx.target.sasl, Some(Sasl::Digest { user, .. }) if user == name) {
         return refuse(format!("this command logs in as {name}; run it as another user"));
     }
-    if holders.is_empty() && available.missed.is_empty() {
+    if holders.is_empty() && available.missed.is_empty() && readable.len() == members.len() {
         print_notice(&format!("no member has a user named {name}"));
     }
     let restart =
         if needs_restart { prepare_restart_after_removal(job, &available)? } else { None };
 
-    let consequence = format!("admits {name} until you repeat this job");
-    for member in members {
+    for member in readable {
         job.step_or_leave(member.name(), &format!("remove the user {name}"), &consequence, |_| {
             if needs_restart {
                 mark_restart_due(member)?;
