@@ -86,11 +86,16 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
     let progress = source.member.remote().read_file(&progress_file)?;
     let backup_id = format!(" {} {}\n", backup.zxid, backup.time_ms);
     let data_epoch = |data: &Option<StoredDataSummary>| data.as_ref().map(|data| data.zxid.epoch());
-    let resumed_epoch = String::from_utf8_lossy(&progress)
-        .strip_suffix(&backup_id)
-        .and_then(|epoch| epoch.parse::<i64>().ok())
-        .filter(|epoch| args.epoch.is_none_or(|wanted| wanted == *epoch))
+    let progress = String::from_utf8_lossy(&progress);
+    let reached_epoch = progress
+        .split_once(' ')
+        .and_then(|(epoch, _)| epoch.parse::<i64>().ok())
         .filter(|epoch| stored.iter().any(|data| data_epoch(data) >= Some(*epoch)));
+    if reached_epoch.is_some() && !progress.ends_with(&backup_id) {
+        return refuse_other_backup(source.member);
+    }
+    let resumed_epoch =
+        reached_epoch.filter(|epoch| args.epoch.is_none_or(|wanted| wanted == *epoch));
     let epoch = match resumed_epoch {
         Some(epoch) => epoch,
         None => new_epoch(args, &backup, &stored)?,
@@ -146,6 +151,15 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
         None => "The backup is restored, and all members are in sync. Start the clients.",
         Some(_) => "The interrupted restore is finished, and any writes since then are kept. Start the clients.",
     })
+}
+
+fn refuse_other_backup<T>(holder: &ManagedMember) -> Result<T> {
+    refuse(format!(
+        "the restore of another backup was interrupted, and clients may have written since; to \
+         finish it, name that backup's own file, or to discard those writes, first delete {} on {}",
+        holder.conf.sibling_path(PROGRESS_FILE),
+        holder.name()
+    ))
 }
 
 /// Fails if a member could not join the others with only its configuration files.
