@@ -379,6 +379,7 @@ fn a_restore_replaces_the_data_of_every_member() {
     // The job is killed after the servers have started, and a client writes before it is repeated.
     let restore = "restore \"@2:$TOP/@2/data-backup\" --yes --epoch 900000";
     hosts.on_all("systemctl stop zk-agent && rm -f etc/restore-in-progress");
+    hosts.ok("echo '2000000000 0x1 1' > @3/etc/restore-in-progress");
     let killing = "--ssh 'case $2 in *--synced*) kill -9 $PPID;; esac; ./ssh'";
     hosts.ok(&format!("! zkctl ensemble {restore} {killing}"));
     hosts.wait_until_synced();
@@ -386,6 +387,8 @@ fn a_restore_replaces_the_data_of_every_member() {
     hosts.ok("bin/zk-agent backup --config @2/etc/zoo.cfg --to - > newer.backup");
     let other = hosts.job(10, "restore \"@2:$TOP/newer.backup\" --yes");
     has(&other, "restore-in-progress on 127.0.0.2");
+    has(&hosts.job(10, "restore newer.backup --yes"), "restore-in-progress on 127.0.0.2");
     has(&hosts.job(0, restore), "The interrupted restore is finished");
     has_znodes("newer saved zookeeper");
+    hosts.on_all("test ! -e etc/restore-in-progress");
 }

@@ -83,19 +83,29 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
         stored.push(summarize(member)?);
     }
     let progress_file = source.member.conf.sibling_path(PROGRESS_FILE);
-    let progress = source.member.remote().read_file(&progress_file)?;
     let backup_id = format!(" {} {}\n", backup.zxid, backup.time_ms);
     let data_epoch = |data: &Option<StoredDataSummary>| data.as_ref().map(|data| data.zxid.epoch());
-    let progress = String::from_utf8_lossy(&progress);
-    let reached_epoch = progress
-        .split_once(' ')
-        .and_then(|(epoch, _)| epoch.parse::<i64>().ok())
-        .filter(|epoch| stored.iter().any(|data| data_epoch(data) >= Some(*epoch)));
-    if reached_epoch.is_some() && !progress.ends_with(&backup_id) {
-        return refuse_other_backup(source.member);
+    let mut progress_holders = Vec::new();
+    let mut resumed = None;
+    for member in &members {
+        let progress = member.remote().read_file(&member.conf.sibling_path(PROGRESS_FILE))?;
+        let progress = String::from_utf8_lossy(&progress);
+        if !progress.is_empty() {
+            progress_holders.push(member);
+        }
+        let reached_epoch = progress
+            .split_once(' ')
+            .and_then(|(epoch, _)| epoch.parse::<i64>().ok())
+            .filter(|epoch| stored.iter().any(|data| data_epoch(data) >= Some(*epoch)));
+        let Some(epoch) = reached_epoch else { continue };
+        if !progress.ends_with(&backup_id) {
+            return refuse_other_backup(member);
+        }
+        if args.epoch.is_none_or(|wanted| wanted == epoch) {
+            resumed = Some((epoch, member));
+        }
     }
-    let resumed_epoch =
-        reached_epoch.filter(|epoch| args.epoch.is_none_or(|wanted| wanted == *epoch));
+    let resumed_epoch = resumed.map(|(epoch, _)| epoch);
     let epoch = match resumed_epoch {
         Some(epoch) => epoch,
         None => new_epoch(args, &backup, &stored)?,
@@ -121,6 +131,12 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
         resumed_epoch.is_none() && member.listed.id == source.member.listed.id
     };
     if resumed_epoch.is_none() {
+        // The new epoch could make an earlier record look like that of an unfinished restore.
+        for member in &progress_holders {
+            job.step(member.name(), "delete the record of an earlier restore", |_| {
+                delete_progress(member)
+            })?;
+        }
         job.step(source.member.name(), &format!("restore the backup in epoch {epoch}"), |_| {
             source
                 .member
@@ -139,18 +155,26 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
             ]))
         })?;
     }
-    start_all(job, &members, source.member)?;
+    let first = resumed.map_or(source.member, |(_, member)| member);
+    start_all(job, &members, first)?;
     // A failure here must not invite another run, which might find no record of this one.
     if !job.args.dry_run
-        && let Err(failure) =
-            source.member.remote().execute(&command_line(&["rm", "-f", &progress_file]))
+        && let Err(failure) = delete_progress(first)
     {
-        checks::warn(&failure.message, &format!("delete {progress_file} there"));
+        let file = first.conf.sibling_path(PROGRESS_FILE);
+        checks::warn(&failure.message, &format!("delete {file} there"));
     }
     job.finish(match resumed_epoch {
         None => "The backup is restored, and all members are in sync. Start the clients.",
-        Some(_) => "The interrupted restore is finished, and any writes since then are kept. Start the clients.",
+        Some(_) => {
+            "The interrupted restore is finished, and any writes since then are kept. Start \
+             the clients. To discard those writes instead, run this command again."
+        }
     })
+}
+
+fn delete_progress(member: &ManagedMember) -> Result<()> {
+    member.remote().execute(&command_line(&["rm", "-f", &member.conf.sibling_path(PROGRESS_FILE)]))
 }
 
 fn refuse_other_backup<T>(holder: &ManagedMember) -> Result<T> {
