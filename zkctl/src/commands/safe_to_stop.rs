@@ -37,6 +37,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The poll interval while the server could not rejoin, since its peers log each refused handshake.
 const REJOIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The beginning of the reason for a server that could not rejoin.
+pub const CANNOT_REJOIN: &str = "it could not rejoin the ensemble";
+
 /// Checks whether the ensemble keeps its quorum without a server, and exits with code 10 if not.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SafeToStopArgs {
@@ -126,7 +129,7 @@ impl StopVerdict {
                 };
                 format!("{} of {} voters {stay}{weights}{quorum}", self.staying.len(), self.voters)
             }
-            StopVerdictBasis::CannotRejoin => "it could not rejoin the ensemble".to_owned(),
+            StopVerdictBasis::CannotRejoin => CANNOT_REJOIN.to_owned(),
             StopVerdictBasis::Other(reason) => reason.clone(),
         };
         for fault in &self.member_faults {

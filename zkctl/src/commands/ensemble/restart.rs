@@ -17,6 +17,7 @@ use super::checks;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ListedMember, ManagedMember, command_line, zkctl};
 use crate::base::failure::{CommandFailure, Result};
+use crate::commands::safe_to_stop::CANNOT_REJOIN;
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::ensemble::rollout::restart_rank;
 use crate::ensemble::servers::CONFIG_ZNODE;
@@ -203,10 +204,12 @@ impl<'a> RollingRestart<'a> {
         member: &ManagedMember,
         previous: Option<PropertiesDocument>,
     ) -> Result<()> {
+        let is_resumed = previous.is_some();
         let mut conf = member.conf.read_again()?;
         let previous = previous.unwrap_or_else(|| conf.document.clone());
         let next = self.changes.applied_to(&conf.document);
         if next == previous {
+            wait_until_able_to_rejoin(job, member)?;
             return self.restart_server(job, member);
         }
 
@@ -214,6 +217,13 @@ impl<'a> RollingRestart<'a> {
         let remove_backup = command_line(&["rm", "-f", &backup]);
         member.remote().install(&backup, &previous.bytes())?;
         conf.write(&next)?;
+        // The new file decides, because the change may remove the obstacle. After an interruption,
+        // the server may already use that file, and must be able to reach the rollback below.
+        if !is_resumed && let Err(failure) = wait_until_able_to_rejoin(job, member) {
+            conf.write(&previous)?;
+            member.remote().execute(&remove_backup)?;
+            return Err(failure);
+        }
         let Err(failure) = self.restart_server(job, member) else {
             return member.remote().execute(&remove_backup);
         };
@@ -271,6 +281,22 @@ impl<'a> RollingRestart<'a> {
         }
         Ok(())
     }
+}
+
+/// Waits while a serving member finds that it could not rejoin with its current files, which the
+/// leader cannot see.
+pub fn wait_until_able_to_rejoin(
+    job: &mut EnsembleJob<'_, '_>,
+    member: &ManagedMember,
+) -> Result<()> {
+    job.retry(member.name(), |_| {
+        match members::own_stop_verdict(member.remote())?["reason"].as_str() {
+            Some(reason) if reason.starts_with(CANNOT_REJOIN) => {
+                refuse(format!("{} is not safe to restart: {reason}", member.name()))
+            }
+            _ => Ok(()),
+        }
+    })
 }
 
 fn backup_path(conf: &RemoteConfig) -> String {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::args::UpgradeArgs;
 use super::job::{EnsembleJob, refuse};
 use super::members;
-use super::restart::{RollingRestart, SettingChanges};
+use super::restart::{RollingRestart, SettingChanges, wait_until_able_to_rejoin};
 use crate::base::failure::{CommandFailure, Result};
 use crate::ensemble::remote::RemoteHost;
 
@@ -59,6 +59,7 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
                 failure.with_context("the installed version rejects the configuration")
             })?;
             restart.wait_until_safe(job, member)?;
+            wait_until_able_to_rejoin(job, member)?;
             members::control_server(remote, "restart")?;
         }
         restart.confirm_back(job, member)?;
