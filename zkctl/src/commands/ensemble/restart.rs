@@ -119,6 +119,15 @@ impl<'a> RollingRestart<'a> {
         let changed =
             members.iter().map(|member| (&member.conf, changes.applied_to(&member.conf.document)));
         checks::check_settings(&changed.collect::<Vec<_>>())?;
+        Self::prepare_with_unchecked_settings(job, members, changes)
+    }
+
+    /// Like [`Self::prepare`], for a job that replaces the program that judges the configuration.
+    pub fn prepare_with_unchecked_settings(
+        job: &mut EnsembleJob<'_, '_>,
+        members: &'a [ManagedMember],
+        changes: SettingChanges,
+    ) -> Result<RollingRestart<'a>> {
         let Some(leader) = members.iter().find(|member| member.listed.is_leader) else {
             return refuse("the ensemble has no leader; see zkctl cluster status");
         };

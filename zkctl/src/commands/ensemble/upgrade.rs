@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::args::UpgradeArgs;
+use super::checks;
 use super::job::{EnsembleJob, refuse};
 use super::members;
 use super::restart::{RollingRestart, SettingChanges, wait_until_able_to_rejoin};
@@ -43,7 +44,13 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
     let trial = install_script(args, true)?;
     let install = install_script(args, false)?;
     let members = members::reach_all(job)?;
-    let restart = RollingRestart::prepare(job, &members, SettingChanges::default())?;
+    for member in &members {
+        if let Err(failure) = member.conf.check(&member.conf.document) {
+            checks::warn("the configuration fails the installed version's check", &failure.message);
+        }
+    }
+    let restart =
+        RollingRestart::prepare_with_unchecked_settings(job, &members, SettingChanges::default())?;
     for member in &members {
         job.ctx.check_interrupt()?;
         member.remote().run_with_files(&args.files, &trial)?;
