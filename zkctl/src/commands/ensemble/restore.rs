@@ -195,7 +195,11 @@ fn check_can_start(member: &ManagedMember, members: &[ManagedMember]) -> Result<
             member.name()
         ));
     }
-    member.conf.check(&member.conf.document).map(drop)
+    // A stopped unit has no credentials, which check-config allows for if the variable is set.
+    member.remote().execute(&format!(
+        "CREDENTIALS_DIRECTORY=/run/credentials/zk-agent.service zk-agent check-config {}",
+        sh_quoted(&member.conf.path)
+    ))
 }
 
 /// Summarizes a member's data. Returns `None` if the data cannot be read.
