@@ -61,8 +61,10 @@ fn run_job<A>(
     work: fn(&mut EnsembleJob<'_, '_>, &A) -> Result<()>,
 ) -> Result<()> {
     EnsembleJob::run(ctx, options, |job| {
-        work(job, args)?;
-        expiry::warn(&job.reached);
-        Ok(())
+        let result = work(job, args);
+        if job.ctx.check_interrupt().is_ok() {
+            expiry::warn(&job.reached);
+        }
+        result
     })
 }
