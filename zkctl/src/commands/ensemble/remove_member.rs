@@ -76,6 +76,9 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &RemoveHostArgs) -> Result<()
         Ok(conf) => job.step(name, "stop the server and its timers", |_| {
             new_host::disable_units(&conf.remote)
         })?,
+        Err(failure) if removed.iter().any(|member| member.is_serving) => job.leave(format!(
+            "the server on {name} keeps running until you repeat this job ({failure})"
+        )),
         Err(failure) => checks::warn(
             name,
             &format!("if this host comes back, repeat this job to stop its server ({failure})"),
@@ -89,6 +92,9 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &RemoveHostArgs) -> Result<()
         Err(failure) => job.leave(format!("the certificate of {name} is not revoked ({failure})")),
     }
     checks::confirm_in_sync(job, &available.members)?;
+    if removed.is_empty() && conf.is_err() {
+        return job.finish(&format!("No member is named {name}, so the membership is unchanged."));
+    }
     job.finish(&format!(
         "{name} is no longer a member. Remove it from the clients' connection strings."
     ))
