@@ -214,7 +214,10 @@ pub fn configure(conf: &mut RemoteConfig, next: &PropertiesDocument) -> Result<(
 
 /// Stops the server and its timers, also after the next boot.
 pub fn disable_units(remote: &RemoteHost) -> Result<()> {
-    remote.execute(&format!("systemctl disable --now {UNITS}"))
+    // The optional socket unit would start the server for the next client.
+    remote.execute(&format!(
+        "systemctl disable --now zk-agent.socket 2> /dev/null; systemctl disable --now {UNITS}"
+    ))
 }
 
 /// Starts the server at boot, and schedules daily backups and weekly checks of its files.

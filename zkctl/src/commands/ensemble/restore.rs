@@ -22,6 +22,11 @@ use crate::commands::cluster::{RECOVERY_EPOCH_INCREASE, StoredDataSummary};
 use crate::output::printer::date;
 
 const PROGRESS_FILE: &str = "restore-in-progress";
+/// Stops the optional socket unit, which would start the server for the next client.
+const STOP_SOCKET: &str = "systemctl stop zk-agent.socket 2> /dev/null || true";
+/// Starts the socket unit if it is enabled. systemd refuses that while the server is running.
+const START_SOCKET: &str = "systemctl is-active --quiet zk-agent || \
+    ! systemctl is-enabled --quiet zk-agent.socket || systemctl start zk-agent.socket";
 
 /// A backup, and the voter on which it is restored.
 struct BackupSource<'a> {
@@ -124,6 +129,7 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
 
     for member in &outdated {
         job.step(member.name(), "stop the server", |_| {
+            member.remote().execute(STOP_SOCKET)?;
             members::control_server(member.remote(), "stop")
         })?;
     }
@@ -236,6 +242,7 @@ fn start_all(
     let others = members.iter().filter(|member| member.listed.id != first.listed.id);
     for member in [first].into_iter().chain(others) {
         job.step(member.name(), "start the server", |_| {
+            member.remote().execute(START_SOCKET)?;
             members::control_server(member.remote(), "start")
         })?;
     }
