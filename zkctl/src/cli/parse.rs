@@ -61,9 +61,8 @@ pub fn parse_process_args(words: Vec<String>) -> Result<ParseOutcome<Cli>> {
     let admin =
         options.iter().position(|(key, _)| key == "admin").map(|index| options.remove(index).1);
     options.retain(|(key, _)| !explicit.iter().any(|(explicit_key, _)| explicit_key == key));
-    let is_for_jobs = |key: &str| context::JOB_KEYS.iter().any(|(job_key, _)| *job_key == key);
     let (for_jobs, options): (ContextOptions, ContextOptions) =
-        options.into_iter().partition(|(key, _)| is_for_jobs(key));
+        options.into_iter().partition(|(key, _)| context::is_job_key(key));
     let added = options.iter().filter_map(|(key, value)| context::to_argument(key, value));
     let mut cli = match parse(added.collect(), job_arguments(&for_jobs, &path, &matches)) {
         Ok((cli, _)) => cli,

@@ -56,8 +56,17 @@ pub const KEYS: [(&str, ValueKind); 17] = [
 ];
 
 /// The keys of a context that are options of the commands that use SSH.
-pub const JOB_KEYS: [(&str, ValueKind); 3] =
+const JOB_KEYS: [(&str, ValueKind); 3] =
     [("ssh", ValueKind::Text), ("sudo", ValueKind::Switch), ("dir", ValueKind::Path)];
+
+/// Precedes an entry with one of the [`JOB_KEYS`]. Release 0.2.0 rejects a file with an unknown key,
+/// but reads such a line as a comment.
+const JOB_PREFIX: &str = "#:";
+
+/// Returns whether `key` is one of the [`JOB_KEYS`].
+pub fn is_job_key(key: &str) -> bool {
+    JOB_KEYS.iter().any(|(job_key, _)| *job_key == key)
+}
 
 /// A `key = value` line.
 #[derive(Clone, Debug)]
@@ -155,11 +164,12 @@ pub fn check_value(key: &str, value: &str) -> std::result::Result<(), String> {
 
 /// Formats a `key = value` line, quoting the value if necessary.
 pub fn format_entry(key: &str, value: &str) -> String {
-    if unquoted(value.trim()) == Ok(value) {
+    let entry = if unquoted(value.trim()) == Ok(value) {
         format!("{key} = {value}")
     } else {
         format!("{key} = \"{value}\"")
-    }
+    };
+    if is_job_key(key) { format!("{JOB_PREFIX} {entry}") } else { entry }
 }
 
 impl ContextsFile {
@@ -218,6 +228,11 @@ impl ContextsFile {
     fn parse_line(&mut self, line_index: usize, line: &str) -> std::result::Result<(), String> {
         let duplicate =
             |subject: &str, first: usize| format!("{subject} is already on line {}", first + 1);
+        let job_entry = line.strip_prefix(JOB_PREFIX).filter(|entry| {
+            !self.sections.is_empty()
+                && entry.split_once('=').is_some_and(|(key, _)| is_job_key(key.trim()))
+        });
+        let line = job_entry.unwrap_or(line);
         if line.is_empty() || line.starts_with(['#', ';']) {
             return Ok(());
         }
@@ -412,5 +427,15 @@ mod tests {
             let text = format!("[a]\nservers = h\n{}", format_entry("auth", value));
             assert_eq!(parse(text.as_bytes()).unwrap().sections[0].entries[1].value, value);
         }
+    }
+
+    #[test]
+    fn job_options_are_comments_for_earlier_releases() {
+        let entry = format_entry("ssh", "ssh -l deploy");
+        assert_eq!(entry, "#: ssh = ssh -l deploy");
+        let text = format!("#: dir = x\n[a]\n{entry}\n#: a note\n#: ca = x\nservers = h");
+        let file = parse(text.as_bytes()).unwrap();
+        assert_eq!(file.sections[0].entries.len(), 2);
+        assert_eq!(file.sections[0].get("ssh").unwrap().value, "ssh -l deploy");
     }
 }

@@ -10,7 +10,7 @@ use crate::base::failure::{CommandFailure, Result};
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
 use file::{ContextsFile, ValueKind};
-pub use file::{JOB_KEYS, KEYS};
+pub use file::{KEYS, is_job_key};
 
 /// A list of global options, as pairs of long name and value.
 pub type ContextOptions = Vec<(String, String)>;
@@ -189,9 +189,13 @@ fn set(file: &ContextsFile, args: &SetContextArgs) -> Result<()> {
         _ => path.to_owned(),
     };
     let mut added = Vec::new();
+    // These go right below the heading. Release 0.2.0 removes a context only up to its last ordinary
+    // entry, and any later lines would become part of the previous context.
+    let mut added_for_jobs = Vec::new();
     for (key, value) in &args.options {
         file::check_value(key, value).map_err(usage_error)?;
-        added.push(file::format_entry(key, &map_path(key, value, absolute)));
+        let entries = if is_job_key(key) { &mut added_for_jobs } else { &mut added };
+        entries.push(file::format_entry(key, &map_path(key, value, absolute)));
     }
 
     let is_given = |key: &str| args.options.iter().any(|(given, _)| given == key);
@@ -202,7 +206,7 @@ fn set(file: &ContextsFile, args: &SetContextArgs) -> Result<()> {
 
     let mut lines = file.lines.clone();
     match old {
-        Some(_) if added.is_empty() && args.unset.is_empty() => {
+        Some(_) if args.options.is_empty() && args.unset.is_empty() => {
             return Err(usage_error(
                 "nothing to change; specify an option such as --servers".to_owned(),
             ));
@@ -214,12 +218,15 @@ fn set(file: &ContextsFile, args: &SetContextArgs) -> Result<()> {
                     lines.remove(entry.line_index);
                 }
             }
+            let below_heading = section.line_index + 1;
+            lines.splice(below_heading..below_heading, added_for_jobs);
         }
         None => {
             if lines.last().is_some_and(|last| !last.is_empty()) {
                 lines.push(String::new());
             }
             lines.push(format!("[{}]", args.name));
+            lines.extend(added_for_jobs);
             lines.extend(added);
         }
     }
