@@ -309,14 +309,23 @@ impl ContextsFile {
 
     /// Atomically replaces the file's contents with `lines`. Only the owner can read the new file.
     pub fn save(&self, lines: &[String]) -> Result<()> {
+        self.save_with(lines, FileAccess::PRIVATE)
+    }
+
+    /// Like [`Self::save`], but keeps the owner and mode of the existing file.
+    pub fn save_keeping_access(&self, lines: &[String]) -> Result<()> {
+        let existing =
+            std::fs::metadata(&self.path).map_err(|error| file_failure(&self.path, &error))?;
+        self.save_with(lines, FileAccess::Like(&existing))
+    }
+
+    fn save_with(&self, lines: &[String], access: FileAccess<'_>) -> Result<()> {
         let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
         ContextsFile::parse(&self.path, &text)?;
         // If the path is a symbolic link, replace its target and keep the link.
         let path = std::fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone());
         create_dirs(parent(&path), 0o700)
-            .and_then(|()| {
-                write_file(&path, text.as_bytes(), FileAccess::PRIVATE, IfExists::Replace)
-            })
+            .and_then(|()| write_file(&path, text.as_bytes(), access, IfExists::Replace))
             .map_err(|error| file_failure(&path, &error))
     }
 }
@@ -437,5 +446,18 @@ mod tests {
         let file = parse(text.as_bytes()).unwrap();
         assert_eq!(file.sections[0].entries.len(), 2);
         assert_eq!(file.sections[0].get("ssh").unwrap().value, "ssh -l deploy");
+    }
+
+    #[test]
+    fn a_shared_file_can_keep_its_mode() {
+        use std::os::unix::fs::PermissionsExt;
+
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("contexts");
+        let file = ContextsFile::parse(&path, "[a]\nservers = h").unwrap();
+        file.save(&file.lines).unwrap();
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
+        file.save_keeping_access(&file.lines).unwrap();
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o644);
     }
 }

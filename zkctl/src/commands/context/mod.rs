@@ -98,10 +98,12 @@ pub fn conflicts(name: &str, options: &ContextOptions) -> Result<bool> {
     }))
 }
 
-/// Creates a context or changes some of its options.
-pub fn update(name: &str, options: ContextOptions) -> Result<()> {
+/// Changes a context's servers. The file keeps its owner and mode, because others may use it.
+pub fn set_servers(name: &str, servers: &str) -> Result<()> {
+    let options = vec![("servers".to_owned(), servers.to_owned())];
     let args = SetContextArgs { name: name.to_owned(), options, ..SetContextArgs::default() };
-    set(&ContextsFile::load(true)?, &args)
+    let file = ContextsFile::load(false)?;
+    file.save_keeping_access(&changed_lines(&file, &args)?)
 }
 
 /// Returns the entries that make a context remember the options of a job.
@@ -115,7 +117,8 @@ pub fn job_options(ssh: Option<&str>, sudo: bool, dir: Option<&str>) -> ContextO
 
 /// Saves a context, which becomes the default if there is none. Returns whether it is the default.
 pub fn save(name: &str, options: ContextOptions) -> Result<bool> {
-    update(name, options)?;
+    let args = SetContextArgs { name: name.to_owned(), options, ..SetContextArgs::default() };
+    set(&ContextsFile::load(true)?, &args)?;
     let file = ContextsFile::load(false)?;
     if file.current.is_some() {
         return Ok(is_current(&file, name));
@@ -177,6 +180,11 @@ fn list(ctx: &mut CommandContext<'_>, file: &ContextsFile) -> Result<()> {
 }
 
 fn set(file: &ContextsFile, args: &SetContextArgs) -> Result<()> {
+    file.save(&changed_lines(file, args)?)
+}
+
+/// Returns the file's lines after a context has been created or changed.
+fn changed_lines(file: &ContextsFile, args: &SetContextArgs) -> Result<Vec<String>> {
     let usage_error =
         |reason: String| CommandFailure::usage(format!("context set {}: {reason}", args.name));
     file::check_name(&args.name).map_err(usage_error)?;
@@ -230,7 +238,7 @@ fn set(file: &ContextsFile, args: &SetContextArgs) -> Result<()> {
             lines.extend(added);
         }
     }
-    file.save(&lines)
+    Ok(lines)
 }
 
 fn set_current(file: &ContextsFile, name: Option<&str>) -> Result<()> {

@@ -1,5 +1,6 @@
 //! Keeps the servers of the administrator's context in step with the membership.
 
+use super::checks;
 use super::job::EnsembleJob;
 use super::members::is_same_host;
 use crate::base::failure::Result;
@@ -42,6 +43,11 @@ pub fn follow_membership(
     }
     let chroot = servers.find('/').map_or("", |index| &servers[index..]);
     job.step("contexts", &format!("update the servers of the context {name:?}"), |_| {
-        context::update(&name, vec![("servers".to_owned(), next.join(",") + chroot)])
+        let servers = next.join(",") + chroot;
+        // The membership has already changed, and the file may be managed by someone else.
+        if let Err(failure) = context::set_servers(&name, &servers) {
+            checks::warn("contexts", &format!("{failure}; set the servers of {name} to {servers}"));
+        }
+        Ok(())
     })
 }
