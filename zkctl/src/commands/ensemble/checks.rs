@@ -70,12 +70,21 @@ pub fn check_route_from_here(host: &str, port: u16) -> Result<()> {
 /// Fails if a host has no route to one of the ports on its peers. The ports may still be closed.
 pub fn check_routes(remote: &RemoteHost, peers: &[&str], ports: &[u16]) -> Result<()> {
     let ports: Vec<_> = ports.iter().map(u16::to_string).collect();
+    // Behind NAT, a host may be unable to reach its own public address.
+    let peers: Vec<&str> =
+        peers.iter().copied().filter(|peer| !members::is_same_host(peer, &remote.name)).collect();
+    if peers.is_empty() {
+        return Ok(());
+    }
+    // Each address is tried separately, because bash reports only the last error for a name.
     let script = format!(
-        "command -v bash > /dev/null || exit 0; for h in {}; do for p in {}; do \
-         e=$(LC_ALL=C timeout {ROUTE_TIMEOUT_S} bash -c \": < /dev/tcp/$h/$p\" 2>&1); \
-         case \"$? $e\" in 124*|*'No route'*|*unreachable*) echo \"port $p of $h\"; exit 0;; esac; \
-         done; done",
-        command_line(peers),
+        "command -v bash > /dev/null || exit 0; for h in {}; do \
+         all=$(getent ahosts \"$h\" | cut -d ' ' -f 1 | uniq); for p in {}; do \
+         for a in ${{all:-$h}}; do \
+         e=$(LC_ALL=C timeout {ROUTE_TIMEOUT_S} bash -c \": < /dev/tcp/$a/$p\" 2>&1); \
+         case \"$? $e\" in 124*|*'No route'*|*unreachable*) ;; *) continue 2;; esac; \
+         done; echo \"port $p of $h\"; exit 0; done; done",
+        command_line(&peers),
         ports.join(" ")
     );
     let blocked = remote.run(&script, b"")?;
