@@ -155,8 +155,14 @@ fn set_up(
     new_host::check(conf, &next)?;
     new_host::check_ports(conf, &next, model.listed.peer_ports)?;
     shared_files(model)?;
-    if let Some(difference) = users::differences(others)?.first() {
-        return refuse(format!("the members' users differ: {difference}"));
+    let differences = users::differences(others)?;
+    if !differences.is_empty() {
+        job.confirm(&format!(
+            "the members' users differ ({}), and {} would get those of {}",
+            differences.join("; "),
+            args.host,
+            model.name()
+        ))?;
     }
 
     let has_key_store = !stores::paths(&model.conf, KEY_STORE).is_empty();
