@@ -18,6 +18,7 @@ use crate::base::suggest::nearest;
 use crate::cli::args::{Cli, CliCommand, ShellLine, normalize_reconfig_options};
 use crate::cli::help;
 use crate::commands::context::{self, ContextCommand, ContextOptions};
+use crate::commands::history::source::HistorySource;
 
 /// The result of parsing valid arguments.
 pub enum ParseOutcome<T> {
@@ -64,6 +65,7 @@ pub fn parse_process_args(words: Vec<String>) -> Result<ParseOutcome<Cli>> {
     let (for_jobs, options): (ContextOptions, ContextOptions) =
         options.into_iter().partition(|(key, _)| context::is_job_key(key));
     let added = options.iter().filter_map(|(key, value)| context::to_argument(key, value));
+    let lacks_ssh = history_source(&mut cli).is_some_and(|source| source.remote.ssh.is_none());
     let mut cli = match parse(added.collect(), job_arguments(&for_jobs, &path, &matches)) {
         Ok((cli, _)) => cli,
         Err(Ok(text)) => return Ok(ParseOutcome::Text(text)),
@@ -71,9 +73,21 @@ pub fn parse_process_args(words: Vec<String>) -> Result<ParseOutcome<Cli>> {
             return Err(CommandFailure::usage(format!("context {name}: {failure}")));
         }
     };
+    if let Some(source) = history_source(&mut cli) {
+        source.is_ssh_from_context = lacks_ssh;
+    }
     cli.globals.context = Some(name);
     cli.globals.default_admin = admin;
     Ok(ParseOutcome::Run(cli))
+}
+
+/// Returns the options that select a server's history, if the command reads one.
+fn history_source(cli: &mut Cli) -> Option<&mut HistorySource> {
+    match &mut cli.command {
+        Some(CliCommand::History(args)) => Some(&mut args.source),
+        Some(CliCommand::Undelete(args)) => Some(&mut args.source),
+        _ => None,
+    }
 }
 
 /// Returns the arguments for a context's job options, where the command accepts them and the

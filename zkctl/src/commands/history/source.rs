@@ -34,6 +34,9 @@ pub struct HistorySource {
     pub data_dir: Option<PathBuf>,
     #[command(flatten)]
     pub remote: SshArgs,
+    /// Whether `--ssh` is only the context's default, over which a local server takes precedence.
+    #[arg(skip)]
+    pub is_ssh_from_context: bool,
 }
 
 impl HistorySource {
@@ -51,8 +54,8 @@ impl HistorySource {
     ) -> Result<(Vec<u8>, Result<()>)> {
         let mut arguments = vec![join("/", &format!("{}{path}", chroot(ctx)))];
         arguments.extend_from_slice(options);
-        let is_remote =
-            self.remote.ssh.is_some() || local_addresses(&ctx.target.servers)?.is_empty();
+        let has_explicit_ssh = self.remote.ssh.is_some() && !self.is_ssh_from_context;
+        let is_remote = has_explicit_ssh || local_addresses(&ctx.target.servers)?.is_empty();
         let output = if is_remote && !self.is_explicit() {
             remote_source::run(ctx, &self.remote, &arguments)?
         } else {
