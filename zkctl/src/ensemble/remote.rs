@@ -6,6 +6,7 @@
 
 use std::io::{self, Read};
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, OnceLock};
@@ -22,9 +23,11 @@ const OUTPUT_BYTES_MAX: u64 = zk_secure::store::CRL_BYTES_MAX as u64;
 const ERROR_BYTES_MAX: u64 = 64 << 10;
 /// The number of lines that an error repeats from each output stream. The last ones are kept.
 const ERROR_LINES_MAX: usize = 8;
-/// The first line that each script prints on both streams. Earlier output, such as a banner or a
+/// The first line that each script prints on standard output. Earlier output, such as a banner or a
 /// greeting, is from sshd or the login shell.
 const OUTPUT_MARKER: &str = "zkctl-script-begins";
+/// The same for standard error. It differs, because a remote shell may merge the two streams.
+const ERROR_MARKER: &str = "zkctl-errors-begin";
 /// The exit code of ssh when it cannot connect or log in.
 const SSH_FAILED: i32 = 255;
 /// Limits the wait for a failed host.
@@ -174,14 +177,14 @@ impl RemoteHost {
         let failed =
             |reason: &str| CommandFailure::new(exit::FAILED, format!("{}: {reason}", self.name));
         let mut command =
-            self.command(&format!("echo {OUTPUT_MARKER}; echo {OUTPUT_MARKER} >&2; {script}"));
+            self.command(&format!("echo {ERROR_MARKER} >&2; echo {OUTPUT_MARKER}; {script}"));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| failed(&error.to_string()))?;
 
         let mut stdin = child.stdin.take().expect("stdin was configured as a pipe");
         let stdout = child.stdout.take().expect("stdout was configured as a pipe");
         let stderr = child.stderr.take().expect("stderr was configured as a pipe");
-        let (out, error) = std::thread::scope(|scope| {
+        let (mut out, error) = std::thread::scope(|scope| {
             let error = scope.spawn(|| read_limited(stderr, ERROR_BYTES_MAX));
             // A failing script may not read all of its input. Its exit code reports the failure.
             scope.spawn(move || {
@@ -192,7 +195,11 @@ impl RemoteHost {
         });
 
         let status = child.wait().map_err(|error| failed(&error.to_string()))?;
-        match after_marker(&out) {
+        // If the streams are merged on this side of ssh, the markers can arrive in either order.
+        if let Some(line) = find_marker(&out, ERROR_MARKER) {
+            out.drain(line);
+        }
+        match after_marker(&out, OUTPUT_MARKER) {
             Some(answer) if status.success() => Ok(answer.to_vec()),
             _ => Err(failed(&self.describe_failure(status, &out, &error))),
         }
@@ -201,9 +208,9 @@ impl RemoteHost {
     /// Explains a failure with what the host printed. A script's own standard output is never
     /// included, because it may contain secrets.
     fn describe_failure(&self, status: ExitStatus, out: &[u8], error: &[u8]) -> String {
-        let has_started = after_marker(out).is_some();
+        let has_started = after_marker(out, OUTPUT_MARKER).is_some();
         let mut parts = if has_started { Vec::new() } else { last_lines(out) };
-        parts.extend(last_lines(after_marker(error).unwrap_or(error)));
+        parts.extend(last_lines(after_marker(error, ERROR_MARKER).unwrap_or(error)));
         if parts.is_empty() && !status.success() {
             parts.push(status.to_string());
         }
@@ -231,10 +238,15 @@ impl RemoteHost {
 }
 
 /// Returns the part of an output stream that the script has written, if the script has started.
-fn after_marker(output: &[u8]) -> Option<&[u8]> {
-    let marker = format!("{OUTPUT_MARKER}\n");
-    let index = output.windows(marker.len()).position(|bytes| bytes == marker.as_bytes())?;
-    Some(&output[index + marker.len()..])
+fn after_marker<'a>(output: &'a [u8], marker: &str) -> Option<&'a [u8]> {
+    Some(&output[find_marker(output, marker)?.end..])
+}
+
+/// Returns the position of a marker and its line ending.
+fn find_marker(output: &[u8], marker: &str) -> Option<Range<usize>> {
+    let line = format!("{marker}\n");
+    let start = output.windows(line.len()).position(|bytes| bytes == line.as_bytes())?;
+    Some(start..start + line.len())
 }
 
 /// Returns the last lines of a program's output, for use in a message.
@@ -277,6 +289,8 @@ mod tests {
         assert!(there.run("true", b"").unwrap_err().message.contains("an account with a shell"));
         let greeting = RemoteHost::new("zk1", Some("echo Welcome; shift; sh -c"), false).unwrap();
         assert_eq!(greeting.run("echo answer", b"").unwrap(), b"answer\n");
+        let merging = RemoteHost::new("zk1", Some("exec 2>&1; shift; sh -c"), false).unwrap();
+        assert_eq!(merging.run("echo answer", b"").unwrap(), b"answer\n");
         let closed = RemoteHost::new("zk1", Some("exit 255; :"), false).unwrap();
         assert!(closed.run("true", b"").unwrap_err().message.contains("with an ssh key"));
         for name in ["-oProxyCommand=x", "", "a b", "a;b"] {
