@@ -48,6 +48,9 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     if args.observer && own_entry.as_ref().is_some_and(|member| member.is_voter) {
         job.confirm(&format!("{name} is a voter, and would become an observer"))?;
     }
+    // A replacement takes over the failed member's role.
+    let is_observer = args.observer
+        || listed.iter().any(|member| Some(member.id) == args.replace && !member.is_voter);
     let replaced =
         listed.iter().filter(|member| Some(member.id) == args.replace && !member.is_on(name));
     let replaced: Vec<_> = replaced.map(|member| member.host.clone()).collect();
@@ -59,7 +62,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     };
     let mut conf = members::read_host(job, name)?;
     if own_entry.is_none() || !new_host::has_membership(&conf.document) {
-        set_up(job, args, model, &others, &mut conf)?;
+        set_up(job, args, is_observer, model, &others, &mut conf)?;
     }
 
     let ports = port_options(model);
@@ -120,6 +123,10 @@ fn check_network(
     let own_address = checks::resolve_names(remote, &[name])?[0];
     let mut has_loopback_name = false;
     for member in others.iter().filter(|member| member.listed.is_serving) {
+        // Observers do not connect to each other.
+        if is_observer && !member.listed.is_voter {
+            continue;
+        }
         let address = checks::resolve_names(member.remote(), &[name])?[0];
         has_loopback_name |= own_address.is_loopback() && !address.is_loopback();
         checks::resolve_names(remote, &[member.name()])?;
@@ -138,16 +145,17 @@ fn check_network(
 fn set_up(
     job: &mut EnsembleJob<'_, '_>,
     args: &AddMemberArgs,
+    is_observer: bool,
     model: &ManagedMember,
     others: &[ManagedMember],
     conf: &mut RemoteConfig,
 ) -> Result<()> {
     let key_store = conf.sibling_path(&format!("{}.pem", args.host));
-    let has_loopback_name = check_network(&conf.remote, args.observer, model, others)?;
+    let has_loopback_name = check_network(&conf.remote, is_observer, model, others)?;
     let settings_like = |model: &ManagedMember| -> Result<PropertiesDocument> {
         let mut settings = adapted_settings(model, &args.host, &key_store);
         if has_loopback_name {
-            listen_on_all_addresses(&mut settings, &args.host)?;
+            listen_on_all_addresses(&mut settings, &args.host, is_observer)?;
         }
         Ok(settings)
     };
@@ -184,17 +192,24 @@ fn set_up(
 }
 
 /// Lets the members reach a host that maps its own name to a loopback address.
-fn listen_on_all_addresses(settings: &mut PropertiesDocument, host: &str) -> Result<()> {
+fn listen_on_all_addresses(
+    settings: &mut PropertiesDocument,
+    host: &str,
+    is_observer: bool,
+) -> Result<()> {
     // Without TLS, listening on every network would let more hosts act as members.
     let requires_tls = settings.is_on("sslQuorum") && !settings.is_on("portUnification");
-    if !requires_tls && !settings.is_on(new_host::LISTEN_ON_ALL) {
-        return refuse(format!(
-            "{host} maps its own name to a loopback address, where the members cannot reach it; \
-             correct its /etc/hosts"
-        ));
+    if requires_tls {
+        settings.set(new_host::LISTEN_ON_ALL, "true");
     }
-    settings.set(new_host::LISTEN_ON_ALL, "true");
-    Ok(())
+    // An observer makes its own connections to the voters.
+    if is_observer || settings.is_on(new_host::LISTEN_ON_ALL) {
+        return Ok(());
+    }
+    refuse(format!(
+        "{host} maps its own name to a loopback address, where the members cannot reach it; \
+         correct its /etc/hosts"
+    ))
 }
 
 /// Issues the host's certificate, and brings the members' records and revocation lists up to date.

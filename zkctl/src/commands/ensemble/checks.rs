@@ -181,7 +181,11 @@ pub fn confirm_new_members(job: &mut EnsembleJob<'_, '_>, hosts: &[&RemoteHost])
             return refuse(format!("{} is not in the membership; see zkctl members", remote.name));
         };
         job.retry(&remote.name, |_| match unreachable_members(remote)?.get(&own.id) {
-            Some(fault) => refuse(format!("{} {fault}", remote.name)),
+            Some(fault) if own.is_voter => refuse(format!("{} {fault}", remote.name)),
+            Some(fault) => {
+                warn(&remote.name, fault);
+                Ok(())
+            }
             None => Ok(()),
         })?;
         for warning in server_warnings(remote)? {
