@@ -8,7 +8,9 @@ use zkclient::calls::Mode;
 
 use super::args::AddApplicationArgs;
 use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
-use super::client_settings::{CERTIFICATE_DIR, ClientSettings, has_unrooted_clickhouse};
+use super::client_settings::{
+    CERTIFICATE_DIR, ClientSettings, differ_beyond_servers, has_unrooted_clickhouse,
+};
 use super::credentials::{client_subject, stored_password};
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
@@ -90,9 +92,14 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
             );
         }
     }
-    let has_unrooted_clickhouse = has_unrooted_clickhouse(&session, &path)?;
-    let settings = ClientSettings { name, servers: &servers, has_unrooted_clickhouse };
     let settings_dir = dir.join("apps").join(name);
+    // A ClickHouse that uses the existing file would not find its tables with another root.
+    let has_unrooted_clickhouse = match std::fs::read_to_string(settings_dir.join("clickhouse.xml"))
+    {
+        Ok(existing) => !existing.contains("<root>"),
+        Err(_) => has_unrooted_clickhouse(&session, &path)?,
+    };
+    let settings = ClientSettings { name, servers: &servers, has_unrooted_clickhouse };
     let dir = dir.display().to_string();
     job.step(&dir, "write the certificate and the client settings", |_| {
         let days = record.days(&authority, name, args.issuer.days);
@@ -176,8 +183,29 @@ fn set_quota(session: &ClientSession, path: &str, args: &AddApplicationArgs) -> 
 fn write_settings(dir: &Path, settings: &ClientSettings<'_>) -> Result<()> {
     host::create_dir(dir)?;
     let password = stored_password(&dir.join("clickhouse.pw"))?;
-    authority::write(&dir.join("clickhouse.xml"), &settings.clickhouse(&password), KEY_MODE, true)?;
-    host::write(&dir.join("java.options"), &settings.java())?;
-    host::write(&dir.join("kazoo_client.py"), &settings.kazoo())?;
-    host::write(&dir.join("libzkclient.cpp"), &settings.libzkclient())
+    let path = dir.join("clickhouse.xml");
+    let text = settings.clickhouse(&password);
+    report_new_settings(&path, &text);
+    authority::write(&path, &text, KEY_MODE, true)?;
+    for (file, text) in [
+        ("java.options", settings.java()),
+        ("kazoo_client.py", settings.kazoo()),
+        ("libzkclient.cpp", settings.libzkclient()),
+    ] {
+        let path = dir.join(file);
+        report_new_settings(&path, &text);
+        host::write(&path, &text)?;
+    }
+    Ok(())
+}
+
+/// Prints a notice if replacing a file with `text` changes more than the servers.
+fn report_new_settings(path: &Path, text: &str) {
+    if std::fs::read_to_string(path).is_ok_and(|existing| differ_beyond_servers(&existing, text)) {
+        print_notice(&format!(
+            "{} changes in more than its servers; compare it with the application's copy before \
+             you install it",
+            path.display()
+        ));
+    }
 }

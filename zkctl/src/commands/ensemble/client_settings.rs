@@ -19,12 +19,24 @@ pub struct ClientSettings<'a> {
 /// Returns whether the subtree `path` holds the data of a ClickHouse that has no `root` element.
 ///
 /// ClickHouse creates `/clickhouse/sessions` at startup, or `/clickhouse/task_queue` in older
-/// versions. With the root `/clickhouse`, both are one level deeper.
+/// versions. With the root `/clickhouse`, both are one level deeper. The outer ones may be left
+/// over from a start without the root, so tables below the root take precedence.
 pub fn has_unrooted_clickhouse(session: &ClientSession, path: &str) -> Result<bool> {
     let has_child =
         |name: &str| session.exists(&format!("{path}/{name}"), false).map(|stat| stat.is_some());
     Ok(path == "/clickhouse"
+        && !has_child("clickhouse/tables")?
         && (has_child("sessions")? || (has_child("task_queue")? && !has_child("clickhouse")?)))
+}
+
+/// Returns whether two versions of a generated file differ in more than their lists of servers.
+pub fn differ_beyond_servers(one: &str, other: &str) -> bool {
+    let is_setting = |line: &&str| {
+        !["<node>", "and connect to ", "hosts=", "options.servers"]
+            .iter()
+            .any(|mark| line.contains(*mark))
+    };
+    one.lines().filter(is_setting).ne(other.lines().filter(is_setting))
 }
 
 impl ClientSettings<'_> {
@@ -169,5 +181,24 @@ mod tests {
             !settings.contains("<root>") && settings.contains("<host>[fd77::1]</host>"),
             "{settings}"
         );
+    }
+
+    #[test]
+    fn a_change_of_servers_is_not_a_change_of_settings() {
+        let files = |host: &str| {
+            let servers = [HostPort { host: host.to_owned(), port: 1 }];
+            let settings =
+                ClientSettings { name: "a", servers: &servers, has_unrooted_clickhouse: false };
+            [
+                settings.clickhouse("PASSWORD"),
+                settings.java(),
+                settings.kazoo(),
+                settings.libzkclient(),
+            ]
+        };
+        for (one, other) in files("zk1").iter().zip(&files("zk2")) {
+            assert!(!differ_beyond_servers(one, other), "{one}");
+        }
+        assert!(differ_beyond_servers(&clickhouse("zk1", false), &clickhouse("zk1", true)));
     }
 }
