@@ -199,7 +199,7 @@ fn listen_on_all_addresses(
 ) -> Result<()> {
     // Without TLS, listening on every network would let more hosts act as members.
     let requires_tls = settings.is_on("sslQuorum") && !settings.is_on("portUnification");
-    if requires_tls {
+    if requires_tls && settings.value(new_host::LISTEN_ON_ALL).is_none() {
         settings.set(new_host::LISTEN_ON_ALL, "true");
     }
     // An observer makes its own connections to the voters.

@@ -62,8 +62,21 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
         hosts.push(conf);
     }
     let names: Vec<_> = args.hosts.iter().map(String::as_str).collect();
-    for conf in &hosts {
-        checks::resolve_names(&conf.remote, &names)?;
+    for (index, conf) in hosts.iter().enumerate() {
+        let addresses = checks::resolve_names(&conf.remote, &names)?;
+        if addresses.get(index).is_some_and(|own| own.is_loopback())
+            && addresses.iter().any(|address| !address.is_loopback())
+            && !new_host::has_membership(&conf.document)
+            && !secured_settings(conf, args).is_on(new_host::LISTEN_ON_ALL)
+        {
+            return refuse(format!(
+                "{} maps its own name to a loopback address, where the members cannot reach it; \
+                 correct its /etc/hosts, or remove {} from {}",
+                conf.remote.name,
+                new_host::LISTEN_ON_ALL,
+                conf.path
+            ));
+        }
         checks::check_routes(&conf.remote, &names, &PEER_PORTS)?;
         checks::check_route_from_here(&conf.remote.name, TLS_PORT)?;
     }
@@ -209,7 +222,7 @@ fn secured_settings(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> Propertie
     settings.set("sslQuorum", "true");
     // Debian maps a host's own name to 127.0.1.1, where the other members cannot reach it. A member
     // that an earlier release has configured must still be recognized without this setting.
-    if !new_host::has_membership(&settings) {
+    if !new_host::has_membership(&settings) && settings.value(new_host::LISTEN_ON_ALL).is_none() {
         settings.set(new_host::LISTEN_ON_ALL, "true");
     }
     for prefix in ["ssl.", "ssl.quorum."] {
