@@ -21,6 +21,7 @@ use crate::base::host;
 use crate::commands::quota::{self, QuotaRecord};
 use crate::commands::tls::authority::{self, CertificateAuthority, KEY_MODE};
 use crate::commands::tls::crl::CrlFile;
+use crate::commands::tls::serials;
 use crate::commands::user::is_superuser_key;
 use crate::output::acl_text;
 use crate::output::printer::print_notice;
@@ -133,7 +134,14 @@ fn has_revoked_certificate(
     let file = authority.file_of(name);
     let revoked = with_installed_revocations(CrlFile::open(authority)?, members)?;
     if !file.exists() {
-        return Ok(record.newest(name).is_some_and(|newest| revoked.has_serial(&newest.serial)));
+        // Deleting the file is how the copy that issued a certificate asks for a new one.
+        let dir = authority.dir();
+        let own =
+            serials::all(dir).map_err(|error| host::file_failure(&serials::path(dir), &error))?;
+        return Ok(record.newest(name).is_some_and(|newest| {
+            revoked.has_serial(&newest.serial)
+                && own.iter().all(|(serial, _)| *serial != newest.serial)
+        }));
     }
     let current = authority::read(&file)?;
     Ok(!authority.has_issued(&current) || revoked.contains(&current))
