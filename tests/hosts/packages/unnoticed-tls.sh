@@ -7,6 +7,7 @@
 # Method: beside `zk-test crowd`, each server has the five writers of tests/clients/held_tls. h1 uses I/O threads, h2
 # allows only ChaCha20, and h3 allows only TLS 1.2. Each step also compares the connections that the kernels list.
 #   RESTARTS  the number of rolling restarts (20)
+#   HOLD_MS   agent.holdMs, for a machine on which a restart takes longer than the default of that setting
 #   ZK_EARLIER_SERVERS  the directory that `.ci/run build-earlier-servers` fills (target/earlier)
 
 : "${packages_top:?}" "${work:?}"
@@ -30,6 +31,7 @@ create_secured_ensemble() {
     for name in crowd curator clickhouse kazoo go libzkclient billing; do
         as_admin "zkctl ensemble add-app $name" > /dev/null
     done
+    for name in ${HOLD_MS:+h1 h2 h3}; do add_setting "$name" "agent.holdMs=$HOLD_MS"; done
     add_setting h1 ioThreads=2
     add_setting h2 ssl.ciphersuites=TLS_CHACHA20_POLY1305_SHA256,TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256
     add_setting h3 ssl.enabledProtocols=TLSv1.2
@@ -126,7 +128,7 @@ switch_server() { # switch_server WHAT PROGRAM
 print_reasons_for_closing() {
     local name
     for name in h1 h2 h3; do
-        host_exec $name journalctl -u zk-agent -o cat < /dev/null | grep -E '(handed_over|adopted).*reason=' | tail || true
+        host_exec $name journalctl -u zk-agent -o cat < /dev/null | grep -E '(handed_over|adopted|released).*reason=' | tail || true
     done
 }
 
