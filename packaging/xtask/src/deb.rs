@@ -9,7 +9,7 @@ use crate::builder::WorkspaceBuilder;
 use crate::changelog::Changelog;
 use crate::owner::ProjectOwner;
 use crate::stage::{self, InstallLayout, PackageOptions};
-use crate::{crates, elf, host, licences, tools};
+use crate::{crates, elf, host, licences, package_scripts, tools};
 
 const DEVELOPMENT_PACKAGE: &str = "libzkclient-dev";
 
@@ -51,7 +51,8 @@ fn prepare(builder: &WorkspaceBuilder, changelog: &Changelog, source: &Path) -> 
     let control = debian.join("control");
     host::write(&control, &ProjectOwner::load(root)?.fill_template(&host::read(&control)?))?;
     let preinst = debian.join("zk-agent.preinst");
-    let text = host::read(&preinst)?.replace("@FORMAT@", &stage::data_format_version(root)?);
+    let text = host::read(&preinst)?
+        .replace(package_scripts::PLACEHOLDER, &package_scripts::functions(root)?);
     host::write(&preinst, &text)?;
     let copyright = host::read(&debian.join("copyright"))?;
     let linked = crates::linked([builder])?;

@@ -21,6 +21,7 @@ mod licences;
 mod dropin;
 mod documentation;
 mod manual;
+mod package_scripts;
 mod stage;
 mod deb;
 mod rpm;

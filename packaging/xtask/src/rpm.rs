@@ -9,7 +9,7 @@ use crate::builder::WorkspaceBuilder;
 use crate::changelog::Changelog;
 use crate::owner::ProjectOwner;
 use crate::stage::{self, InstallLayout, PackageOptions};
-use crate::{host, tools};
+use crate::{host, package_scripts, tools};
 
 pub fn run(options: PackageOptions, root: &Path, target: &Path) -> Result<(), String> {
     let builders = options.build.for_packaging(root, target, &[tools::BUILD, tools::RPM])?;
@@ -83,7 +83,8 @@ fn pack(
     let spec = spec.replace("@STAGED@", &staged.to_string_lossy());
     let spec = spec.replace("@VERSION@", &changelog.version);
     let spec = spec.replace("@RELEASE@", &changelog.release);
-    let spec = spec.replace("@FORMAT@", &stage::data_format_version(root)?);
+    let functions = package_scripts::functions(root)?.replace('%', "%%");
+    let spec = spec.replace(package_scripts::PLACEHOLDER, &functions);
     let spec = spec.replace("@CHANGELOG@", &changelog.to_rpm_format()?);
     let file = work.join("zk-agent.spec");
     host::write(&file, &spec)?;

@@ -99,15 +99,6 @@ pub fn add_licenses(
     Ok(())
 }
 
-/// Returns the data format version, which the package scripts check before a downgrade.
-pub fn data_format_version(root: &Path) -> Result<String, String> {
-    let file = root.join("agent/src/disk/directory/identity.rs");
-    let text = host::read(&file)?;
-    let line = text.lines().find_map(|line| line.strip_prefix("pub const FORMAT: u32 = "));
-    let number = line.and_then(|line| line.strip_suffix(';'));
-    number.map(str::to_owned).ok_or_else(|| format!("{} does not define FORMAT", file.display()))
-}
-
 struct StagingTree<'a> {
     layout: &'a InstallLayout,
     out: &'a Path,

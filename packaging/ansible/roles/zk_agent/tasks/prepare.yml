@@ -1,5 +1,5 @@
 # Inspects the host and copies the package files into a cache. The server is not affected, so this may run on all
-# hosts at once. It is one command, because each task costs a connection and an interpreter.
+# hosts at once. It is usually one command, because each task costs a connection and an interpreter.
 - name: Read the state of the host
   ansible.builtin.shell: |
     exec 2> /dev/null
@@ -23,18 +23,9 @@
         sed -En 's/^server[.]([0-9]+)=(.*):(participant|observer).*/\1=\3=\2/p' | xargs)"
     echo unit "$(systemctl is-active zk-agent.service) $(systemctl is-enabled zk-agent.service)"
     echo migrated "$(cat /etc/zk-agent/zoo.cfg.migrated-from)"
-    # The guards must also work on a file that check-config rejects, for example because a key store is missing.
-    trimmed() { sed -E '1s/^\xef\xbb\xbf//; s/^\s+|\s+$//g' /etc/zk-agent/zoo.cfg "$@"; }
-    configured() { trimmed | sed -En "s/^$1[[:blank:]=:]+//p" | tail -n 1; }
-    echo data_dir "$(configured dataDir)"
-    echo log_dir "$(configured dataLogDir)"
-    echo stored "$(ls -d "$(configured dataDir)/zk-agent")"
-    echo tls_only "$(trimmed "$(configured dynamicConfigFile)" | grep -qE '^(clientPort[[:blank:]=:]|server[.].*;)' ||
-        configured secureClientPort)"
     echo waits "$(ls /run/zk-agent-restart-required)"
     echo installed $(installed)
     echo settings "$(base64 -w 0 /etc/zk-agent/zoo.cfg)"
-    echo trimmed "$(trimmed | base64 -w 0)"
     echo myid "$(cat '{{ zk_agent_data_dir }}/myid')"
     {% if zk_agent_files %}
     cd /var/cache/zk-agent && echo wanted $(version {{ zk_agent_cached | map('quote') | join(' ') }})
@@ -51,6 +42,16 @@
     zk_agent_sums: >-
       {{ lookup('ansible.builtin.pipe', 'sha256sum ' ~ zk_agent_files | map('quote') | join(' '))
          | regex_findall('(?m)^[0-9a-f]{64}') | join(' ') if zk_agent_files else '' }}
+
+- name: Inspect the files that zoo.cfg names
+  ansible.builtin.shell: |
+    exec 2> /dev/null
+    echo "stored=$(ls -d {{ (zk_agent_current_data_dir ~ '/zk-agent') | quote }})"
+    echo "dynamic=$(base64 -w 0 {{ zk_agent_current.dynamicConfigFile | default('/dev/null', true) | quote }})"
+  register: zk_agent_named_said
+  changed_when: false
+  check_mode: false
+  when: zk_agent_is.znodes == '' or 'dynamicConfigFile' in zk_agent_current
 
 - name: The folder of package files
   ansible.builtin.file: {path: /var/cache/zk-agent, state: directory, mode: "0755"}

@@ -13,23 +13,26 @@
     zk_agent_next_data_dir: "{{ zk_agent_config.dataDir | default(zk_agent_data_dir) }}"
     zk_agent_next_log_dir: "{{ zk_agent_config.dataLogDir | default(zk_agent_next_data_dir, true) }}"
     # The number of znodes is unknown while the server is stopped.
-    zk_agent_is_empty: "{{ zk_agent_is.znodes | int < 1 if zk_agent_is.znodes else not zk_agent_is.stored }}"
+    zk_agent_is_empty: "{{ zk_agent_is.znodes | int < 1 if zk_agent_is.znodes else not zk_agent_named_files.stored }}"
   ansible.builtin.assert:
     that:
-      - zk_agent_is.data_dir.rstrip('/') == zk_agent_next_data_dir.rstrip('/')
-      - (zk_agent_is.log_dir or zk_agent_is.data_dir).rstrip('/') == zk_agent_next_log_dir.rstrip('/')
+      - zk_agent_current_data_dir.rstrip('/') == zk_agent_next_data_dir.rstrip('/')
+      - (zk_agent_current_log_dir or zk_agent_current_data_dir).rstrip('/') == zk_agent_next_log_dir.rstrip('/')
     fail_msg: >-
-      the server would restart without its data: set zk_agent_data_dir to {{ zk_agent_is.data_dir }}, and
-      {{ 'set dataLogDir in zk_agent_config to ' ~ zk_agent_is.log_dir if zk_agent_is.log_dir else 'omit dataLogDir' }}.
+      the server would restart without its data: set zk_agent_data_dir to {{ zk_agent_current_data_dir }}, and
+      {{ 'set dataLogDir in zk_agent_config to ' ~ zk_agent_current_log_dir if zk_agent_current_log_dir else 'omit dataLogDir' }}.
       To change a directory, first edit the host's zoo.cfg and run zk-agent move-data
     quiet: true
   when:
-    - zk_agent_is.data_dir != ''
+    - zk_agent_current_data_dir != ''
     - zk_agent_is.migrated != '' or zk_agent_is.listed != '' or not zk_agent_is_empty
 
 - name: Keep the plaintext port of a TLS-only server closed
+  vars:
+    settings: "{{ zk_agent_current | combine(zk_agent_named_files.dynamic | b64decode | zk_agent_properties) }}"
+    members: "{{ settings | dict2items | selectattr('key', 'match', 'server[.]') | map(attribute='value') | join(' ') }}"
   ansible.builtin.assert:
-    that: zk_agent_is.tls_only == ''
+    that: settings.secureClientPort | default('') == '' or 'clientPort' in settings or ';' in members
     fail_msg: >-
       the server accepts only TLS, but the role opens the plaintext port: manage this ensemble with zkctl ensemble, or
       add clientPort to /etc/zk-agent/zoo.cfg to accept that
@@ -38,9 +41,13 @@
 
 - name: Keep the protections in a file that the role did not write
   vars:
+    turned_off: (?i)false|$
+    kept: >-
+      {{ lookup('ansible.builtin.template', 'zoo.cfg.j2') | zk_agent_properties | dict2items
+         | rejectattr('value', 'match', turned_off) | map(attribute='key') | list }}
     dropped: >-
-      {{ zk_agent_is.trimmed | b64decode | regex_findall(zk_agent_protections)
-         | difference(lookup('ansible.builtin.template', 'zoo.cfg.j2') | regex_findall(zk_agent_protections)) }}
+      {{ zk_agent_current | dict2items | rejectattr('value', 'match', turned_off) | map(attribute='key')
+         | select('match', zk_agent_protections) | difference(kept) }}
   ansible.builtin.assert:
     that: dropped | length == 0
     fail_msg: >-
@@ -61,7 +68,7 @@
   vars:
     known: "{{ zk_agent_now | select('match', zk_agent_id ~ '=') | map('regex_replace', '.*=', '') | list }}"
   ansible.builtin.assert:
-    that: not known or known[0] == (zk_agent_list | regex_findall(zk_agent_own_line))[0][0]
+    that: not known or known[0] == zk_agent_wanted_line[0][0]
     fail_msg: "server {{ zk_agent_id }} is {{ known | join }}: give this host a zk_agent_id that no member has had"
     quiet: true
   when: zk_agent_is.listed == '' and zk_agent_serving | length > 0
@@ -78,9 +85,7 @@
       otherwise: "those have no quorum: start them, or see zkctl cluster recover"
     - holds: "{{ zk_agent_serving | rejectattr('id') | list | length == 0 }}"
       otherwise: "a server is too old to change them safely: first upgrade with the old list of hosts"
-    - holds: >-
-        {{ not zk_agent_is.listed or zk_agent_list | regex_findall(zk_agent_own_line)
-           == zk_agent_is.trimmed | b64decode | regex_findall(zk_agent_own_line) }}
+    - holds: "{{ not zk_agent_is.listed or zk_agent_wanted_line == zk_agent_current_line }}"
       otherwise: "this host's line changes too: first run with the old list of hosts"
   loop_control: {label: check}
   when: zk_agent_resizes

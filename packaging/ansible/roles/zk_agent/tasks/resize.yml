@@ -3,9 +3,7 @@
   ansible.builtin.set_fact:
     zk_agent_is: "{{ zk_agent_is | combine({'settings': (rest ~ zk_agent_list) | b64encode}) }}"
   vars:
-    list_line: '(?m)^[\ufeff \t]*(server[.]|standaloneEnabled\b).*\n*'
-    missing_newline: '(?<=.)\Z'
-    rest: "{{ zk_agent_is.settings | b64decode | regex_replace(list_line, '') | regex_replace(missing_newline, '\\n') }}"
+    rest: "{{ zk_agent_is.settings | b64decode | zk_agent_without_keys('server[.].*|standaloneEnabled') }}"
 
 - name: Write the list
   ansible.builtin.copy:

@@ -24,16 +24,24 @@ zk_agent_now: >-
       | select | first | default('')).split() }}
 zk_agent_resizes: >-
   {{ zk_agent_now | length > 0 and zk_agent_now | map('regex_replace', '=[^=]*$', '') | sort != zk_agent_wanted }}
-# Finds the address and the client port in this host's line.
-zk_agent_own_line: "(?m)^server[.]{{ zk_agent_id }} *= *(.*):(?:participant|observer);(.*)$"
+# The settings in the host's zoo.cfg. The guards cannot use check-config, because they must also work on a file that it
+# rejects, for example because a key store is missing.
+zk_agent_current: "{{ zk_agent_is.settings | b64decode | zk_agent_properties }}"
+zk_agent_current_data_dir: "{{ zk_agent_current.dataDir | default('') }}"
+zk_agent_current_log_dir: "{{ zk_agent_current.dataLogDir | default('') }}"
+# `stored` is the server's directory if it exists, and `dynamic` is the encoded dynamic configuration file.
+zk_agent_named_files: "{{ zk_agent_named_said.stdout | default('stored=\ndynamic=') | zk_agent_properties }}"
+# The address and the client port in this host's line, in the inventory and in the host's zoo.cfg.
+zk_agent_line_parts: "^(.*):(?:participant|observer);(.*)$"
+zk_agent_wanted_line: "{{ (zk_agent_list | zk_agent_properties)['server.' ~ zk_agent_id] | regex_findall(zk_agent_line_parts) }}"
+zk_agent_current_line: "{{ zk_agent_current.get('server.' ~ zk_agent_id, '') | regex_findall(zk_agent_line_parts) }}"
 zk_agent_manages_config: "{{ (zk_agent_is.settings | b64decode).startswith('# Made by ansible.') }}"
-# Finds the names of the settings that turn on TLS, revocation or a required login.
+# Matches the names of the settings that turn on TLS, revocation or a required login.
 zk_agent_protections: >-
-  (?mx) ^[ \t]* ( secureClientPort | sslQuorum | ssl[.](?:quorum[.])?crlFile | enforce[.]auth[.]enabled
-  | sessionRequireClientSASLAuth | quorum[.]auth[.]serverRequireSasl | admin[.](?:forceHttps|needClientAuth|authRequired) )
-  [ \t=:]+ (?! [\s=:] | (?i:false) )
+  (?x) ( secureClientPort | sslQuorum | ssl[.](?:quorum[.])?crlFile | enforce[.]auth[.]enabled
+  | sessionRequireClientSASLAuth | quorum[.]auth[.]serverRequireSasl | admin[.](?:forceHttps|needClientAuth|authRequired) ) $
 # The data and log directories that the packaged unit cannot write to.
 zk_agent_custom_dirs: >-
   {{ [zk_agent_data_dir, zk_agent_config.dataLogDir | default('')] | select('match', '/')
      | reject('match', '/var/lib/zk-agent(/|$)') | list }}
-zk_agent_new_dirs: "{{ zk_agent_custom_dirs | difference([zk_agent_is.data_dir, zk_agent_is.log_dir]) }}"
+zk_agent_new_dirs: "{{ zk_agent_custom_dirs | difference([zk_agent_current_data_dir, zk_agent_current_log_dir]) }}"
