@@ -389,7 +389,10 @@ impl AdminConnection {
         if chain.is_empty() {
             return false;
         }
-        let mut endpoints = self.current_tls().into_iter().chain(self.client_port_tls());
+        // The metrics port has its own stores, and gives its callers no rights as clients.
+        let client_port =
+            if self.routes == RouteSet::Metrics { None } else { self.client_port_tls() };
+        let mut endpoints = self.current_tls().into_iter().chain(client_port);
         let Some(reason) = endpoints.find_map(|tls| tls.check_revocation(chain).err()) else {
             return false;
         };
