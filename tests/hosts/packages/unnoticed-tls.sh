@@ -154,4 +154,5 @@ tls_scenario() {
     client_connections > "$work/connections"
     restart_all "the next rolling restart"
     stays_connected "after that restart"
+    [ "$failures" = 0 ] || print_reasons_for_closing
 }
