@@ -25,7 +25,7 @@ const CRATES: &[(&str, &str, &[&str])] = &[
         "zk-tests",
         &["zk-wire", "zk-secure", "zk-config", "zk-core", "zk-agent", "zkclient"],
     ),
-    ("packaging/xtask", "xtask", &["zkclient", "zk-config"]),
+    ("packaging/xtask", "xtask", &["zkclient", "zk-config", "zk-wire"]),
 ];
 
 /// Folders in which `unsafe` is allowed.
