@@ -149,8 +149,8 @@ impl TlsStores {
         Ok(stores)
     }
 
-    /// Restricts the quorum stores to those that ZooKeeper uses on its admin port, which ignores
-    /// the separate stores.
+    /// Removes the separate stores for each direction, because ZooKeeper's admin port uses only the
+    /// common quorum stores.
     pub fn for_admin_port(self) -> TlsStores {
         let stores = TlsStores { client_key: None, server_trust: None, connects: false, ..self };
         TlsStores { initial_stamps: stores.stamps(), ..stores }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::host;
 
-/// The line of a script that stands for the functions.
+/// The line of a script that is replaced with the functions.
 pub const PLACEHOLDER: &str = "@FUNCTIONS@";
 
 /// Returns the shell functions, with the data format version filled in.

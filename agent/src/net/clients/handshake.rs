@@ -125,8 +125,8 @@ impl ClientTable {
         self.tls = Some(Box::new(tls));
     }
 
-    /// Replaces the certificates used for new connections. Of the existing connections, this closes
-    /// only those whose certificates are now revoked.
+    /// Replaces the certificates used for new connections. An existing connection is closed only
+    /// if its certificate is now revoked.
     pub fn set_certificates(&mut self, new: &LoadedCertificates) {
         if let Some(tls) = &mut self.tls {
             tls.tls = new.server.clone();

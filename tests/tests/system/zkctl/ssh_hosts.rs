@@ -189,7 +189,7 @@ impl SshHosts {
         fs::set_permissions(self.path(name), PermissionsExt::from_mode(0o755)).unwrap();
     }
 
-    /// Starts a line of `sh` as the administrator. `@N` stands for the address of host N.
+    /// Starts a line of `sh` as the administrator. `@N` expands to the address of host N.
     pub fn spawn(&self, line: &str) -> Child {
         let top = self.scratch.path();
         let programs = binary().parent().unwrap().display().to_string();
