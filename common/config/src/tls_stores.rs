@@ -82,8 +82,10 @@ pub fn with_credentials(
     name: &str,
     directory: Option<&Path>,
 ) -> Option<StoreFile> {
-    let has_credential = [KEY_STORE, TRUST_STORE].contains(&name);
-    let Some(directory) = directory.filter(|_| has_credential) else { return configured };
+    if ![KEY_STORE, TRUST_STORE].contains(&name) {
+        return configured;
+    }
+    let Some(directory) = directory else { return configured };
     let credential = credential_store(directory, name);
     let mut store = configured.or(credential.path.exists().then_some(credential))?;
     let password_file = directory.join("tls-keystore-password");

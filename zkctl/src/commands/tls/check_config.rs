@@ -254,7 +254,7 @@ impl CheckedConfig {
             let is_presented = !servers.is_empty()
                 && (role == TlsPeerRole::Server
                     || !self.has_value(QUORUM_PREFIX, "clientAuth", "none"));
-            let mismatch = self.name_mismatch(&info, &hosts).filter(|_| is_presented);
+            let mismatch = if is_presented { self.name_mismatch(&info, &hosts) } else { None };
             let fault = rejection.map(|(_, reason)| reason).or(mismatch);
             results.push((label(direction), with_expiry_check(info, fault)));
         }
