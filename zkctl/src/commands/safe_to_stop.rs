@@ -37,8 +37,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The poll interval while the server could not rejoin, since its peers log each refused handshake.
 const REJOIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The beginning of the reason for a server that could not rejoin.
-pub const CANNOT_REJOIN: &str = "it could not rejoin the ensemble";
+/// The JSON field that is true if the server is unsafe to stop because it could not rejoin.
+pub const CANNOT_REJOIN_FIELD: &str = "cannot_rejoin";
 
 /// Checks whether the ensemble keeps its quorum without a server, and exits with code 10 if not.
 #[derive(Clone, Debug, clap::Args)]
@@ -129,7 +129,7 @@ impl StopVerdict {
                 };
                 format!("{} of {} voters {stay}{weights}{quorum}", self.staying.len(), self.voters)
             }
-            StopVerdictBasis::CannotRejoin => CANNOT_REJOIN.to_owned(),
+            StopVerdictBasis::CannotRejoin => "it could not rejoin the ensemble".to_owned(),
             StopVerdictBasis::Other(reason) => reason.clone(),
         };
         for fault in &self.member_faults {
@@ -546,6 +546,10 @@ pub fn safe_to_stop(ctx: &mut CommandContext<'_>, args: &SafeToStopArgs) -> Resu
     let reason = verdict.reason_for(ReasonAudience::People);
     if ctx.printer.output == OutputFormat::Table {
         fields["reason"] = json!(reason);
+    }
+    if ctx.printer.is_json() {
+        let cannot_rejoin = verdict.basis == StopVerdictBasis::CannotRejoin;
+        fields.insert(CANNOT_REJOIN_FIELD.to_owned(), json!(cannot_rejoin));
     }
     ctx.printer.record(fields)?;
     if !verdict.safe {

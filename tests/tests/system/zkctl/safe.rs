@@ -141,7 +141,8 @@ fn a_member_whose_files_would_keep_it_out_must_not_stop() {
     });
     let index = (servers.wait_serving() + 1) % 3;
     let member = &servers.ensemble.servers[index];
-    let check = || zkctl(member.address(), &["safe-to-stop", "--admin", &socket(index)]);
+    let check =
+        || zkctl(member.address(), &["safe-to-stop", "-o", "json", "--admin", &socket(index)]);
     wait::until("a safe member", || check().exit == 0);
 
     let file = member.home().join("zoo.cfg");
@@ -160,9 +161,11 @@ fn a_member_whose_files_would_keep_it_out_must_not_stop() {
     for (authority, expired) in [(&ca, true), (&other_ca, false)] {
         let ran = check_with(&key_store(authority, expired));
         assert!(ran.exit == 10 && ran.out.contains("could not rejoin"), "{ran:?}");
+        assert!(ran.out.contains(r#""cannot_rejoin":true"#), "{ran:?}");
     }
     let ran = check_with("ssl.quorum.keyStore.location=/run/credentials/a.service/tls-keystore");
     assert!(ran.exit == 0 && ran.error.contains("cannot check the certificates"), "{ran:?}");
     let ran = check_with(&key_store(&ca, false));
     assert!(ran.exit == 0 && ran.error.is_empty(), "{ran:?}");
+    assert!(ran.out.contains(r#""cannot_rejoin":false"#), "{ran:?}");
 }

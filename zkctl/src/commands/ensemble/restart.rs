@@ -17,7 +17,7 @@ use super::checks;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ListedMember, ManagedMember, command_line, zkctl};
 use crate::base::failure::{CommandFailure, Result};
-use crate::commands::safe_to_stop::CANNOT_REJOIN;
+use crate::commands::safe_to_stop::CANNOT_REJOIN_FIELD;
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::ensemble::rollout::restart_rank;
 use crate::ensemble::servers::CONFIG_ZNODE;
@@ -293,18 +293,18 @@ impl<'a> RollingRestart<'a> {
 }
 
 /// Waits while a serving member finds that it could not rejoin with its current files, which the
-/// leader cannot see.
+/// leader cannot see. Release 0.2.0 does not make this check, and so never delays the restart.
 pub fn wait_until_able_to_rejoin(
     job: &mut EnsembleJob<'_, '_>,
     member: &ManagedMember,
 ) -> Result<()> {
     job.retry(member.name(), |_| {
-        match members::own_stop_verdict(member.remote())?["reason"].as_str() {
-            Some(reason) if reason.starts_with(CANNOT_REJOIN) => {
-                refuse(format!("{} is not safe to restart: {reason}", member.name()))
-            }
-            _ => Ok(()),
+        let verdict = members::own_stop_verdict(member.remote())?;
+        if verdict[CANNOT_REJOIN_FIELD] == true {
+            let reason = verdict["reason"].as_str().unwrap_or_default();
+            return refuse(format!("{} is not safe to restart: {reason}", member.name()));
         }
+        Ok(())
     })
 }
 
