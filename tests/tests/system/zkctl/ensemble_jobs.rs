@@ -365,6 +365,12 @@ fn a_restore_replaces_the_data_of_every_member() {
         }
     };
     has(&hosts.job(9, "restore zk.backup"), "stop the clients");
+    let older = "@2/data-backup/zk-20200101T000000Z-7fff00000000";
+    hosts.ok(&format!("mkdir {older}"));
+    let output = hosts.job(0, "restore \"@2:$TOP/@2/data-backup\" --dry-run");
+    has(&output, "warning: 127.0.0.2: using zk-");
+    has(&output, "7fff00000000 has a higher zxid");
+    hosts.ok(&format!("rmdir {older}"));
     has(&hosts.job(1, "restore zk-tls/ca.pem --yes"), "Nothing was changed");
     has(&hosts.job(2, "restore zk.backup --yes --epoch 1"), "already reached epoch");
     hosts.search_failures(

@@ -10,6 +10,7 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use zk_wire::tool_output::ERROR_PREFIX;
 
 use super::args::RestoreEnsembleArgs;
 use super::checks;
@@ -22,8 +23,6 @@ use crate::commands::cluster::{RECOVERY_EPOCH_INCREASE, StoredDataSummary};
 use crate::output::printer::date;
 
 const PROGRESS_FILE: &str = "restore-in-progress";
-/// Part of the warning with which `zk-agent recover` doubts its choice among several backups.
-const HIGHER_ZXID: &str = "has a higher zxid";
 /// Stops the optional socket unit, which would start the server for the next client.
 const STOP_SOCKET: &str = "systemctl stop zk-agent.socket 2> /dev/null || true";
 /// Starts the socket unit if it is enabled. systemd refuses that while the server is running.
@@ -63,27 +62,32 @@ impl<'a> BackupSource<'a> {
     }
 
     /// Runs `zk-agent recover` on the backup with further options, and summarizes the backup.
+    ///
+    /// The summary's warning has everything that the command printed on standard error, because the
+    /// JSON lacks the warning about its choice among several backups.
     fn recover(&self, options: &str) -> Result<StoredDataSummary> {
         let conf = sh_quoted(&self.member.conf.path);
         let script = format!(
             "zk-agent recover --json --config {conf} --from {} {options} 2> log || \
-             {{ cat log >&2; exit 1; }}; grep '{HIGHER_ZXID}' log || true",
+             {{ cat log >&2; exit 1; }}; cat log",
             self.path
         );
         let output = self.member.remote().run_with_files(self.local_file.as_slice(), &script)?;
         let output = String::from_utf8_lossy(&output);
-        let (warnings, json): (Vec<&str>, Vec<&str>) =
-            output.lines().partition(|line| line.contains(HIGHER_ZXID));
-        let json: Value = serde_json::from_str(&json.concat()).unwrap_or_default();
+        let mut lines = output.lines().filter(|line| !line.is_empty());
+        let json: Value =
+            serde_json::from_str(lines.next().unwrap_or_default()).unwrap_or_default();
         let Some(mut summary) = StoredDataSummary::from_json(&json) else {
             return refuse(format!(
                 "{}: unexpected output from zk-agent recover",
                 self.member.name()
             ));
         };
-        if let Some((_, choice)) = warnings.first().and_then(|line| line.split_once("warning: ")) {
-            let other = summary.warning.map(|other| format!("; {other}")).unwrap_or_default();
-            summary.warning = Some(format!("{choice}{other}"));
+        let warnings: Vec<&str> = lines
+            .map(|line| line.trim_start_matches(ERROR_PREFIX).trim_start_matches("warning: "))
+            .collect();
+        if !warnings.is_empty() {
+            summary.warning = Some(warnings.join("; "));
         }
         Ok(summary)
     }
