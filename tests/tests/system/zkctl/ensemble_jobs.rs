@@ -43,6 +43,8 @@ fn a_dry_run_shows_the_warnings_that_a_change_would_cause() {
     has(&output, "snapCount: no member has this setting");
     assert_eq!(output.matches("warning").count(), 2, "{output}");
     hosts.on_all("! grep requireClientAuthScheme etc/zoo.cfg");
+    assert!(!output.contains("systemctl reload"), "{output}");
+    has(&hosts.job(0, "restart -n --set maxClientCnxns=200"), "systemctl reload zk-agent");
 }
 
 #[test]

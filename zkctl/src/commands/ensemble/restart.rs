@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use zk_config::keys::is_membership_key;
+use zk_config::keys::{self, is_membership_key};
 use zk_config::names::{
     CLIENT_PORT, DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE, SECURE_CLIENT_PORT,
 };
@@ -29,6 +29,7 @@ pub fn restart(job: &mut EnsembleJob<'_, '_>, args: &RestartArgs) -> Result<()> 
     let changes = SettingChanges::from_args(args)?;
     let changes_port =
         changes.0.iter().any(|(key, _)| key == CLIENT_PORT || key == SECURE_CLIENT_PORT);
+    let is_reloadable = changes.is_reloadable();
     let members = members::reach_all(job)?;
     for key in &args.unset {
         if members.iter().all(|member| member.conf.document.value(key).is_none()) {
@@ -39,6 +40,12 @@ pub fn restart(job: &mut EnsembleJob<'_, '_>, args: &RestartArgs) -> Result<()> 
     if changes_port {
         print_notice(
             "after a port change, update your context and the clients' connection strings",
+        );
+    }
+    if is_reloadable {
+        print_notice(
+            "this job restarts every member, although a reload can usually apply this change; to \
+             reload instead, edit zoo.cfg and run systemctl reload zk-agent on each member",
         );
     }
     restart.run(job)?;
@@ -74,6 +81,12 @@ impl SettingChanges {
             return Err(CommandFailure::usage(format!("{key:?} {reason}")));
         }
         Ok(SettingChanges(changes))
+    }
+
+    /// Returns whether there are changes, and all of them are to settings that a reload applies.
+    fn is_reloadable(&self) -> bool {
+        !self.0.is_empty()
+            && self.0.iter().all(|(name, _)| keys::find(name).is_some_and(|key| key.reloads))
     }
 
     fn applied_to(&self, settings: &PropertiesDocument) -> PropertiesDocument {
