@@ -283,10 +283,16 @@ fn a_member_is_removed_from_every_file_and_loses_its_access() {
     hosts.ok("ln -s @3 alias");
     has(&hosts.job(10, "remove-member alias --yes"), "the membership calls 127.0.0.3");
     hosts.ok("! grep disable @3/systemctl-calls");
+    hosts.ok(
+        "zkctl ensemble add-app orders && cd zk-tls && echo edited >> apps/orders/kazoo_client.py",
+    );
+    has(&hosts.job(0, "remove-member @3 --dry-run"), "run zkctl ensemble add-app orders --dir");
+    hosts.ok("grep -F @3 zk-tls/apps/orders/java.options && cp -r zk-tls/apps three-apps");
     hosts.search_failures(
         32,
         |round| {
             if round > 0 {
+                hosts.ok("cp three-apps/orders/* zk-tls/apps/orders");
                 // The host joins again, with a new certificate.
                 hosts
                     .ok("zkctl tls renew @3 && cp zk-tls/@3.pem @3/etc && cp three zkctl/contexts");
@@ -302,6 +308,9 @@ fn a_member_is_removed_from_every_file_and_loses_its_access() {
                 "! grep -F @3 @1/etc/zoo.cfg @2/etc/zoo.cfg zkctl/contexts && test ! -e @3/pid",
             );
             hosts.ok("grep 'disable --now.*zk-agent-backup.timer' @3/systemctl-calls");
+            hosts.ok("grep -F @1:$PORT,@2:$PORT/orders zk-tls/apps/orders/java.options");
+            assert_eq!(hosts.ok("cd zk-tls/apps/orders && grep -lF @3 *"), "kazoo_client.py\n");
+            assert_eq!(hosts.ok("stat -c %a zk-tls/apps/orders/clickhouse.xml"), "600\n");
             assert_eq!(hosts.ok("zkctl members | cut -f 1"), "1\n2\n");
             assert!(
                 !hosts.admits(1, "--cert zk-tls/@3.pem")

@@ -20,7 +20,7 @@ use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ListedMember, ManagedMember, command_line, zkctl};
 use super::stores::{self, CRL_FILE, KEY_STORE, TRUST_STORE};
-use super::{checks, new_host, revocation, saved_context, users};
+use super::{checks, new_host, revocation, saved_applications, saved_context, users};
 use crate::base::failure::Result;
 use crate::base::host;
 use crate::base::quoting::sh_quoted;
@@ -83,15 +83,16 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     let uses_tls = job.ctx.target.tls().is_some();
     let address = join_host_port(name, &model.client_port(uses_tls).to_string());
     saved_context::follow_membership(job, Some(&address), &replaced, &address)?;
+    let mut hosts: Vec<&str> = others.iter().map(ManagedMember::name).collect();
+    let own_id = own_entry.as_ref().map_or(i64::MAX, |member| member.id);
+    hosts.insert(others.iter().filter(|member| member.listed.id < own_id).count(), name);
+    saved_applications::follow_membership(job, &args.issuer.dir, &hosts, &others)?;
     checks::confirm_in_sync(job, &others)?;
     checks::confirm_new_members(job, &[&conf.remote])?;
     for member in stopped {
         job.report(member.name(), "not serving; once it is back, run this job again to update it")?;
     }
-    job.finish(&format!(
-        "{name} is serving. Update the clients' connection strings, which add-app writes again if \
-         you repeat it."
-    ))
+    job.finish(&format!("{name} is serving. Add it to the clients' connection strings."))
 }
 
 fn check_replaceable(

@@ -28,6 +28,11 @@ use crate::output::printer::print_notice;
 use crate::session::client_session::ClientSession;
 use crate::session::context::child;
 
+/// The subdirectory of the CA's directory that has one directory of settings for each application.
+pub const APPS_DIR: &str = "apps";
+pub const CLICKHOUSE_PASSWORD_FILE: &str = "clickhouse.pw";
+const CLICKHOUSE_FILE: &str = "clickhouse.xml";
+
 /// Creates an application's subtree, certificate and settings, keeping those that already exist.
 pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<()> {
     let name = &args.name;
@@ -93,12 +98,11 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
             );
         }
     }
-    let settings_dir = dir.join("apps").join(name);
+    let settings_dir = dir.join(APPS_DIR).join(name);
     // A ClickHouse that uses the existing file would not find its tables with another root.
-    let has_unrooted_clickhouse = match std::fs::read_to_string(settings_dir.join("clickhouse.xml"))
-    {
-        Ok(existing) => !existing.contains("<root>"),
-        Err(_) => has_unrooted_clickhouse(&session, &path)?,
+    let has_unrooted_clickhouse = match lacks_clickhouse_root(&settings_dir) {
+        Some(lacks_root) => lacks_root,
+        None => has_unrooted_clickhouse(&session, &path)?,
     };
     let settings = ClientSettings { name, servers: &servers, has_unrooted_clickhouse };
     let dir = dir.display().to_string();
@@ -190,21 +194,37 @@ fn set_quota(session: &ClientSession, path: &str, args: &AddApplicationArgs) -> 
 
 fn write_settings(dir: &Path, settings: &ClientSettings<'_>) -> Result<()> {
     host::create_dir(dir)?;
-    let password = stored_password(&dir.join("clickhouse.pw"))?;
-    let path = dir.join("clickhouse.xml");
-    let text = settings.clickhouse(&password);
-    report_new_settings(&path, &text);
-    authority::write(&path, &text, KEY_MODE, true)?;
-    for (file, text) in [
+    let password = stored_password(&dir.join(CLICKHOUSE_PASSWORD_FILE))?;
+    for (file, text) in generated_files(settings, &password) {
+        let path = dir.join(file);
+        report_new_settings(&path, &text);
+        if file == CLICKHOUSE_FILE {
+            authority::write(&path, &text, KEY_MODE, true)?;
+        } else {
+            host::write(&path, &text)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the name and the text of each file with an application's settings.
+pub fn generated_files(
+    settings: &ClientSettings<'_>,
+    password: &str,
+) -> Vec<(&'static str, String)> {
+    vec![
+        (CLICKHOUSE_FILE, settings.clickhouse(password)),
         ("java.options", settings.java()),
         ("kazoo_client.py", settings.kazoo()),
         ("libzkclient.cpp", settings.libzkclient()),
-    ] {
-        let path = dir.join(file);
-        report_new_settings(&path, &text);
-        host::write(&path, &text)?;
-    }
-    Ok(())
+    ]
+}
+
+/// Returns whether the existing settings in `dir` give ClickHouse no root, or `None` if there are
+/// no such settings.
+pub fn lacks_clickhouse_root(dir: &Path) -> Option<bool> {
+    let existing = std::fs::read_to_string(dir.join(CLICKHOUSE_FILE)).ok()?;
+    Some(!existing.contains("<root>"))
 }
 
 /// Prints a notice if replacing a file with `text` changes more than the servers.

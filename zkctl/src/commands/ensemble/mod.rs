@@ -20,6 +20,7 @@ mod new_host;
 mod credentials;
 mod client_settings;
 mod application;
+mod saved_applications;
 mod users;
 mod create;
 mod add_member;

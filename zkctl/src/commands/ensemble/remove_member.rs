@@ -10,7 +10,7 @@ use super::job::{EnsembleJob, refuse};
 use super::members::{self, AvailableMembers, ListedMember, ManagedMember, zkctl};
 use super::revocation::Revocation;
 use super::stores::{self, KEY_STORE};
-use super::{checks, new_host, saved_context};
+use super::{checks, new_host, saved_applications, saved_context};
 use crate::base::failure::Result;
 use crate::commands::tls::authority::{self, CertificateAuthority};
 use crate::ensemble::remote_config::RemoteConfig;
@@ -86,6 +86,8 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &RemoveHostArgs) -> Result<()
     }
     let address = model.client_address(job.ctx.target.tls().is_some());
     saved_context::follow_membership(job, None, std::slice::from_ref(name), &address)?;
+    let hosts: Vec<&str> = remaining.iter().map(|member| member.host.as_str()).collect();
+    saved_applications::follow_membership(job, &args.dir, &hosts, &available.members)?;
     match revocation {
         Ok(Some(revocation)) => revocation.run(job)?,
         Ok(None) => {}

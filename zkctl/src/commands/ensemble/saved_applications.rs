@@ -1,0 +1,101 @@
+//! Keeps the servers in the applications' generated settings in step with the membership.
+//!
+//! A file is rewritten only if nothing but its servers would change. The operator may have edited
+//! it, or an earlier release may have generated other settings on which the application relies.
+
+use std::fs;
+use std::path::Path;
+
+use zk_wire::ensemble::HostPort;
+
+use super::application::{
+    APPS_DIR, CLICKHOUSE_PASSWORD_FILE, generated_files, lacks_clickhouse_root,
+};
+use super::checks;
+use super::client_settings::{ClientSettings, differ_beyond_servers};
+use super::job::EnsembleJob;
+use super::members::ManagedMember;
+use crate::base::failure::Result;
+use crate::base::host;
+use crate::base::quoting::sh_path;
+use crate::session::secure;
+
+/// Makes the settings of each application in the CA's directory `dir` list exactly `hosts`.
+///
+/// A host that is not among the reached `members` presumably uses the same port as they do.
+pub fn follow_membership(
+    job: &mut EnsembleJob<'_, '_>,
+    dir: &Path,
+    hosts: &[&str],
+    members: &[ManagedMember],
+) -> Result<()> {
+    let tls_port = |member: &ManagedMember| Some(member.endpoints.secure.as_ref()?.port);
+    let Some(usual_port) = members.iter().find_map(tls_port) else { return Ok(()) };
+    let mut servers = Vec::new();
+    for &name in hosts {
+        let port = members.iter().find(|member| member.name() == name).and_then(tls_port);
+        servers.push(HostPort { host: name.to_owned(), port: port.unwrap_or(usual_port) });
+    }
+
+    let entries = fs::read_dir(dir.join(APPS_DIR)).into_iter().flatten().flatten();
+    let mut names: Vec<String> =
+        entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+    names.sort();
+    for name in &names {
+        update(job, dir, name, &servers)?;
+    }
+    Ok(())
+}
+
+/// Updates the files of one application, and warns about any that stay outdated.
+fn update(
+    job: &mut EnsembleJob<'_, '_>,
+    dir: &Path,
+    name: &str,
+    servers: &[HostPort],
+) -> Result<()> {
+    let settings_dir = dir.join(APPS_DIR).join(name);
+    let has_unrooted_clickhouse = lacks_clickhouse_root(&settings_dir).unwrap_or(false);
+    let settings = ClientSettings { name, servers, has_unrooted_clickhouse };
+    // Without the password, ClickHouse's file differs in more than its servers, and is kept.
+    let password =
+        secure::password(Some(&settings_dir.join(CLICKHOUSE_PASSWORD_FILE))).unwrap_or_default();
+    let mut files = Vec::new();
+    for (file, text) in generated_files(&settings, &password) {
+        let path = settings_dir.join(file);
+        if let Ok(existing) = fs::read_to_string(&path) {
+            files.push((path, existing, text));
+        }
+    }
+    // The directory may belong to another ensemble, or the application may use a load balancer.
+    if !files.iter().any(|(_, existing, _)| names_any_server(existing, servers)) {
+        return Ok(());
+    }
+
+    files.retain(|(_, existing, text)| existing != text);
+    let (kept, outdated): (Vec<_>, Vec<_>) =
+        files.into_iter().partition(|(_, existing, text)| differ_beyond_servers(existing, text));
+    let remedy = format!("to replace it, run zkctl ensemble add-app {name} --dir {}", sh_path(dir));
+    for (path, _, _) in &kept {
+        let warning = format!("not updated, because more than its servers would change; {remedy}");
+        checks::warn(&path.display().to_string(), &warning);
+    }
+    if outdated.is_empty() {
+        return Ok(());
+    }
+    job.step(&settings_dir.display().to_string(), "update the servers in the settings", |_| {
+        for (path, _, text) in &outdated {
+            // The membership has already changed, and the file may be managed by someone else.
+            if let Err(failure) = host::write(path, text) {
+                checks::warn(&failure.message, &remedy);
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Returns whether a connection string in `text` contains one of the servers.
+fn names_any_server(text: &str, servers: &[HostPort]) -> bool {
+    let addresses: Vec<String> = servers.iter().map(ToString::to_string).collect();
+    text.split([' ', '"', ',', '/']).any(|word| addresses.iter().any(|address| address == word))
+}
