@@ -154,6 +154,33 @@ pub fn check(
     Ok(warnings)
 }
 
+/// Returns one warning about all scripts in `directories`, unless the server requires a login.
+///
+/// A script can require a login in ways that `check` cannot see, so its contents do not matter.
+pub fn missing_login_warning(
+    directories: &BTreeSet<&Path>,
+    applied: &ConfigWithJavaOptions,
+) -> Option<String> {
+    if applied.requires_login() {
+        return None;
+    }
+    let scripts: Vec<String> = directories
+        .iter()
+        .flat_map(|directory| SCRIPTS.map(|name| directory.join(name)))
+        .filter(|script| script.is_file())
+        .map(|script| script.display().to_string())
+        .collect();
+    if scripts.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "the container did not run {}, and the server requires no login; if a script sets up \
+         authentication or selects another configuration file, set ${SERVER_FLAGS} or $ZOOCFG in \
+         the container's environment instead",
+        scripts.join(" or ")
+    ))
+}
+
 /// Returns the key and value of each `-D` option among `words`.
 fn properties(words: &[String]) -> impl Iterator<Item = (&str, &str)> {
     let options = words.iter().map(String::as_str).filter_map(keys::defined_property);

@@ -115,11 +115,12 @@ fn write_and_check(
             .extend(ignored_variables::check_unused_file(Path::new(BITNAMI_CONF_DIR), &applied)?);
     }
     prepared.warnings.extend(ignored_variables::check_java_options(&applied, variables)?);
-    for scripts in
-        BTreeSet::from([conf_dir(variables), script_dir(variables), Path::new(BITNAMI_CONF_DIR)])
-    {
-        prepared.warnings.extend(java_env::check(scripts, &applied, variables)?);
+    let script_directories =
+        BTreeSet::from([conf_dir(variables), script_dir(variables), Path::new(BITNAMI_CONF_DIR)]);
+    for directory in &script_directories {
+        prepared.warnings.extend(java_env::check(directory, &applied, variables)?);
     }
+    prepared.warnings.extend(java_env::missing_login_warning(&script_directories, &applied));
 
     let Some([data, log]) = applied.directories() else { return Ok(prepared) };
     prepared.warnings.extend(volumes::parent_mount_warning(&data));

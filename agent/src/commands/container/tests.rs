@@ -540,6 +540,34 @@ fn java_env_stops_the_start_only_for_a_missing_protection() {
 }
 
 #[test]
+fn scripts_cause_one_warning_unless_a_login_is_required() {
+    const LOGIN: &str =
+        "JVMFLAGS=-Dzookeeper.enforce.auth.enabled=true -Dzookeeper.enforce.auth.schemes=digest";
+    let java_env = ("c/java.env", "cd $ZOOCFGDIR/auth && . ./login.sh");
+    let zookeeper_env = ("c/zookeeper-env.sh", "ZOOCFG=secure.cfg");
+    for scripts in [vec![], vec![java_env], vec![zookeeper_env], vec![java_env, zookeeper_env]] {
+        let volume = TestVolume::new();
+        volume.write("c/auth/login.sh", LOGIN);
+        for (file, text) in &scripts {
+            volume.write(file, text);
+        }
+        let warnings_with = |given: &str| {
+            let mut warnings = volume.prepare_from(given).unwrap().warnings;
+            warnings.retain(|warning| warning.contains("did not run"));
+            warnings
+        };
+
+        for config in ["c/unused", "c/zoo.cfg"] {
+            volume.write(config, "dataDir=~/d\nclientPort=2181\n");
+            let warnings = warnings_with("");
+            assert_eq!(warnings.len(), scripts.len().min(1), "{config}: {warnings:?}");
+            assert!(scripts.iter().all(|(file, _)| warnings[0].contains(file)), "{warnings:?}");
+            assert!(warnings_with(LOGIN).is_empty(), "{config}: {scripts:?}");
+        }
+    }
+}
+
+#[test]
 fn option_files_in_kafka_opts_are_applied_or_reported_once() {
     let volume = TestVolume::new();
     let file = volume.0.path().join("jvm.options");
