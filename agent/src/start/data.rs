@@ -7,7 +7,7 @@ use zk_core::start::{StartupDecision, StoredMetadata};
 use zk_core::{Config, EmptyDiskPolicy, EnsembleId, LoadedState, Replica, StoredEpochs};
 use zk_wire::Zxid;
 
-use super::{ServerError, random_seed, system_error};
+use super::{ServerError, system_error};
 use crate::disk::directory::completeness::has_new_log_disk;
 use crate::disk::directory::identity::{DirectoryIdentity, load_epochs};
 use crate::disk::directory::layout::LOCK_PAUSE;
@@ -19,6 +19,7 @@ use crate::disk::{DataDir, DiskError, DiskService, EXIT_REFUSED, RecoveredLogSta
 use crate::log_events::REPAIR_BEGUN;
 use crate::settings::ServerSettings;
 use crate::sys::clock;
+use crate::sys::random::random_seed;
 use crate::worker::WakeFn;
 
 impl From<DiskError> for ServerError {

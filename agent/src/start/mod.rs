@@ -8,7 +8,6 @@ mod directories;
 mod ports;
 
 use std::fmt;
-use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -326,9 +325,4 @@ fn membership(
 fn system_error(action: &str) -> impl FnOnce(io::Error) -> ServerError + use<> {
     let action = action.to_owned();
     move |error| ServerError::System(action, error)
-}
-
-/// Returns a random seed that differs on every startup.
-fn random_seed() -> u64 {
-    RandomState::new().hash_one(0)
 }
