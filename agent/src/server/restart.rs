@@ -1,7 +1,6 @@
 //! Hands client connections to the next process at shutdown, and adopts them at startup.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
 use std::os::fd::OwnedFd;
 
 use zk_core::{ConnId, Event};
@@ -14,6 +13,7 @@ use crate::net::clients::DetachedClient;
 use crate::net::clients::readmission::TlsReadmission;
 use crate::settings::PortTlsMode;
 use crate::sys::clock;
+use crate::sys::random::random_seed;
 
 impl RunningServer {
     /// Returns whether stopping now would hand any connections over to the service manager.
@@ -77,7 +77,7 @@ impl RunningServer {
             admission.users.extend(self.clients.sasl.loaded_user_hashes());
             let directory = self.disk.dir().identity().directory_id;
             let tls = conns.iter().any(|conn| conn.tls.is_some()).then(|| TlsHandover {
-                label: RandomState::new().hash_one(stopped_ms).max(1),
+                label: random_seed().max(1),
                 admission: self.clients.tls_admission.clone(),
             });
             let state = HandoverState { directory, admission, head, conns, tls };
