@@ -40,6 +40,8 @@ pub enum TlsPeerRole {
 pub struct TrustStore {
     by_subject: HashMap<names::NormalizedName, Vec<ParsedCertificate>>,
     crls: Vec<RevocationList>,
+    /// The subjects of the trusted certificates that `crls` revoke. Every addition updates them.
+    revoked_anchors: Vec<names::NormalizedName>,
     clients_are_hosts: bool,
 }
 
@@ -52,14 +54,17 @@ impl TrustStore {
     /// Fails if the certificate is malformed.
     pub fn add(&mut self, certificate: &[u8]) -> Result<&CertificateInfo, MalformedField> {
         let parsed = ParsedCertificate::read(certificate)?;
-        let same_subject = self.by_subject.entry(parsed.subject.clone()).or_default();
-        same_subject.push(parsed);
+        let subject = parsed.subject.clone();
+        self.by_subject.entry(subject.clone()).or_default().push(parsed);
+        self.update_revoked_anchors();
+        let same_subject = self.with_subject(&subject);
         Ok(&same_subject[same_subject.len() - 1].info)
     }
 
     /// Adds a revocation list, which applies to all later checks.
     pub fn add_crl(&mut self, list: RevocationList) {
         self.crls.push(list);
+        self.update_revoked_anchors();
     }
 
     /// Applies name constraints to a client's common name as they apply to a server's.
@@ -107,19 +112,19 @@ impl TrustStore {
         if self.crls.is_empty() {
             return Ok(());
         }
-        let anchors = self.by_subject.values().flatten();
-        let revoked_anchors = Vec::from_iter(anchors.filter(|anchor| self.is_revoked(anchor)));
         for der in chain {
             // Comparing serial numbers first avoids parsing the certificates of thousands of clients.
             let serial = certificate::fields(der)?.serial;
-            if revoked_anchors.is_empty() && !self.crls.iter().any(|list| list.has_serial(serial)) {
+            if self.revoked_anchors.is_empty()
+                && !self.crls.iter().any(|list| list.has_serial(serial))
+            {
                 continue;
             }
 
             let parsed = ParsedCertificate::read(der)?;
             let problem = if self.is_revoked(&parsed) {
                 REVOKED.to_owned()
-            } else if revoked_anchors.iter().any(|anchor| anchor.subject == parsed.issuer) {
+            } else if self.revoked_anchors.contains(&parsed.issuer) {
                 format!("has an issuer whose certificate {REVOKED}")
             } else {
                 continue;
@@ -130,6 +135,15 @@ impl TrustStore {
             };
         }
         Ok(())
+    }
+
+    fn update_revoked_anchors(&mut self) {
+        if self.crls.is_empty() {
+            return;
+        }
+        let anchors = self.by_subject.values().flatten();
+        let revoked = anchors.filter(|anchor| self.is_revoked(anchor));
+        self.revoked_anchors = revoked.map(|anchor| anchor.subject.clone()).collect();
     }
 
     fn is_revoked(&self, certificate: &ParsedCertificate) -> bool {

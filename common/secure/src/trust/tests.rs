@@ -82,6 +82,21 @@ fn check(
 }
 
 #[test]
+fn a_list_revokes_an_anchor_that_was_added_before_it() {
+    let root = issue("root", 1, true, None);
+    let ca = issue("ca", 2, true, Some(&root));
+    let chain = [issue("bob", 3, false, Some(&ca)).der];
+    let mut trust = TrustStore::default();
+    trust.add(&root.der).unwrap();
+    trust.add(&ca.der).unwrap();
+
+    trust.add_crl(list(&root, 9));
+    assert!(trust.check_revocation(&chain, TlsPeerRole::Client, NOW_S).is_ok());
+    trust.add_crl(list(&root, 2));
+    assert!(trust.check_revocation(&chain, TlsPeerRole::Client, NOW_S).is_err());
+}
+
+#[test]
 fn a_trusted_certificate_that_is_no_ca_vouches_only_for_itself() {
     let ca = issue("ca", 1, true, None);
     let alice = issue("alice", 2, false, Some(&ca));
