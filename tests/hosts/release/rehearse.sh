@@ -3,8 +3,9 @@
 #
 # Goal: a tag leads to an installable release that keeps the earlier packages, and mistakes stop it before any upload.
 # Method: a copy of Cargo.toml names an owner on loopback, a clone has earlier tags, and a web server has their release
-# pages. The programs of `cargo xtask publish --arch amd64,arm64` are packaged again with a new key. Finally, a real
-# cluster installs the chart from the registry. Needs root, cgroup v1, and `tests/setup.sh release` and `kubernetes`.
+# pages. The programs of `cargo xtask publish --arch amd64,arm64` are packaged again with a temporary key, and then
+# signed with the owner's. Finally, a real cluster installs the chart from the registry. Needs root, cgroup v1, and
+# `tests/setup.sh release` and `kubernetes`.
 # shellcheck disable=SC2329
 set -euo pipefail
 # shellcheck source=tests/hosts/packages/checks.sh
@@ -18,10 +19,12 @@ tag=v$packages_version release=$work/release pages=$work/www/git/releases/downlo
 scripts=packaging/release cluster=tests/hosts/kubernetes/cluster.sh
 export GNUPGHOME=$work/gnupg KUBE_DIR=$work/kube ZK_OWNER_MANIFEST=$work/Cargo.toml ZK_TOOLCHAIN=$ZKPEER/toolchain/env
 export RELEASE_KEY_FINGERPRINT=owner@localhost
+build_keyring=$work/gnupg-build
 unset GITHUB_REPOSITORY
 
 finish() {
     gpgconf --kill gpg-agent
+    GNUPGHOME=$build_keyring gpgconf --kill gpg-agent
     $cluster down
 }
 at_exit finish
@@ -52,8 +55,9 @@ add_earlier_release() { # add_earlier_release VERSION
 }
 
 prepare() {
-    mkdir -m 700 "$GNUPGHOME"
+    mkdir -m 700 "$GNUPGHOME" "$build_keyring"
     gpg --batch --quiet --passphrase '' --quick-generate-key '<owner@localhost>' rsa3072 sign never
+    gpg --armor --export > "$work/owner.asc"
     git clone --quiet --bare --shared --no-tags . "$work/git"
     for earlier in 0.0.{7..10}; do add_earlier_release "$earlier"; done
     # The workflow of this tag failed, so it has no release page.
@@ -98,8 +102,36 @@ END
 
 kept_versions() { find "$1" -name 'zkctl_*_amd64.deb' -printf '%f\n' | cut -d _ -f 2 | cut -d - -f 1 | sort -V | xargs; }
 
+# As in the workflow, the build gets only the public part of the owner's key.
+build_with_temporary_key() {
+    local -x GNUPGHOME=$build_keyring
+    gpg --batch --quiet --import "$work/owner.asc"
+    gpg --batch --quiet --passphrase '' --quick-generate-key '<temporary@localhost>' rsa3072 sign never
+    RELEASE_KEY_FINGERPRINT=temporary@localhost with_tags $scripts/build.sh "$tag" "$release" --no-build
+}
+
+embedded_key() { sed -e '1,/^Signed-By:/d' -e 's/^ //' -e 's/^\.$//' "$release/site/apt/zk-agent.sources"; }
+
+# install.sh verifies the remaining signatures with the published key.
+sign() {
+    local file suite=$release/site/apt/dists/stable sign=("$scripts/sign.sh" "$tag" "$release")
+    GNUPGHOME=$build_keyring check "a public key cannot sign" fails_with 'cannot sign' "${sign[@]}"
+    echo >> "$release/files/zk-agent-${tag#v}.cdx.json"
+    check "a changed download is not signed" fails_with 'has changed since' "${sign[@]}"
+    truncate --size -1 "$release/files/zk-agent-${tag#v}.cdx.json"
+
+    "${sign[@]}"
+    for file in {files,site}/zk-agent.asc; do
+        check "$file is the owner's key" cmp "$work/owner.asc" "$release/$file"
+    done
+    check "... and so is the key in zk-agent.sources" is "$(< "$work/owner.asc")" embedded_key
+    check "the owner has signed Release.gpg" gpg --batch --verify "$suite/Release.gpg" "$suite/Release"
+    for file in "$release"/files/*.rpm; do
+        check "${file##*/} is the signed package" cmp "$file" "$release/site/dnf/Packages/${file##*/}"
+    done
+}
+
 publish() {
-    with_tags $scripts/build.sh "$tag" "$release" --no-build
     check "the repositories keep three earlier releases" is "0.0.8 0.0.9 0.0.10 ${tag#v}" kept_versions "$release/site"
     tests/hosts/release/files.py "$release/files" "$packages_target/debug/xtask" "$release/site"
     tests/hosts/release/install.sh "$tag" "$release"
@@ -133,6 +165,8 @@ install_on_kubernetes() {
 
 prepare
 refuse_mistakes
+build_with_temporary_key
+sign
 publish
 install_on_kubernetes
 [ "$failures" = 0 ]
