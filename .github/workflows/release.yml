@@ -12,6 +12,7 @@ permissions:
 # A release takes the earlier packages from their release pages, so it must wait for the one before it.
 concurrency: release
 
+# Only the jobs `settings` and `sign` get the signing key. They must run no crate's code and only GitHub's own actions.
 jobs:
   settings:
     runs-on: ubuntu-24.04
@@ -21,6 +22,21 @@ jobs:
         with:
           persist-credentials: false
       - run: packaging/release/settings.py "$GITHUB_REF_NAME"
+      - name: Import the signing key from the secret RELEASE_KEY
+        run: printenv KEY | gpg --batch --import
+        env:
+          KEY: ${{ secrets.RELEASE_KEY }}
+      - name: Export the public keys, with which the build verifies the earlier releases
+        run: |
+          gpg --batch --list-secret-keys "${RELEASE_KEY_FINGERPRINT:?}"
+          gpg --batch --armor --export > public-keys.asc
+        env:
+          RELEASE_KEY_FINGERPRINT: ${{ vars.RELEASE_KEY_FINGERPRINT }}
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: public-keys
+          path: public-keys.asc
+          if-no-files-found: error
 
   gate:
     needs: settings
@@ -50,14 +66,15 @@ jobs:
           apt-get install --yes libc6-dev
           echo /opt/zkpeer/helm3/env/bin >> "$GITHUB_PATH"
           cargo fetch --locked
-      - name: Import the signing key from the secret RELEASE_KEY
-        run: printenv KEY | gpg --batch --import
-        env:
-          KEY: ${{ secrets.RELEASE_KEY }}
-      - name: Build
-        run: packaging/release/build.sh "$GITHUB_REF_NAME" target/public
-        env:
-          RELEASE_KEY_FINGERPRINT: ${{ vars.RELEASE_KEY_FINGERPRINT }}
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with:
+          name: public-keys
+          path: target
+      - name: Build with a temporary key
+        run: |
+          gpg --batch --import target/public-keys.asc
+          gpg --batch --passphrase '' --quick-generate-key '<temporary@localhost>' rsa3072 sign never
+          RELEASE_KEY_FINGERPRINT=temporary@localhost packaging/release/build.sh "$GITHUB_REF_NAME" target/public
       - name: Test and install
         run: |
           tests/hosts/release/programs.sh
@@ -65,6 +82,34 @@ jobs:
           tests/hosts/release/glibc.py target/public/files x86_64 aarch64
           tests/hosts/release/mixed.py target/public/files
           tests/hosts/release/install.sh "$GITHUB_REF_NAME" target/public
+      # Unlike a tar file, an artifact cannot bring symbolic links into the job that has the key.
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: build
+          path: target/public
+          include-hidden-files: true
+          if-no-files-found: error
+
+  sign:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+        with:
+          persist-credentials: false
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends rpm createrepo-c
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with:
+          name: build
+          path: target/public
+      - name: Import the signing key from the secret RELEASE_KEY
+        run: printenv KEY | gpg --batch --import
+        env:
+          KEY: ${{ secrets.RELEASE_KEY }}
+      - run: packaging/release/sign.sh "$GITHUB_REF_NAME" target/public
+        env:
+          RELEASE_KEY_FINGERPRINT: ${{ vars.RELEASE_KEY_FINGERPRINT }}
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: files
@@ -80,7 +125,7 @@ jobs:
 
   # Each of the remaining jobs can write to one place, runs no compiled code, and can be repeated if it fails.
   registry:
-    needs: build
+    needs: sign
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
