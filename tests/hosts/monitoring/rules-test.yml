@@ -291,6 +291,23 @@ tests:
           - {labels: '{alertname="ZkAgentCertificateExpires", severity="critical", job="a", instance="a1", use="quorum", role="issuer"}', value: 1}
           - {labels: '{alertname="ZkAgentCertificateRefused", severity="warning", job="a", instance="a1", use="client"}', value: 1}
 
+  - name: a certificate with three uses fires each alert once, and does not hide another that expires earlier
+    interval: 1m
+    input_series:
+      - {series: 'zk_agent_tls_certificate_expiry_seconds{job="a", instance="a1", use="client", role="leaf"}', values: 172800x30}
+      - {series: 'zk_agent_tls_certificate_expiry_seconds{job="a", instance="a1", use="quorum", role="leaf"}', values: 172800x30}
+      - {series: 'zk_agent_tls_certificate_expiry_seconds{job="a", instance="a1", use="admin", role="leaf"}', values: 172800x30}
+      - {series: 'zk_agent_tls_certificate_expiry_seconds{job="a", instance="a2", use="client", role="leaf"}', values: 1728000x30}
+      - {series: 'zk_agent_tls_certificate_expiry_seconds{job="a", instance="a2", use="admin", role="leaf"}', values: 172800x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="ZkAgentCertificateExpiresSoon", severity="warning", job="a", instance="a1", use="client", role="leaf"}', value: 1}
+          - {labels: '{alertname="ZkAgentCertificateExpires", severity="critical", job="a", instance="a1", use="client", role="leaf"}', value: 1}
+          - {labels: '{alertname="ZkAgentCertificateExpiresSoon", severity="warning", job="a", instance="a2", use="client", role="leaf"}', value: 1}
+          - {labels: '{alertname="ZkAgentCertificateExpires", severity="critical", job="a", instance="a2", use="admin", role="leaf"}', value: 1}
+
   - name: a client's expiring certificate fires one alert, even if the client moves, and none for the servers
     interval: 1m
     input_series:
