@@ -18,8 +18,10 @@ use crate::base::host::{SERVICE_USER, file_failure};
 use crate::base::quoting::{sh_path, sh_quoted};
 
 /// Validates the configuration file `$n`, with the running service's credentials if it has any.
-const CHECK_SCRIPT: &str = "{ c=/run/credentials/zk-agent.service; [ ! -r $c ] || export \
-                            CREDENTIALS_DIRECTORY=$c; zk-agent check-config \"$n\"; }";
+/// A stopped unit has no credentials yet, which check-config allows for if the variable is set.
+const CHECK_SCRIPT: &str = "{ c=/run/credentials/zk-agent.service; \
+    { [ ! -r $c ] && systemctl is-active --quiet zk-agent 2> /dev/null; } || \
+    export CREDENTIALS_DIRECTORY=$c; zk-agent check-config \"$n\"; }";
 
 /// A server's configuration file on a possibly remote host.
 #[derive(Clone, Debug)]

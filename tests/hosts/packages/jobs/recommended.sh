@@ -256,6 +256,7 @@ member_jobs() {
     on admin 'zkctl ensemble add-member zk4 --observer && zkctl members | grep observer'
     job 'Add a server'
     has_members "$three zk4 zk5" '1 2 3 4 5'
+    on admin 'grep -c zk5:2281 zk-tls/apps/orders/java.options'
     dry_run 'Remove a server' /zk4/d
     job 'Remove a server'
     has_members "$three" '1 2 3'
@@ -350,6 +351,7 @@ reset_jobs() {
     has_members "$three" '1 2 3'
     on zk1 'systemctl start zk-agent-backup'
     on admin 'zkctl create /later'
+    on zk2 'systemctl stop zk-agent && find /mnt/data /mnt/log -mindepth 1 -delete && chown root: /mnt/data /mnt/log'
     dry_run 'Restore an ensemble'
     job 'Restore an ensemble'
     has_members "$three" '1 2 3'

@@ -105,7 +105,9 @@ fn both_phases_of_a_ca_rotation_can_be_repeated() {
             assert_eq!(admissions("zk-tls/admin.pem"), [true; 2]);
             assert_eq!(admissions("zk-tls/next/admin.pem"), [true; 2]);
             hosts.ok("rm -rf second && cp -r zk-tls second && rm -r second/next");
-            has(&hosts.job(10, "revoke admin --dir second"), "trusts a newer CA");
+            hosts.ok("zkctl tls client spare --dir second");
+            has(&hosts.job(1, "revoke spare --dir second"), "trusts a newer CA");
+            assert_eq!(admissions("second/spare.pem"), [false; 2]);
             hosts.job(0, "rotate-ca finish --yes");
         },
     );
@@ -392,6 +394,11 @@ fn a_restore_replaces_the_data_of_every_member() {
         },
         |_| has_znodes("saved zookeeper"),
     );
+
+    // One member has lost its disk.
+    hosts.ok("./ssh @3 'systemctl stop zk-agent' && rm -r @3/data");
+    hosts.job(0, "restore zk.backup --yes");
+    hosts.ok("grep -x 3 @3/data/myid");
 
     // The job is killed after the servers have started, and a client writes before it is repeated.
     let restore = "restore \"@2:$TOP/@2/data-backup\" --yes --epoch 900000";

@@ -41,9 +41,14 @@ pub fn has_membership(settings: &PropertiesDocument) -> bool {
 }
 
 /// Returns the data and log directories that the packaged unit does not provide.
-fn custom_directories(settings: &PropertiesDocument) -> BTreeSet<String> {
+pub fn custom_directories(settings: &PropertiesDocument) -> BTreeSet<String> {
     let directories = [DATA_DIR, DATA_LOG_DIR].into_iter().filter_map(|key| settings.path(key));
     directories.filter(|directory| directory != DEFAULT_DATA_DIR).collect()
+}
+
+/// Returns the script that creates a directory, or takes it over, for the server's user.
+pub fn create_directory_script(directory: &str) -> String {
+    format!("install -d -o zk-agent -g zk-agent -m 750 {}", sh_quoted(directory))
 }
 
 /// Fails if replacing the host's configuration with `next` could lose data.
@@ -198,7 +203,7 @@ pub fn configure(conf: &mut RemoteConfig, next: &PropertiesDocument) -> Result<(
     let directories = Vec::from_iter(custom_directories(next));
     let mut script = vec!["umask 022".to_owned(), "systemctl stop zk-agent".to_owned()];
     for directory in directories.iter().map(String::as_str).chain([DEFAULT_DATA_DIR]) {
-        script.push(format!("install -d -o zk-agent -g zk-agent -m 750 {}", sh_quoted(directory)));
+        script.push(create_directory_script(directory));
     }
     script.push(command_line(&["zk-agent", "set-aside", "--config", &conf.path]));
     let mut drop_in = String::new();

@@ -10,13 +10,14 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use zk_config::names::DATA_DIR;
 use zk_wire::tool_output::ERROR_PREFIX;
 
 use super::args::RestoreEnsembleArgs;
 use super::checks;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember, command_line, query};
-use super::new_host::SUMMARY_COMMAND;
+use super::new_host::{self, SUMMARY_COMMAND};
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::quoting::sh_quoted;
 use crate::commands::cluster::{RECOVERY_EPOCH_INCREASE, StoredDataSummary};
@@ -147,10 +148,7 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
     }
 
     for member in &outdated {
-        job.step(member.name(), "stop the server", |_| {
-            member.remote().execute(STOP_SOCKET)?;
-            members::control_server(member.remote(), "stop")
-        })?;
+        job.step(member.name(), "stop the server", |_| stop(member))?;
     }
     let is_restored_on = |member: &ManagedMember| {
         resumed_epoch.is_none() && member.listed.id == source.member.listed.id
@@ -182,6 +180,9 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
     }
     let first = resumed.map_or(source.member, |(_, member)| member);
     start_all(job, &members, first)?;
+    if !job.args.dry_run {
+        confirm_restored(first, epoch)?;
+    }
     // A failure here must not invite another run, which might find no record of this one.
     if !job.args.dry_run
         && let Err(failure) = delete_progress(first)
@@ -220,11 +221,39 @@ fn check_can_start(member: &ManagedMember, members: &[ManagedMember]) -> Result<
             member.name()
         ));
     }
-    // A stopped unit has no credentials, which check-config allows for if the variable is set.
-    member.remote().execute(&format!(
-        "CREDENTIALS_DIRECTORY=/run/credentials/zk-agent.service zk-agent check-config {}",
-        sh_quoted(&member.conf.path)
-    ))
+    member.conf.check(&member.conf.document).map(drop)
+}
+
+/// Stops a member, and prepares its directories if they were lost together with the data.
+fn stop(member: &ManagedMember) -> Result<()> {
+    member.remote().execute(STOP_SOCKET)?;
+    members::control_server(member.remote(), "stop")?;
+
+    let settings = &member.conf.document;
+    let mut script = vec!["umask 022".to_owned()];
+    for directory in new_host::custom_directories(settings) {
+        let mut steps = new_host::create_directory_script(&directory);
+        let quoted = sh_quoted(&directory);
+        if settings.path(DATA_DIR) == Some(directory) {
+            steps = format!("{steps} && echo {} > {quoted}/myid", member.listed.id);
+        }
+        script.push(format!(
+            "if ! ls -I lost+found {quoted} 2> /dev/null | grep .; then {steps}; fi"
+        ));
+    }
+    member.remote().execute(&script.join(" && "))
+}
+
+/// Fails if the server has started with other data than the job has restored.
+fn confirm_restored(member: &ManagedMember, epoch: i64) -> Result<()> {
+    if summarize(member)?.is_some_and(|data| data.zxid.epoch() < epoch) {
+        return refuse(format!(
+            "{} has started with its old data, probably because its data disk was not mounted \
+             during the restore; keep the clients stopped",
+            member.name()
+        ));
+    }
+    Ok(())
 }
 
 /// Summarizes a member's data. Returns `None` if the data cannot be read.

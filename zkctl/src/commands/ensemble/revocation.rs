@@ -76,7 +76,6 @@ impl<'a> Revocation<'a> {
         only_superseded: bool,
     ) -> Result<Revocation<'a>> {
         let members = &available.members;
-        check_no_newer_ca(authority, members)?;
         let mut record = IssuedRecord::merged(authority.dir(), members)?;
         let mut list = CrlFile::open(authority)?;
         let mut installed = Vec::new();
@@ -162,6 +161,12 @@ impl<'a> Revocation<'a> {
         for host in self.available.missed_hosts() {
             job.leave(format!("{host} {consequence}"));
         }
+        // The CA may also be that of another ensemble, whose clients this one admits.
+        match newer_ca(self.authority, &self.available.members) {
+            Some(work) if job.args.yes => checks::warn("the revocation may be incomplete", &work),
+            Some(work) => job.leave(format!("{work}, or add --yes if that CA is unrelated")),
+            None => {}
+        }
         let timeout = CLOSE_TIMEOUT.min(Duration::from_secs(job.args.wait.into()));
         for member in updated.into_iter().filter(|member| member.listed.is_serving) {
             match self.remaining_client(member, timeout) {
@@ -226,9 +231,9 @@ impl<'a> Revocation<'a> {
     }
 }
 
-/// Fails if another copy of the directory has begun to replace the CA. Every client then has a
-/// second certificate, which this CA cannot revoke.
-fn check_no_newer_ca(authority: &CertificateAuthority, members: &[ManagedMember]) -> Result<()> {
+/// Describes what is left to do if another copy of the directory has begun to replace the CA. Every
+/// client then has a second certificate, which this CA cannot revoke.
+fn newer_ca(authority: &CertificateAuthority, members: &[ManagedMember]) -> Option<String> {
     let own = authority.info();
     for member in members {
         for path in stores::paths(&member.conf, TRUST_STORE) {
@@ -239,9 +244,9 @@ fn check_no_newer_ca(authority: &CertificateAuthority, members: &[ManagedMember]
                     && ca.subject_der != own.subject_der
                     && ca.not_before >= own.not_before
             }) {
-                return refuse(format!(
-                    "{} trusts a newer CA ({}), whose certificates {} cannot revoke; finish the \
-                     rotation where it was started, and select that directory with --dir",
+                return Some(format!(
+                    "{} trusts a newer CA ({}), whose certificates {} cannot revoke, so finish the \
+                     rotation where it was started and repeat this job there",
                     member.name(),
                     newer.subject,
                     authority.dir().display()
@@ -249,7 +254,7 @@ fn check_no_newer_ca(authority: &CertificateAuthority, members: &[ManagedMember]
             }
         }
     }
-    Ok(())
+    None
 }
 
 /// Returns the common name of the administrator's certificate.

@@ -57,8 +57,10 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
     }
 
     let mut versions = BTreeSet::new();
+    let mut has_new_version = false;
     restart.for_each(job, &[], "install the packages", |job, member| {
         let remote = member.remote();
+        let before = InstalledVersion::read(remote)?;
         remote.run_with_files(&args.files, &install)?;
         if !InstalledVersion::read(remote)?.is_running {
             let conf = member.conf.read_again()?;
@@ -78,6 +80,7 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
             ));
         }
         job.report(member.name(), &format!("running version {number}"))?;
+        has_new_version |= !before.is_running || before.number != number;
         versions.insert(number);
         Ok(())
     })?;
@@ -85,6 +88,11 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
     let versions = Vec::from_iter(versions).join(", ");
     if is_mixed {
         return refuse(format!("the members run the versions {versions}; select one with --to"));
+    }
+    if !has_new_version && args.files.is_empty() && args.to.is_none() {
+        return job.finish(&format!(
+            "All members already ran version {versions}, and their repositories offer no newer one."
+        ));
     }
     job.finish(&format!("All members run version {versions} and are in sync."))
 }
