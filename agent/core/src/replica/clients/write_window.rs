@@ -22,6 +22,10 @@ const SIZE_MIN: usize = 256 << 10;
 /// A round with at most this much work measures the base latency. It leaves space for several
 /// servers that have the smallest window.
 const UNLOADED_COST_MAX: usize = 6 * SIZE_MIN;
+/// The work per millisecond that any ensemble is assumed to manage without a queue. It corresponds
+/// to about 18,000 small writes or 20 MB per second. If several servers of a slower ensemble are
+/// flooded at once, each mistakes the others' queue for slow commits.
+const UNLOADED_COST_PER_MS: usize = 80 << 10;
 /// The target latency as a multiple of the base latency. Group commit alone doubles the latency,
 /// and slow disks also need large batches.
 const TARGET_FACTOR: usize = 4;
@@ -136,7 +140,12 @@ impl WriteWindow {
         // If the disks or links become slower, the window shrinks until a round is unloaded. Even
         // the smallest window admits one write of any size, so a large write is not a queue.
         let load = self.used + round.applied_cost.min(round.applied * SIZE_MIN);
-        if load <= UNLOADED_COST_MAX {
+        let size_min = SIZE_MIN.max(round.applied_cost / SHARE_DIVISOR);
+        // Slow rounds collect many writes that no window limits. Once this window has shrunk, they
+        // are unloaded too if their work is too little to explain their latency.
+        let has_shrunk = self.size <= 2 * size_min;
+        let is_light = round.applied_cost <= latency_ms.saturating_mul(UNLOADED_COST_PER_MS);
+        if load <= UNLOADED_COST_MAX || (has_shrunk && is_light) {
             // Raising the base takes two such rounds, because one slow sync is common.
             self.base_latency_ms = std::mem::replace(&mut self.unloaded_latency_ms, latency_ms);
         }
@@ -152,7 +161,7 @@ impl WriteWindow {
         } else {
             self.size -= step.max((used - ideal) / 2);
         }
-        self.size = self.size.max(SIZE_MIN).max(round.applied_cost / SHARE_DIVISOR);
+        self.size = self.size.max(size_min);
     }
 }
 
@@ -175,8 +184,12 @@ mod tests {
         service_us: i64,
         busy_until_us: i64,
         now_ms: i64,
+        /// The share of the bottleneck's time that goes to writes which no window limits.
+        background_percent: i64,
+        /// The bottleneck's time that those writes have yet to use.
+        background_due_us: i64,
         /// The writes in commit order, with their commit times and servers.
-        writes: VecDeque<(i64, usize, UnappliedWrite)>,
+        writes: VecDeque<(i64, Option<usize>, UnappliedWrite)>,
     }
 
     impl FloodedEnsemble {
@@ -190,33 +203,43 @@ mod tests {
                     for window in &mut self.windows {
                         window.on_applied(write.op, self.write_bytes);
                     }
-                    self.windows[server].on_answered(&write, self.now_ms);
+                    if let Some(server) = server {
+                        self.windows[server].on_answered(&write, self.now_ms);
+                    }
                     latencies_ms.push(self.now_ms - write.arrived_ms);
+                }
+                self.background_due_us += 10 * self.background_percent;
+                while self.background_due_us >= self.service_us {
+                    self.background_due_us -= self.service_us;
+                    self.submit(None, delay_ms);
                 }
                 for server in 0..self.windows.len() {
                     self.windows[server].adjust();
                     while !self.windows[server].is_full() {
-                        self.submit(server, delay_ms);
+                        self.submit(Some(server), delay_ms);
                     }
                 }
             }
             latencies_ms
         }
 
-        fn submit(&mut self, server: usize, delay_ms: i64) {
+        fn submit(&mut self, server: Option<usize>, delay_ms: i64) {
             let client = Some(ClientHandle { conn: ConnId(0), serial: 1 });
             let header = RequestHeader { xid: 1, op: Op::SET_DATA };
             let now = Now { mono_ms: self.now_ms, ..Now::default() };
             let mut write = UnappliedWrite::new(client, header, now);
             write.bulk_cost = write_cost(header.op, self.write_bytes) as u32;
-            self.windows[server].on_submitted(write.bulk_cost, self.now_ms);
+            if let Some(server) = server {
+                self.windows[server].on_submitted(write.bulk_cost, self.now_ms);
+            }
             self.busy_until_us = self.busy_until_us.max(self.now_ms * 1000) + self.service_us;
             self.writes.push_back((self.busy_until_us / 1000 + delay_ms, server, write));
         }
     }
 
     /// Goal: a flood keeps its throughput without a long queue, whatever the hardware.
-    /// Method: draw the server count, the write size and the speed, and change the delay twice.
+    /// Method: draw the server count, the write size, the speed and a load that no window limits,
+    /// and change the delay twice. Some single servers have a throttled disk.
     #[test]
     fn the_window_keeps_the_bottleneck_busy_and_its_queue_short() {
         for seed in 0..40 {
@@ -224,13 +247,16 @@ mod tests {
             let servers = 1 + rng.below(5) as i64;
             let write_bytes = [100, 10_000, 500_000][rng.below(3) as usize];
             let cost = write_cost(Op::SET_DATA, write_bytes) as i64;
-            let service_us = cost * (2 + rng.below(5) as i64) / 1000;
+            let slowdown = if servers == 1 && seed % 2 == 0 { 10 } else { 1 };
+            let service_us = cost * slowdown * (2 + rng.below(5) as i64) / 1000;
             let mut ensemble = FloodedEnsemble {
                 windows: (0..servers).map(|_| WriteWindow::new()).collect(),
                 write_bytes,
                 service_us,
                 busy_until_us: 0,
                 now_ms: 0,
+                background_percent: [0, 7][rng.below(2) as usize],
+                background_due_us: 0,
                 writes: VecDeque::new(),
             };
             let mut longest_delay_ms = 0;
