@@ -294,7 +294,7 @@ fn agent_values(view: &mut ServerView<'_>) -> MetricValues {
         (Metric::zk_agent_log_queue_bytes, log_queue as i64),
         (
             Metric::zk_agent_slow_requests_total,
-            (view.core.metrics().slow_writes + view.meters.slow.reads) as i64,
+            (view.core.metrics().slow_writes + view.meters.slow.detected) as i64,
         ),
         (
             Metric::zk_agent_repairs_total,
@@ -347,6 +347,10 @@ fn summaries(view: &mut ServerView<'_>) -> MetricValues {
         (Metric::unavailable_time, MetricValue::summary(&phases.unavailable_ms)),
         (Metric::zk_agent_loop_turn_seconds, MetricValue::summary_from_us(&meters.turn_us)),
         (Metric::zk_agent_hold_seconds, MetricValue::summary_from_us(&core_metrics.hold_us)),
+        (
+            Metric::zk_agent_backpressure_seconds,
+            MetricValue::summary_from_us(&meters.backpressure_us),
+        ),
         (Metric::zk_agent_admin_loop_seconds, MetricValue::summary_from_us(&meters.admin_us)),
     ]
 }

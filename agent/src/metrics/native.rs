@@ -95,6 +95,7 @@ fn write_latencies(out: &mut PrometheusWriter, metrics: &MetricReadings) {
         (Metric::zk_agent_log_sync_seconds, Some(Metric::fsynctime)),
         (Metric::zk_agent_admin_loop_seconds, None),
         (Metric::zk_agent_hold_seconds, None),
+        (Metric::zk_agent_backpressure_seconds, None),
     ] {
         histogram(out.begin(metric), &[], source.unwrap_or(metric), "");
     }

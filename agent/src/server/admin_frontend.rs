@@ -93,8 +93,31 @@ impl AdminFrontend {
         {
             let request = SlowRequest::new(conn, op, core, clients, now);
             let path = read_request_path(op, &mut body);
-            meters.slow.reads += 1;
+            meters.slow.detected += 1;
             meters.slow.add(request, path.unwrap_or(""), &[("loop", took_us)], now.mono_ms);
+        }
+    }
+
+    /// Records a request that was left unread for the sake of other clients.
+    pub(super) fn observe_wait(
+        &mut self,
+        conn: ConnId,
+        frame: &[u8],
+        waited_ms: i64,
+        core: &Replica,
+        clients: &ClientTable,
+        now: Now,
+    ) {
+        let meters = &mut self.meters;
+        meters.backpressure_us.add(waited_ms * 1000);
+
+        let mut body = Reader::new(frame);
+        if core.config().slow_request_ms.is_some_and(|ms| waited_ms >= ms)
+            && let Ok(RequestHeader { op, .. }) = RequestHeader::decode(&mut body)
+        {
+            let request = SlowRequest::new(conn, op, core, clients, now);
+            let path = read_request_path(op, &mut body).unwrap_or("");
+            meters.slow.add_wait(request, path, waited_ms, now.mono_ms);
         }
     }
 }

@@ -116,10 +116,9 @@ impl RunningServer {
             return None;
         }
 
-        let replica = &self.core.replica;
         if !is_write(op) {
-            if replica.would_queue_large_read(ConnId(slot), frame) && self.may_pause(batch) {
-                self.clients.table.wait_for_reply(slot);
+            if !self.core.replica.admit_read(ConnId(slot), frame) && self.may_pause(batch) {
+                self.clients.table.wait_for_reply(slot, self.now.mono_ms);
                 return None;
             }
             return Some(read_cost(op, frame.len()));
@@ -127,12 +126,12 @@ impl RunningServer {
 
         let cost = write_cost(op, frame.len());
         if self.must_wait_for_window(batch, has_waited)
-            && replica.is_bulk_write(ConnId(slot), op, frame.len())
+            && self.core.replica.is_bulk_write(ConnId(slot), op, frame.len())
         {
             // Assume that the client's other requests are similar.
             let backlog_cost = cost * (batch.unparsed_bytes() / frame.len());
             let visit_cost = backlog_cost.min(TURN_COST_MAX).max(cost);
-            self.clients.table.wait_for_window(slot, visit_cost);
+            self.clients.table.wait_for_window(slot, visit_cost, self.now.mono_ms);
             return None;
         }
         Some(cost)
@@ -151,6 +150,13 @@ impl RunningServer {
                 let Some(cost) = self.admit_request(slot, &batch, request, has_waited) else {
                     break;
                 };
+                if batch.frames() == 0
+                    && let Some(waited_ms) =
+                        self.clients.table.take_waited_ms(slot, self.now.mono_ms)
+                {
+                    let (core, table) = (&self.core.replica, &self.clients.table);
+                    self.admin.observe_wait(conn, request.1, waited_ms, core, table, self.now);
+                }
                 if is_write(request.0) && !has_waited {
                     discount += WRITE_DISCOUNT;
                 }

@@ -488,19 +488,42 @@ fn a_waiting_writer_that_hangs_up_is_read_to_the_end() {
     }
 }
 
-/// Goal: large reads do not pile up behind writes, where one commit would have to answer them all.
+/// Goal: a large read does not delay its connection's later writes, unless so many are queued that
+/// the commit that answers them all would delay other clients.
+/// Method: the log is held, and one client after another sends a write, a read and a write.
 #[test]
-fn a_large_read_stays_unread_until_the_earlier_write_is_answered() {
+fn large_reads_are_queued_behind_writes_only_up_to_a_total_size() {
+    const ADMITTED: u32 = 9;
     for running in both(&[]) {
-        let mut client = running.client();
-        assert_eq!(call(&mut client, &create("/large", &vec![0; 200_000])), 0);
-        running.visit(|server| server.registry_and_disk().1.defer_writes(true));
-        client.write_all(&[create("/a", b""), get(2, "/large", false)].concat()).unwrap();
-        running.wait_until("the pause", |server| !server.view().clients.is_served(0));
-        assert_eq!(running.visit(|server| server.view().core.status().stats.received), 3);
-        running.visit(|server| server.registry_and_disk().1.defer_writes(false));
-        for xid in 1..=2i32 {
-            assert_eq!(receive(&mut client)[..4], xid.to_be_bytes());
+        let mut clients: Vec<_> = (0..=ADMITTED).map(|_| running.client()).collect();
+        assert_eq!(call(&mut clients[0], &create("/large", &vec![0; 1_000_000])), 0);
+        running.visit(|server| server.view().clients.reset_received());
+        let received = |slot| {
+            running.visit(move |server| server.view().clients.get(slot).unwrap().frames_received)
+        };
+        let set = |xid| request(xid, Op::SET_DATA, |out| encode_set_data(out, "/", None, -1));
+        let requests = [set(1), get(2, "/large", false), set(3)].concat();
+
+        // The second pass shows that answered reads no longer count.
+        for pass in 0..2 {
+            running.visit(|server| server.registry_and_disk().1.defer_writes(true));
+            for slot in 0..ADMITTED {
+                clients[slot as usize].write_all(&requests).unwrap();
+                wait_until("the later write", || received(slot) == 3 * (pass + 1));
+                assert!(running.visit(move |server| server.view().clients.is_served(slot)));
+            }
+            clients[ADMITTED as usize].write_all(&requests).unwrap();
+            running.wait_until("the pause", |server| !server.view().clients.is_served(ADMITTED));
+
+            running.visit(|server| server.registry_and_disk().1.defer_writes(false));
+            for client in &mut clients {
+                for xid in 1..=3i32 {
+                    assert_eq!(receive(client)[..4], xid.to_be_bytes());
+                }
+            }
+            let waits =
+                running.visit(|server| server.view().meters.backpressure_us.distribution().count);
+            assert_eq!(waits, pass + 1, "only the last client has waited");
         }
     }
 }

@@ -257,12 +257,13 @@ impl Replica {
         self.clients.is_bulk_write(conn, op, bytes)
     }
 
-    /// Returns whether the shell should leave a read unread until the connection gets a reply.
+    /// Returns false if the shell should leave a read unread until the connection gets a reply.
     ///
-    /// A commit answers the queued reads of all connections in one step, whatever they cost.
+    /// A commit answers the queued reads of all connections in one step, whatever they cost, so the
+    /// total size of large ones is limited.
     #[inline]
-    pub fn would_queue_large_read(&self, conn: ConnId, frame: &[u8]) -> bool {
-        self.clients.would_queue_large_read(&self.pipeline, conn, frame)
+    pub fn admit_read(&mut self, conn: ConnId, frame: &[u8]) -> bool {
+        self.clients.admit_read(&self.pipeline, conn, frame)
     }
 
     /// Releases unused memory after a peak in connections or writes. Clients notice no difference.

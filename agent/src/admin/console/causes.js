@@ -7,7 +7,7 @@ import {
 import { clock, count, date, duration, figure, size, t, word } from './text.js';
 
 const PERIOD_MS = 2000;
-const STAGES = ['leader', 'log', 'quorum', 'loop'];
+const STAGES = ['leader', 'log', 'quorum', 'loop', 'backpressure'];
 const LEVELS = ['off', 'error', 'warn', 'info', 'debug', 'trace'];
 
 const client = (entry) => el('span.client', sessionLink(entry.session), muted(raw(entry.address)));

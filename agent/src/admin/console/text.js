@@ -218,6 +218,7 @@ export const TEXTS = {
   'stage.log': ['disk', '磁盘'],
   'stage.quorum': ['quorum', '多数派'],
   'stage.loop': ['event loop', '事件循环'],
+  'stage.backpressure': ['backpressure', '背压'],
   log: ['Log', '日志'],
   logLevel: ['Level', '级别'],
   levelAsk: ['Set the log level until the next reload or restart', '设置日志级别（重新加载或重启后恢复）'],

@@ -130,7 +130,7 @@ pub fn slow(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
         let slow = &view.meters.slow;
         (
             slow.requests.iter().rev().cloned().collect::<Vec<_>>(),
-            slow.reads + view.core.metrics().slow_writes,
+            slow.detected + view.core.metrics().slow_writes,
         )
     })?;
     let paths = visible_paths(

@@ -64,6 +64,8 @@ pub struct LoopMeters {
     /// The latency of each read. This is the duration of its turn, by the end of which the reply
     /// has been passed to the kernel.
     pub read_us: Histogram,
+    /// The time for which each request was left unread for the sake of other clients.
+    pub backpressure_us: Histogram,
     /// The duration of each transaction log sync.
     pub sync_us: Histogram,
     /// The duration of each admin query.

@@ -1,6 +1,6 @@
 //! Keeps a log of recent slow requests and the time that they spent in each stage.
 //!
-//! Only the slowest request of each turn is recorded.
+//! Only the slowest write of each turn is recorded.
 
 use std::collections::VecDeque;
 use std::fmt::Write;
@@ -16,6 +16,9 @@ use crate::net::ClientTable;
 const REQUESTS_MAX: usize = 128;
 /// The minimum time between two log messages.
 const LOG_INTERVAL_MS: i64 = 1000;
+/// The minimum time between two entries for requests that were left unread. A flood has so many of
+/// them that they would displace all other entries.
+const WAIT_INTERVAL_MS: i64 = 250;
 
 /// A request that took at least `agent.slowRequestMs`.
 #[derive(Clone, Debug)]
@@ -61,12 +64,22 @@ pub fn client_of(conn: ConnId, core: &Replica, clients: &ClientTable) -> ClientK
 pub struct SlowLog {
     /// The recorded requests, oldest first.
     pub requests: VecDeque<SlowRequest>,
-    /// The number of slow reads detected. Slow writes are counted by the core.
-    pub reads: u64,
+    /// The number of slow reads and long waits. Slow writes are counted by the core.
+    pub detected: u64,
     next_line_ms: i64,
+    next_wait_ms: i64,
 }
 
 impl SlowLog {
+    /// Records a request that was left unread for `waited_ms`.
+    pub fn add_wait(&mut self, request: SlowRequest, path: &str, waited_ms: i64, now_ms: i64) {
+        self.detected += 1;
+        if now_ms >= self.next_wait_ms {
+            self.next_wait_ms = now_ms + WAIT_INTERVAL_MS;
+            self.add(request, path, &[("backpressure", waited_ms * 1000)], now_ms);
+        }
+    }
+
     /// Records a slow request and logs it. The log message omits the path, which is client data.
     pub fn add(
         &mut self,

@@ -37,8 +37,8 @@ impl ClientTable {
     }
 
     /// Pauses a client until it gets more output.
-    pub fn wait_for_reply(&mut self, slot: u32) {
-        self.pause_before_request(slot, ReadPauseReason::EarlierReply);
+    pub fn wait_for_reply(&mut self, slot: u32, now_ms: i64) {
+        self.pause_before_request(slot, ReadPauseReason::EarlierReply, now_ms);
     }
 
     /// Ends the pause of [`ClientTable::wait_for_reply`].
@@ -54,18 +54,25 @@ impl ClientTable {
 
     /// Pauses a client until [`ClientTable::pop_writer`] returns it. `cost` is the expected cost of
     /// the writes that it has sent.
-    pub fn wait_for_window(&mut self, slot: u32, cost: usize) {
+    pub fn wait_for_window(&mut self, slot: u32, cost: usize, now_ms: i64) {
         let Some(generation) = self.get(slot).map(|conn| conn.generation) else { return };
         self.writers.push((slot, generation), cost);
-        self.pause_before_request(slot, ReadPauseReason::WriteWindow);
+        self.pause_before_request(slot, ReadPauseReason::WriteWindow, now_ms);
     }
 
-    fn pause_before_request(&mut self, slot: u32, reason: ReadPauseReason) {
+    fn pause_before_request(&mut self, slot: u32, reason: ReadPauseReason, now_ms: i64) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         conn.pause.insert(reason);
+        conn.pause.begin_wait(now_ms);
         // The request has been received, so it must not keep other large requests out.
         self.large_bytes -= std::mem::take(&mut conn.large_bytes);
         self.monitor_liveness(slot);
+    }
+
+    /// Returns how long a client's next request was paused, if it was.
+    #[inline]
+    pub fn take_waited_ms(&mut self, slot: u32, now_ms: i64) -> Option<i64> {
+        self.get_mut(slot)?.pause.take_waited_ms(now_ms)
     }
 
     #[inline]

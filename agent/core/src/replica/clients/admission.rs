@@ -6,14 +6,16 @@ use zk_wire::Op;
 
 use super::request::RequestFrame;
 use super::{ClientManager, write_window};
-use crate::conn::ClientConn;
 use crate::ids::ConnId;
 use crate::replica::pipeline::CommitPipeline;
 use crate::request::estimate::ReplySizeEstimator;
 
 /// A read is large if its expected reply exceeds this size. Smaller reads are queued, so that the
 /// client's later writes do not have to wait for a round trip.
-const QUEUED_REPLY_BYTES_MAX: usize = 128 << 10;
+const LARGE_REPLY_BYTES: usize = 128 << 10;
+/// The expected replies that the connections with large reads may have queued in total. One commit
+/// can release all of them, which takes a few milliseconds.
+const QUEUED_REPLY_BYTES_MAX: usize = 8 << 20;
 
 impl ClientManager {
     #[inline]
@@ -26,24 +28,36 @@ impl ClientManager {
     }
 
     #[inline]
-    pub fn would_queue_large_read(
-        &self,
-        pipeline: &CommitPipeline,
-        id: ConnId,
-        frame: &[u8],
-    ) -> bool {
-        self.conns.get(id).is_some_and(|conn| {
-            !conn.waiting.is_empty() && self.are_served() && is_large_read(pipeline, conn, frame)
-        })
+    pub fn admit_read(&mut self, pipeline: &CommitPipeline, id: ConnId, frame: &[u8]) -> bool {
+        let would_queue = self.conns.get(id).is_some_and(|conn| !conn.waiting.is_empty());
+        !would_queue || !self.are_served() || self.admit_queued_read(pipeline, id, frame)
     }
-}
 
-fn is_large_read(pipeline: &CommitPipeline, conn: &ClientConn, frame: &[u8]) -> bool {
-    let Some(RequestFrame { header, body, .. }) = RequestFrame::decode(frame) else { return false };
-    if !ReplySizeEstimator::has_variable_size(header.op) {
-        return header.op == Op::GET_ALL_CHILDREN_NUMBER;
+    fn admit_queued_read(&mut self, pipeline: &CommitPipeline, id: ConnId, frame: &[u8]) -> bool {
+        let Some(RequestFrame { header, body, .. }) = RequestFrame::decode(frame) else {
+            return true;
+        };
+        if header.op == Op::GET_ALL_CHILDREN_NUMBER {
+            // Its reply is tiny, so no limit on bytes would bound the znodes that a step scans.
+            return false;
+        }
+        if !ReplySizeEstimator::has_variable_size(header.op) {
+            return true;
+        }
+        let mut estimator = self.conns[id].reply_estimator(pipeline.tree());
+        estimator.bytes_max = LARGE_REPLY_BYTES;
+        estimator.reply_bytes(header.op, body) <= LARGE_REPLY_BYTES || self.admit_large_read(id)
     }
-    let mut estimator = conn.reply_estimator(pipeline.tree());
-    estimator.bytes_max = QUEUED_REPLY_BYTES_MAX;
-    estimator.reply_bytes(header.op, body) > QUEUED_REPLY_BYTES_MAX
+
+    fn admit_large_read(&mut self, id: ConnId) -> bool {
+        let queued_bytes = |id: &ConnId| self.conns.get(*id).map_or(0, |conn| conn.waiting_bytes);
+        self.large_readers.retain(|reader| queued_bytes(reader) > LARGE_REPLY_BYTES);
+        if self.large_readers.iter().map(queued_bytes).sum::<usize>() >= QUEUED_REPLY_BYTES_MAX {
+            return false;
+        }
+        if !self.large_readers.contains(&id) {
+            self.large_readers.push(id);
+        }
+        true
+    }
 }

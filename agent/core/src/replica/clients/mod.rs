@@ -90,6 +90,8 @@ pub struct ClientManager {
     /// pending.
     throttled: throttle::ThrottleQueue,
     write_window: write_window::WriteWindow,
+    /// The connections that have recently queued a large read. Entries are removed lazily.
+    large_readers: Vec<ConnId>,
     /// Confirmed syncs and handshakes of reconnecting clients. Each is answered once its zxid has
     /// been applied.
     confirmed_syncs: VecDeque<(Zxid, ClientHandle)>,
@@ -117,6 +119,7 @@ impl ClientManager {
             locals: LocalSessionTable::new(config.tick_ms, now),
             throttled: throttle::ThrottleQueue::default(),
             write_window: write_window::WriteWindow::new(),
+            large_readers: Vec::new(),
             confirmed_syncs: VecDeque::new(),
             cache: ChildrenCache::default(),
             listings: VecDeque::new(),
