@@ -22,7 +22,7 @@ def cloud(settings: Settings, results: Results) -> None:
         # With delays, a JVM would receive too few requests to compile its code.
         for turn in jobs.turns("cloud", settings, results, ensembles, jobs.warmup_rounds(settings)):
             runner.run(turn)
-        devices.start_delaying()
+        devices.set_delays()
         for turn in jobs.turns("cloud", settings, results, ensembles, jobs.measured_rounds(settings)):
             if turn.servers is ensembles[0]:
                 for row, measured_us, configured_us in (

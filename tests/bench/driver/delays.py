@@ -33,10 +33,7 @@ NAMESPACE_FLAGS = {"mnt": 0x20000, "net": 0x40000000}
 class DelayedDevices:
     """Keeps the driver in new network and mount namespaces until the stack is closed."""
 
-    def __init__(
-        self, stack: contextlib.ExitStack, round_trip_us: int = ROUND_TRIP_US, write_us: int = WRITE_US
-    ) -> None:
-        self._write_us = write_us
+    def __init__(self, stack: contextlib.ExitStack) -> None:
         self.processes: list[subprocess.Popen[bytes]] = []
         self._stack = stack
         self._ports = iter(DELAYED_PORTS)
@@ -45,7 +42,7 @@ class DelayedDevices:
         self._outer_mounts = self._enter_namespace("mnt")
         run("mount", "--make-rslave", "/")
         self._enter_namespace("net")
-        self._create_network(round_trip_us)
+        self._create_network()
 
     def take_ports(self, count: int) -> list[int]:
         """Returns unused ports whose traffic is delayed in both directions."""
@@ -63,7 +60,7 @@ class DelayedDevices:
                 image_mount.callback(run, "umount", "--lazy", "--no-canonicalize", image)
                 # The process must outlive the driver to serve the unmount, and must not keep the namespace alive.
                 outside = ["nsenter", f"--mount={self._outer_mounts}", "taskset", "-c", host.GENERATOR_CORE[0]]
-                command = [*outside, host.BIN / "delaydisk", self._write_us, IOPS, MEGABYTES_PER_S]
+                command = [*outside, host.BIN / "delaydisk", IOPS, MEGABYTES_PER_S]
                 process = self._start(list(map(str, command)), fuse.fileno())
                 self._stack.callback(process.wait, zk.DEADLINE_S)
             run("mkfs.ext4", "-q", "-E", "nodiscard,lazy_itable_init=1,lazy_journal_init=1", image)
@@ -73,9 +70,11 @@ class DelayedDevices:
         # Without direct I/O, a loop device performs only one write at a time.
         run("losetup", "--direct-io=on", run("findmnt", "--noheadings", "--output=SOURCE", directory))
 
-    def start_delaying(self) -> None:
-        for process in self.processes:
-            process.send_signal(signal.SIGUSR1)
+    def set_delays(self, round_trip_us: int = ROUND_TRIP_US, write_us: int = WRITE_US) -> None:
+        """Starts or changes the delays. Until the first call, the devices run at full speed."""
+        network, *disks = self.processes
+        for process, delay_us in (network, round_trip_us // 2), *((disk, write_us) for disk in disks):
+            call_libc("sigqueue", process.pid, int(signal.SIGRTMIN), ctypes.c_void_p(delay_us))
 
     def round_trip_us(self) -> float:
         """Measures the median round trip between servers, which includes the overhead of the device."""
@@ -102,8 +101,8 @@ class DelayedDevices:
         self._stack.callback(call_libc, "setns", outer, NAMESPACE_FLAGS[kind])
         return f"/proc/{os.getpid()}/fd/{outer}"
 
-    def _create_network(self, round_trip_us: int) -> None:
-        process = self._start(host.on_cores(host.GENERATOR_CORE, host.BIN / "delaynet", INTERFACE, round_trip_us // 2))
+    def _create_network(self) -> None:
+        process = self._start(host.on_cores(host.GENERATOR_CORE, host.BIN / "delaynet", INTERFACE))
         self._stack.callback(process.wait)
         self._stack.callback(process.kill)
         for interface in "all", INTERFACE:

@@ -53,7 +53,7 @@ def neighbors(settings: Settings, results: Results) -> None:
     for name in settings.setups:
         setup = SETUPS[name]
         with contextlib.ExitStack() as stack:
-            devices = delays.DelayedDevices(stack, setup.round_trip_us, setup.write_us)
+            devices = delays.DelayedDevices(stack)
             certificates = jobs.new_home(stack) if setup.has_tls else None
             if certificates:
                 jobs.issue_certificates(certificates)
@@ -61,7 +61,7 @@ def neighbors(settings: Settings, results: Results) -> None:
             ensembles = [jobs.start(stack, config, certificates, devices, setup.setting) for config in configs]
             for servers in ensembles:
                 warm_up(settings, servers)
-            devices.start_delaying()
+            devices.set_delays(setup.round_trip_us, setup.write_us)
             for turn in jobs.turns(f"neighbors, {name}", settings, results, ensembles, jobs.measured_rounds(settings)):
                 for flood in settings.floods:
                     try:

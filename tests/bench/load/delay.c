@@ -14,7 +14,7 @@
 /* TCP's windows and the loop device's queue depth limit the length of this queue. */
 static message_t *queue_head, **queue_tail = &queue_head;
 static int served_device;
-static volatile sig_atomic_t is_delaying;
+static volatile sig_atomic_t delay_us;
 
 int64_t now_ns(void) {
   struct timespec time;
@@ -22,7 +22,7 @@ int64_t now_ns(void) {
   return (int64_t)time.tv_sec * NS_PER_S + time.tv_nsec;
 }
 
-bool delays_apply(void) { return is_delaying; }
+int64_t delay_ns(void) { return (int64_t)delay_us * NS_PER_US; }
 
 int64_t positive_number(const char *text) {
   char *end;
@@ -64,16 +64,18 @@ static int64_t deliver_due_messages(void) {
   return 0;
 }
 
-static void start_delaying(int signal_number) {
+static void set_delay(int signal_number, siginfo_t *info, void *context) {
   (void)signal_number;
-  is_delaying = true;
+  (void)context;
+  delay_us = info->si_value.sival_int;
 }
 
 void delay_serve(int device, void (*on_input)(const void *input, size_t bytes)) {
   static _Alignas(max_align_t) char input[INPUT_BYTES_MAX];
   served_device = device;
+  struct sigaction action = {.sa_sigaction = set_delay, .sa_flags = SA_SIGINFO | SA_RESTART};
   if (fcntl(device, F_SETFL, O_NONBLOCK) || prctl(PR_SET_TIMERSLACK, 1L) ||
-      signal(SIGUSR1, start_delaying) == SIG_ERR)
+      sigaction(SIGRTMIN, &action, NULL))
     err(1, "cannot set up the event loop");
   puts("ready");
   fflush(stdout);

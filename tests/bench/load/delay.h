@@ -1,7 +1,7 @@
 /* The event loop of delaynet and delaydisk. It reads messages from a device and writes the
- * responses back when they are due. Delays apply only after SIGUSR1, so warming up is fast. */
+ * responses back when they are due. SIGRTMIN sets the delay to the signal's value, in
+ * microseconds. There is no delay before the first signal, so warming up is fast. */
 #pragma once
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -15,7 +15,7 @@ typedef struct message {
 } message_t;
 
 int64_t now_ns(void);
-bool delays_apply(void);
+int64_t delay_ns(void);
 /* Parses a command-line argument, or exits with code 2. */
 int64_t positive_number(const char *text);
 

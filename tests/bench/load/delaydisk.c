@@ -6,6 +6,7 @@
 #include <err.h>
 #include <errno.h>
 #include <linux/fuse.h>
+#include <stdbool.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/param.h>
@@ -27,7 +28,7 @@ enum {
 
 typedef const struct fuse_in_header request_t;
 
-static int64_t delay_ns, operations_per_s, megabytes_per_s;
+static int64_t operations_per_s, megabytes_per_s;
 static char *image;
 
 /* Charges a write to both limits, and returns the time at which they allow it to begin. */
@@ -79,7 +80,7 @@ static void on_read(request_t *request, const struct fuse_read_in *range) {
 static void on_write(request_t *request, const struct fuse_write_in *range) {
   if (range->offset + range->size > IMAGE_BYTES) return refuse(request, ENOSPC);
   struct fuse_write_out written = {.size = range->size};
-  int64_t due_ns = delays_apply() ? admit_write(range->size) + delay_ns : 0;
+  int64_t due_ns = delay_ns() ? admit_write(range->size) + delay_ns() : 0;
   store(range->offset, (const char *)(range + 1), range->size);
   deliver_at(response(request, 0, &written, sizeof written), due_ns);
 }
@@ -111,10 +112,9 @@ static void on_request(const void *input, size_t bytes) {
 }
 
 int main(int argc, char **argv) {
-  if (argc != 4) errx(2, "usage: delaydisk DELAY_US IOPS MB_PER_S");
-  delay_ns = positive_number(argv[1]) * NS_PER_US;
-  operations_per_s = positive_number(argv[2]);
-  megabytes_per_s = positive_number(argv[3]);
+  if (argc != 3) errx(2, "usage: delaydisk IOPS MB_PER_S");
+  operations_per_s = positive_number(argv[1]);
+  megabytes_per_s = positive_number(argv[2]);
   int flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
   image = mmap(NULL, IMAGE_BYTES, PROT_READ | PROT_WRITE, flags, -1, 0);
   if (image == MAP_FAILED) err(1, "mmap");

@@ -10,17 +10,14 @@
 
 #include "delay.h"
 
-static int64_t delay_ns;
-
 static void on_packet(const void *packet, size_t bytes) {
   message_t *message = message_new(bytes);
-  deliver_at(message, delays_apply() ? now_ns() + delay_ns : 0);
+  deliver_at(message, now_ns() + delay_ns());
   memcpy(message->data, packet, bytes);
 }
 
 int main(int argc, char **argv) {
-  if (argc != 3) errx(2, "usage: delaynet DEVICE_NAME DELAY_US");
-  delay_ns = positive_number(argv[2]) * NS_PER_US;
+  if (argc != 2) errx(2, "usage: delaynet DEVICE_NAME");
   struct ifreq interface = {.ifr_flags = IFF_TUN | IFF_NO_PI};
   snprintf(interface.ifr_name, sizeof interface.ifr_name, "%s", argv[1]);
   int device = open("/dev/net/tun", O_RDWR);
