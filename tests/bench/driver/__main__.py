@@ -60,8 +60,8 @@ def install(settings: Settings, plan: Plan) -> None:
     servers, programs = {config.server for _, config in plan}, ["all"]
     if "ours" in servers:
         require(host.AGENT, "run cargo xtask release, or set ZK_AGENT_BIN")
-    if settings.previous:
-        require(settings.previous, "give --previous the path of a zk-agent binary")
+    for previous in settings.previous:
+        require(previous, "give --previous the path of a zk-agent binary")
     if "neighbors" in settings.suites and "tls" in settings.setups:
         require(Path("/usr/include/openssl/ssl.h"), "install Debian's libssl-dev")
         programs.append("tls")

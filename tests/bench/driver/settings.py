@@ -36,7 +36,7 @@ class Config:
 
     @property
     def is_agent(self) -> bool:
-        return self.server in ("ours", "previous")
+        return self.server.startswith(("ours", "previous"))
 
     @property
     def is_null(self) -> bool:
@@ -67,7 +67,7 @@ class Settings:
     workloads: list[str]
     floods: list[str]
     setups: list[str]
-    previous: Path | None
+    previous: list[Path]
     configs: list[Config]
     rows: list[Row]
     suites: list[str]
@@ -78,12 +78,14 @@ class Settings:
     check: bool
 
     def with_previous(self, configs: list[Config]) -> list[Config]:
-        """Adds the --previous binary after each configuration of zk-agent."""
+        """Adds the --previous binaries after each configuration of zk-agent, as previous, previous2 and so on."""
         extended = []
         for config in configs:
             extended.append(config)
-            if self.previous and config.server == "ours":
-                extended.append(replace(config, server="previous", agent=self.previous.absolute()))
+            if config.server == "ours":
+                for number, path in enumerate(self.previous, 1):
+                    name = "previous" if number == 1 else f"previous{number}"
+                    extended.append(replace(config, server=name, agent=path.absolute()))
         return extended
 
     def selected(self, workloads: tuple[str, ...]) -> list[str]:
@@ -179,7 +181,7 @@ def parse() -> Settings:
     )
     add("--floods", type=partial(parse_names, FLOODS), default="", help="floods of neighbors, as in 'small|multis'")
     add("--setups", type=partial(parse_names, SETUPS), default="cloud", help=f"some of '{'|'.join(SETUPS)}'")
-    add("--previous", type=Path, metavar="BINARY", help="a second zk-agent to measure in the same run")
+    add("--previous", type=Path, action="append", default=[], metavar="BINARY", help="another zk-agent; repeatable")
     add("--configs", type=parse_configs, default=CONFIGS, help="servers of the other suites; '' means all")
     add("--rows", type=parse_rows, default=ROWS, help="workloads of the matrix; '' means all")
     add("--suites", type=parse_suites, default="matrix", help=f"some of '{SUITES}'")
