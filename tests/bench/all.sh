@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# all.sh - the run of docs/reference/performance.md. After its builds it needs two idle cores for about an hour.
+# all.sh - the run of docs/reference/performance.md. After its builds it needs two idle cores for over an hour.
 # It installs what the tests need, for which it needs root; `cargo xtask bench` measures most parts without.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -31,6 +31,7 @@ suites jobs --suites 'jobs tls kafka' --job-rounds 3
 # Each of the two runs draws only its own panel, so draw the chart again from both results.
 tests/bench/run.sh --report "$target"/bench/{cloud,jobs}.txt > /dev/null || failed+=(chart)
 suites neighbors --suites neighbors --job-rounds 3
+suites sweep --suites sweep
 part clickhouse tests/bench/clickhouse/run.py --rounds 3
 suites full-load --rounds 3 --configs 'ours zk39 nullsync' \
     --rows 'get 100 1|get 1 100|get 100 10|set 100 10|multi 10 10|create 100 10'

@@ -22,6 +22,7 @@ from .settings import Config, Settings, parse
 from .slowdisk import slowdisk
 from .snapshots import snapshots
 from .suites import library, matrix, memory, sessions
+from .sweep import sweep
 from .turn import Results, Turn
 
 NICENESS = -15
@@ -29,7 +30,7 @@ ENDINGS = signal.SIGINT, signal.SIGTERM, signal.SIGHUP
 SUITE_BY_NAME = {
     suite.__name__: suite for suite in (matrix, disk, memory, burst, slowdisk, snapshots, sessions, library, history)
 }
-JOBS_BY_NAME = {suite.__name__: suite for suite in (cloud, jobs.jobs, jobs.tls, jobs.kafka, neighbors)}
+JOBS_BY_NAME = {suite.__name__: suite for suite in (cloud, jobs.jobs, jobs.tls, jobs.kafka, neighbors, sweep)}
 Plan = list[tuple[str, Config]]
 
 
@@ -65,7 +66,7 @@ def install(settings: Settings, plan: Plan) -> None:
     if "neighbors" in settings.suites and "tls" in settings.setups:
         require(Path("/usr/include/openssl/ssl.h"), "install Debian's libssl-dev")
         programs.append("tls")
-    if {"cloud", "neighbors"} & set(settings.suites):
+    if {"cloud", "neighbors", "sweep"} & set(settings.suites):
         delays.check_requirements()
         programs.append("delays")
     if "zk38" in servers:

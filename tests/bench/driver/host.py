@@ -81,13 +81,13 @@ def proc_field(file: str, name: str) -> int:
     return int(words[words.index(name) + 1])
 
 
-def pause(seconds_max: int) -> None:
+def pause(seconds_max: float, quiet_s: float = QUIET_S) -> None:
     """Waits until the CPUs and disks are quiet, so that one sample's background work does not slow the next."""
-    for _ in range(round(seconds_max / QUIET_S)):
+    for _ in range(round(seconds_max / quiet_s)):
         before_s = busy_s()
         before_bytes = written_bytes()
-        time.sleep(QUIET_S)
-        if busy_s() - before_s < QUIET_CORES_MAX * QUIET_S and written_bytes() - before_bytes < QUIET_BYTES_MAX:
+        time.sleep(quiet_s)
+        if busy_s() - before_s < QUIET_CORES_MAX * quiet_s and written_bytes() - before_bytes < QUIET_BYTES_MAX:
             return
 
 

@@ -6,7 +6,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -28,6 +28,7 @@ SYSTEMS_BY_SUITE = {
     "tls": "ours zk39 etcd",
     "kafka": "ours zk39",
     "neighbors": "ours zk39",
+    "sweep": "ours zk39",
     "burst": "ours zk39",
     "slowdisk": "ours zk39",
 }
@@ -72,10 +73,8 @@ class WorkloadRunner:
             "tls": servers.certificates or "",
             "only": f"^({'|'.join(names)})$",
         }
-        arguments = [f"-{name}={value}" for name, value in options.items()]
         others = host.OtherLoad([*servers.processes, *self.delay_processes])
-        command = host.on_cores(host.GENERATOR_CORE, host.BIN / "jobs", *arguments)
-        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as clients:
+        with subprocess.Popen(client_command(options), stdout=subprocess.PIPE, text=True) as clients:
             try:
                 measured = dict(self._read_figures(clients.stdout or ()))
                 clients.wait()
@@ -107,6 +106,11 @@ class WorkloadRunner:
             "CPU time of the delayed devices, s": sum(host.process_s(process.pid) for process in self.delay_processes),
             "written to all disks, MB": host.written_bytes() / 1e6,
         }
+
+
+def client_command(options: Mapping[str, object]) -> list[str]:
+    arguments = [f"-{name}={value}" for name, value in options.items()]
+    return host.on_cores(host.GENERATOR_CORE, host.BIN / "jobs", *arguments)
 
 
 def systems(suite: str, settings: Settings) -> list[Config]:

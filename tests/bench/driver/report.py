@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
+from . import sweep_report
 from .comparison import SUITE_TITLES, SYSTEM_NAMES, WorkloadResult, mean_ratio, workload_results
 from .samples import OTHER_CORES_MAX, Sample, by_row_and_column, number, summarize
 
@@ -67,9 +68,11 @@ def format_table(rows: Iterable[list[str]]) -> str:
 
 def markdown(samples: list[Sample]) -> str:
     text = ""
-    for title in dict.fromkeys(sample.table for sample in samples):
+    for title in dict.fromkeys(sample.table for sample in samples if sample.table not in sweep_report.TABLES):
         own = [sample for sample in samples if sample.table == title]
         text += format_table(table(title, own))
+    if seeds := sweep_report.seed_results(samples):
+        text += format_table(sweep_report.table(seeds)) + sweep_report.conclusions(seeds)
     if "†" in text:
         text += f"\n† Other processes used more than {OTHER_CORES_MAX} cores meanwhile.\n"
     for suite, title in SUITE_TITLES.items():

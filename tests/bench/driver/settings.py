@@ -13,7 +13,7 @@ from . import host
 from .floods import FLOODS, SETUPS
 from .workloads import ALL_WORKLOADS
 
-SUITES = "cloud jobs tls kafka neighbors matrix disk memory burst slowdisk snapshots sessions library history"
+SUITES = "cloud jobs tls kafka neighbors sweep matrix disk memory burst slowdisk snapshots sessions library history"
 SYSTEMS = "ours zk39 etcd nullsync"
 MODES = "get exists children wide set mixed multi create createseq eph churn fanout watchmany sessions"
 CONFIGS = "ours-1-pin zk39-1-pin null-1-pin"
@@ -23,6 +23,8 @@ ALL_ROWS = (
     "get 1 1|get 100 1|get 1 100|get 100 10|set 1 1|set 10 1|set 100 1|set 100 10|create 1 1|create 100 10|"
     "createseq 100 10|eph 100 10|multi 10 10|mixed 10 1|mixed 100 10|children 10 1|churn 50 1|fanout 1000 1 -n 15"
 )
+SEEDS = "100-199"
+SEEDS_MAX = 10_000
 COUNT = "[1-9][0-9]*"
 SMOKE_DIVISOR = 50
 
@@ -63,6 +65,8 @@ class Settings:
     job_rounds: int
     seconds: float
     cloud_seconds: float
+    sweep_seconds: float
+    seeds: list[int]
     systems: list[str]
     workloads: list[str]
     floods: list[str]
@@ -118,6 +122,16 @@ def parse_seconds(text: str) -> float:
     raise argparse.ArgumentTypeError(f"{text!r}: give a number from 0.001 to 1000000")
 
 
+def parse_seeds(text: str) -> list[int]:
+    seeds: list[int] = []
+    for word in text.split() or [SEEDS]:
+        first, last = match("([1-9][0-9]{0,8})(?:-([1-9][0-9]{0,8}))?", word, "seeds from 1 on, as in '7 100-199'")
+        if not 0 <= int(last or first) - int(first) < SEEDS_MAX:
+            raise argparse.ArgumentTypeError(f"{word!r}: give an ascending range of at most {SEEDS_MAX} seeds")
+        seeds += range(int(first), int(last or first) + 1)
+    return list(dict.fromkeys(seeds))
+
+
 def parse_configs(text: str) -> list[Config]:
     configs = []
     for word in text.split() or ALL_CONFIGS.split():
@@ -169,9 +183,11 @@ def parse() -> Settings:
     )
     add = parser.add_argument
     add("--rounds", type=parse_rounds, default=1, help="rounds of all configurations, interleaved")
-    add("--job-rounds", type=parse_rounds, default=5, help="the same for cloud, jobs, tls, kafka and neighbors")
-    add("--seconds", type=parse_seconds, default=2, help="seconds of each row, except in cloud")
+    add("--job-rounds", type=parse_rounds, default=5, help="the same for cloud, jobs, tls, kafka, neighbors, sweep")
+    add("--seconds", type=parse_seconds, default=2, help="seconds of each row, except in cloud and sweep")
     add("--cloud-seconds", type=parse_seconds, default=1, help="the same for cloud")
+    add("--sweep-seconds", type=parse_seconds, default=1, help="the same for sweep")
+    add("--seeds", type=parse_seeds, default=SEEDS, help="workloads of sweep, as in '7 100-199'")
     add("--systems", type=parse_systems, default=SYSTEMS, help="servers of the suites with ensembles")
     add(
         "--workloads",
@@ -193,15 +209,17 @@ def parse() -> Settings:
     settings = Settings(**vars(parser.parse_args()))
     given = {word.partition("=")[0] for word in sys.argv}
     for option, suites in (
-        ("--systems", "cloud jobs tls kafka neighbors burst slowdisk"),
+        ("--systems", "cloud jobs tls kafka neighbors sweep burst slowdisk"),
         ("--workloads", "cloud jobs tls"),
         ("--floods", "neighbors"),
         ("--setups", "neighbors"),
+        ("--seeds", "sweep"),
+        ("--sweep-seconds", "sweep"),
     ):
         if option in given and set(settings.suites).isdisjoint(suites.split()):
             parser.error(f"{option} has no effect; add some of '{suites}' to --suites")
     unused = {"--rounds", "--configs", "--rows"} & given
-    if unused and set(settings.suites) <= {"cloud", "jobs", "tls", "kafka", "neighbors"}:
+    if unused and set(settings.suites) <= {"cloud", "jobs", "tls", "kafka", "neighbors", "sweep"}:
         reason = "these suites use --systems, --workloads and --job-rounds"
         print(f"bench: ignoring {', '.join(sorted(unused))}: {reason}", file=sys.stderr)
     return settings

@@ -1,7 +1,7 @@
 // Does what applications do, through the usual Go client of ZooKeeper or of etcd, and checks each result.
 //
 // For each job it prints the name, the operations a second, their median and 99th percentile in µs, and the cores that
-// this process has used.
+// this process has used. With -seed, it runs one random workload instead; see sweep.go.
 package main
 
 import (
@@ -31,6 +31,9 @@ var (
 	only         = flag.String("only", "", "a regular expression for the names of the jobs")
 	certificates = flag.String("tls", "", "a folder with ca.pem, and with a certificate and its key in host.pem")
 	serviceCount = flag.Int("services", 1000, "services that watch each other")
+	sweepSeed    = flag.Int64("seed", -1, "run the workload of this seed; the last server must be the leader")
+	leadIn       = flag.Duration("lead-in", 0, "time for which the seed's workload runs before it is measured")
+	describes    = flag.Bool("describe", false, "only print the seed's workload and conditions as JSON")
 )
 
 // One session.
@@ -129,6 +132,10 @@ func measure(name string, workers, countMax int, work func(worker int)) {
 func main() {
 	flag.Parse()
 	time.AfterFunc(runTimeMax, func() { log.Fatal("the workloads did not finish within ", runTimeMax) })
+	if *sweepSeed >= 0 {
+		sweep(*sweepSeed)
+		return
+	}
 	lone := connect(1)[0]
 	defer lone.close()
 	if !*isNull {
