@@ -32,6 +32,7 @@ suites jobs --suites 'jobs tls kafka' --job-rounds 3
 tests/bench/run.sh --report "$target"/bench/{cloud,jobs}.txt > /dev/null || failed+=(chart)
 suites neighbors --suites neighbors --job-rounds 3
 suites sweep --suites sweep
+suites trace --suites trace
 part clickhouse tests/bench/clickhouse/run.py --rounds 3
 suites full-load --rounds 3 --configs 'ours zk39 nullsync' \
     --rows 'get 100 1|get 1 100|get 100 10|set 100 10|multi 10 10|create 100 10'

@@ -23,6 +23,7 @@ from .slowdisk import slowdisk
 from .snapshots import snapshots
 from .suites import library, matrix, memory, sessions
 from .sweep import sweep
+from .trace import trace
 from .turn import Results, Turn
 
 NICENESS = -15
@@ -30,7 +31,7 @@ ENDINGS = signal.SIGINT, signal.SIGTERM, signal.SIGHUP
 SUITE_BY_NAME = {
     suite.__name__: suite for suite in (matrix, disk, memory, burst, slowdisk, snapshots, sessions, library, history)
 }
-JOBS_BY_NAME = {suite.__name__: suite for suite in (cloud, jobs.jobs, jobs.tls, jobs.kafka, neighbors, sweep)}
+JOBS_BY_NAME = {suite.__name__: suite for suite in (cloud, jobs.jobs, jobs.tls, jobs.kafka, neighbors, sweep, trace)}
 Plan = list[tuple[str, Config]]
 
 
@@ -66,9 +67,11 @@ def install(settings: Settings, plan: Plan) -> None:
     if "neighbors" in settings.suites and "tls" in settings.setups:
         require(Path("/usr/include/openssl/ssl.h"), "install Debian's libssl-dev")
         programs.append("tls")
-    if {"cloud", "neighbors", "sweep"} & set(settings.suites):
+    if {"cloud", "neighbors", "sweep", "trace"} & set(settings.suites):
         delays.check_requirements()
         programs.append("delays")
+    if "trace" in settings.suites:
+        programs.append("trace")
     if "zk38" in servers:
         require(host.ZK38_JAR, "install Debian's libzookeeper-java, or take zk38 out of --configs")
     if "library" in settings.suites:
@@ -76,7 +79,7 @@ def install(settings: Settings, plan: Plan) -> None:
         require(host.DROPIN / "libzookeeper_mt.so.2", "run cargo xtask dropin, or set DROPIN")
         require(Path("/usr/include/zookeeper/zookeeper.h"), "install Debian's libzookeeper-mt-dev")
         programs.append("zkload")
-    if (JOBS_BY_NAME.keys() & settings.suites) - {"neighbors"}:
+    if (JOBS_BY_NAME.keys() & settings.suites) - {"neighbors", "trace"}:
         jobs.build()
     if "zk39" in servers or "kafka" in settings.suites:
         environment, part = (

@@ -29,6 +29,7 @@ SYSTEMS_BY_SUITE = {
     "kafka": "ours zk39",
     "neighbors": "ours zk39",
     "sweep": "ours zk39",
+    "trace": "ours nullsync",
     "burst": "ours zk39",
     "slowdisk": "ours zk39",
 }
@@ -140,9 +141,11 @@ def start(
     certificates: Path | None = None,
     devices: DelayedDevices | None = None,
     setting: str = "",
+    environment: dict[str, str] | None = None,
 ) -> Servers:
     kind = Etcd if config.server == "etcd" else Servers
     servers = kind(config, new_home(stack), certificates, devices.take_ports if devices else zk.free_ports)
+    servers.environments = dict.fromkeys(servers.ports, environment or {})
     if devices:
         for number in range(1, config.size + 1):
             devices.mount_disk(servers.data_directory(number))

@@ -13,7 +13,9 @@ from . import host
 from .floods import FLOODS, SETUPS
 from .workloads import ALL_WORKLOADS
 
-SUITES = "cloud jobs tls kafka neighbors sweep matrix disk memory burst slowdisk snapshots sessions library history"
+SUITES = (
+    "cloud jobs tls kafka neighbors sweep trace matrix disk memory burst slowdisk snapshots sessions library history"
+)
 SYSTEMS = "ours zk39 etcd nullsync"
 MODES = "get exists children wide set mixed multi create createseq eph churn fanout watchmany sessions"
 CONFIGS = "ours-1-pin zk39-1-pin null-1-pin"
@@ -209,7 +211,7 @@ def parse() -> Settings:
     settings = Settings(**vars(parser.parse_args()))
     given = {word.partition("=")[0] for word in sys.argv}
     for option, suites in (
-        ("--systems", "cloud jobs tls kafka neighbors sweep burst slowdisk"),
+        ("--systems", "cloud jobs tls kafka neighbors sweep trace burst slowdisk"),
         ("--workloads", "cloud jobs tls"),
         ("--floods", "neighbors"),
         ("--setups", "neighbors"),

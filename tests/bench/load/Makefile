@@ -5,10 +5,11 @@ BIN ?= ../../../target/bench/bin
 ZKCLIENT ?= ../../../target/capi
 CFLAGS = -std=c11 -D_GNU_SOURCE -O3 -flto -g -Wall -Wextra -Werror
 
-.PHONY: all tls delays zkload
+.PHONY: all tls delays trace zkload
 all: $(BIN)/rawload $(BIN)/nullserver
 tls: $(BIN)/rawload-tls
 delays: $(BIN)/delaynet $(BIN)/delaydisk
+trace: $(BIN)/iotrace.so
 zkload: $(BIN)/zkload $(BIN)/zkload-capi
 
 $(BIN)/delaynet $(BIN)/delaydisk: delay.c
@@ -21,6 +22,10 @@ $(BIN)/zkload: LDLIBS = -lzookeeper_mt -pthread
 $(BIN)/%: %.c $(wildcard *.h) Makefile
 	mkdir -p $(BIN)
 	$(CC) $(CFLAGS) -o $@ $(filter %.c,$^) $(LDLIBS)
+
+$(BIN)/iotrace.so: iotrace.c Makefile
+	mkdir -p $(BIN)
+	$(CC) $(CFLAGS) -shared -fPIC -o $@ $<
 
 $(BIN)/zkload-capi: zkload.c measure.c library_zkclient.c $(wildcard *.h) Makefile
 	mkdir -p $(BIN)
