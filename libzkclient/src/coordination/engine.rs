@@ -53,6 +53,8 @@ pub struct RecipeEngine<T, W> {
     /// The number of the current connection, if its server is writable.
     connection: Option<u64>,
     has_ended: bool,
+    /// The number of recipes whose status is `Held`.
+    holder_count: usize,
     changes: Vec<(RecipeId, RecipeStatus)>,
 }
 
@@ -104,6 +106,7 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
             session_id: None,
             connection: None,
             has_ended: false,
+            holder_count: 0,
             changes: Vec::new(),
         }
     }
@@ -287,6 +290,7 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
                 break;
             }
         }
+        session.set_holds_lock(self.holder_count > 0);
         std::mem::take(&mut self.changes)
     }
 
@@ -422,7 +426,9 @@ impl<T, W: Clone + Eq + Hash> RecipeEngine<T, W> {
         };
         let has_finished = matches!(status, RecipeStatus::Closed(_));
         if recipe.status.as_ref() != Some(&status) {
-            recipe.status = Some(status.clone());
+            let previous = recipe.status.replace(status.clone());
+            self.holder_count += usize::from(matches!(status, RecipeStatus::Held { .. }));
+            self.holder_count -= usize::from(matches!(previous, Some(RecipeStatus::Held { .. })));
             self.changes.push((id, status));
         }
         if has_finished {

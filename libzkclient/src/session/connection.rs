@@ -191,6 +191,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.hosts.connected(address);
         self.counters.connects += 1;
         self.last_reply_ms = Some(now_ms);
+        self.last_answered_ms = now_ms;
         self.failures.on_established();
         self.give_up.on_contact(now_ms);
         self.state = if read_only { State::ReadOnly } else { State::Connected };
@@ -341,6 +342,21 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         (self.timeout_ms as u64 * 2 / 3).max(1)
     }
 
+    /// Sets whether the client holds a lock, which it must stop trusting before the session can
+    /// expire.
+    pub(crate) fn set_holds_lock(&mut self, holds_lock: bool) {
+        self.holds_lock = holds_lock;
+    }
+
+    /// Returns the time at which the server has been silent for too long.
+    ///
+    /// Events count unless a lock is held, so that a long backlog of events on a slow link does not
+    /// disconnect a client that only watches.
+    fn silence_deadline_ms(&self) -> u64 {
+        let since_ms = if self.holds_lock { self.last_answered_ms } else { self.last_received_ms };
+        since_ms + self.read_timeout_ms()
+    }
+
     fn ping_interval_ms(&self) -> u64 {
         (self.timeout_ms as u64 / 3).max(1)
     }
@@ -350,7 +366,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let connection_deadline_ms = match self.state {
             State::Connecting | State::Associating => self.attempt_deadline_ms(),
             State::Connected | State::ReadOnly => (self.last_sent_ms + self.ping_interval_ms())
-                .min(self.last_received_ms + self.read_timeout_ms())
+                .min(self.silence_deadline_ms())
                 .min(self.probe_ms),
             State::NotConnected | State::Disconnected => self.retry_ms,
             State::Expired | State::AuthFailed | State::Closed => u64::MAX,
@@ -405,7 +421,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
 
     fn on_connected_timer(&mut self, now_ms: u64) {
         let silence_ms = self.read_timeout_ms();
-        if now_ms >= self.last_received_ms + silence_ms {
+        if now_ms >= self.silence_deadline_ms() {
             self.log_disconnected(format_args!("the server was silent for {silence_ms} ms"));
             self.hang_up(now_ms, |maybe_executed| {
                 if maybe_executed {

@@ -278,6 +278,11 @@ pub struct Session<T, W> {
     has_partial_addresses: bool,
     attempt_started_ms: u64,
     last_received_ms: u64,
+    /// When a part of a reply last arrived. Unlike an event, a reply proves that the server still
+    /// hears the client.
+    last_answered_ms: u64,
+    /// Whether the client holds a lock, so that only replies keep the connection alive.
+    holds_lock: bool,
     last_sent_ms: u64,
     probe_ms: u64,
     probe_wait_ms: u64,
@@ -343,6 +348,8 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             has_partial_addresses: false,
             attempt_started_ms: 0,
             last_received_ms: 0,
+            last_answered_ms: 0,
+            holds_lock: false,
             last_sent_ms: 0,
             probe_ms: u64::MAX,
             probe_wait_ms: 0,

@@ -44,6 +44,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         // Stop if a frame closes the connection, because the session immediately tries another
         // server.
         while self.state == State::Associating || self.state.is_connected() {
+            if self.state.is_connected() && starts_with_reply(&bytes[consumed..]) {
+                self.last_answered_ms = now_ms;
+            }
             let length = match frame::peek(&bytes[consumed..], self.config.reply_bytes_max) {
                 FrameStatus::Wait { .. } => return consumed,
                 FrameStatus::Frame { length } => length,
@@ -224,4 +227,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
         Ok(())
     }
+}
+
+/// Returns whether the first frame, which may be incomplete, is a reply rather than an event.
+fn starts_with_reply(bytes: &[u8]) -> bool {
+    bytes.get(4..8).is_some_and(|frame_xid| *frame_xid != xid::NOTIFICATION.to_be_bytes())
 }

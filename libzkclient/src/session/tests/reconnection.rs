@@ -225,3 +225,22 @@ fn names_that_resolve_late_do_not_move_the_session() {
         assert_ne!(session.address(), Some(address(2)), "seed {seed}");
     }
 }
+
+#[test]
+fn only_a_reply_keeps_the_connection_of_a_lock_holder_alive() {
+    let event = notify(event::DELETED, "/a");
+    let ping = reply(xid::PING, 0, Code::OK);
+    for (holds_lock, bytes, stays_connected) in [
+        (false, &event[..], true),
+        (true, &event[..], false),
+        (true, &event[..10], false),
+        (true, &ping[..], true),
+        (true, &ping[..10], true),
+    ] {
+        let mut session = connected(SessionConfig::default());
+        session.set_holds_lock(holds_lock);
+        session.on_bytes(3000, bytes);
+        session.on_timer(4000);
+        assert_eq!(session.state().is_connected(), stays_connected, "{holds_lock} {bytes:?}");
+    }
+}

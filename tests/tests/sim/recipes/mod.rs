@@ -5,7 +5,8 @@
 //! progress once the faults stop.
 //!
 //! Method: a seed interleaves the applications' calls with single frames, lost connections,
-//! read-only handshakes, expiries, a full disk and an operator who deletes znodes.
+//! read-only handshakes, expiries, a full disk and an operator who deletes znodes. Another test
+//! loses only a holder's outgoing packets.
 
 mod client;
 
@@ -17,7 +18,7 @@ use zk_tests::raw::request;
 use zk_tests::rng::Rng;
 use zk_tests::search_size::search_size;
 use zk_wire::header::RequestHeader;
-use zk_wire::request::encode_path_int;
+use zk_wire::request::{encode_path_int, encode_set_data};
 use zk_wire::{Op, Reader};
 use zkclient::State;
 use zkclient::coordination::{LockKind, RecipeCommand, RecipeId, RecipeStatus};
@@ -347,6 +348,51 @@ impl World {
         }
     }
 
+    /// Adds a contender for the exclusive lock, and lets it find its place in the queue.
+    fn join_exclusive_lock(&mut self, index: usize) {
+        let (path, kind) = RECIPES[0];
+        let client = &mut self.clients[index];
+        let opened = client.engine.contend(&client.session, path, kind.unwrap(), b"", 0);
+        let status = RecipeStatus::Joining;
+        let recipe = OpenRecipe { path, kind, data: Vec::new(), status, is_closed: false };
+        client.recipes.insert(opened.unwrap(), recipe);
+        self.settle();
+    }
+
+    fn is_holder(&self, index: usize) -> bool {
+        let mut recipes = self.clients[index].recipes.values();
+        recipes.any(|recipe| matches!(recipe.status, RecipeStatus::Held { .. }))
+    }
+
+    /// Sets a persistent watch on the root, and hides the reply from the client's session.
+    fn watch_root(&mut self, index: usize) {
+        let conn = self.clients[index].conn;
+        let mut body = Vec::new();
+        encode_path_int(&mut body, "/", 0);
+        self.server.step(&DriverEvent::Frame(conn, request(i32::MAX, Op::ADD_WATCH, &body)));
+        self.commit();
+        self.server.sent.retain(|(receiver, _)| receiver.0 != conn);
+    }
+
+    /// Carries all frames, except that the requests of the client `muted` are lost.
+    fn exchange_frames_except_from(&mut self, muted: usize) {
+        for client in &mut self.clients {
+            client.write();
+        }
+        self.clients[muted].requests.clear();
+        for index in 0..CLIENTS {
+            while !self.clients[index].requests.is_empty() {
+                self.carry_request(index);
+            }
+        }
+        self.commit();
+        self.poll();
+        for client in &mut self.clients {
+            client.read(self.now_ms, usize::MAX);
+            client.deliver(self.now_ms);
+        }
+    }
+
     fn check_nothing_is_left(&self) {
         for client in &self.clients {
             assert!(client.recipes.is_empty(), "{:?}", client.recipes);
@@ -404,5 +450,36 @@ fn a_close_at_any_step_leaves_no_znode_or_watch() {
             world.command_all(|| RecipeCommand::Close, |_| true);
             world.check_nothing_is_left();
         }
+    }
+}
+
+#[test]
+fn a_holder_that_the_server_cannot_hear_stops_in_time_although_events_arrive() {
+    let mut set_root = Vec::new();
+    encode_set_data(&mut set_root, "/", None, -1);
+    for seed in 0..search_size(10, 300) as u64 {
+        let mut world = World::new(seed);
+        world.settle();
+        world.join_exclusive_lock(0);
+        world.join_exclusive_lock(1);
+        assert!(world.is_holder(0));
+        world.watch_root(0);
+        let session = world.clients[0].session.identity().id;
+        let end_ms = world.now_ms + 60_000;
+        let mut next_event_ms = world.now_ms;
+
+        while !world.is_holder(1) {
+            assert!(world.now_ms < end_ms, "the waiter does not get the lock");
+            if world.now_ms >= next_event_ms {
+                world.operate(0, Op::SET_DATA, &set_root);
+                next_event_ms += world.rng.below(1500) as u64;
+            }
+            world.exchange_frames_except_from(0);
+            world.pass(50);
+            world.commit();
+            let is_alive = world.server.replica.sessions().any(|(id, _)| id == session);
+            assert!(is_alive || !world.is_holder(0), "the holder has outlived its session");
+        }
+        assert!(world.clients[0].session.counters().events > 0);
     }
 }
