@@ -24,6 +24,10 @@
  * in the C API, and must not throw. You can use a Client from any thread. It is closed when you
  * call close() or destroy its last copy. zkclient.h documents each call in full.
  *
+ * Callbacks run with signals blocked, and a process that you start from one inherits that mask.
+ * The destructor of a lock, contender, registration or cache waits for its running listener, so do
+ * not hold a mutex that the listener needs. zkclient.h explains both rules.
+ *
  * A result is [[nodiscard]] if destroying it undoes the call. For example, a lock is held only for
  * as long as you keep the result of lock() in a variable.
  */

@@ -15,6 +15,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 
+use nix::sys::signal::SigSet;
+
 use crate::runtime::clock::now_ms;
 use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
 use crate::runtime::threads;
@@ -89,6 +91,8 @@ pub struct CallbackLane {
     number: usize,
     dispatch: Arc<CallbackDispatcher>,
     jobs: Mutex<JobQueue>,
+    /// The signal mask with which the jobs run, in place of the callback thread's own.
+    signal_mask: Option<SigSet>,
 }
 
 #[derive(Default)]
@@ -115,9 +119,22 @@ impl CallbackDispatcher {
 
     /// Creates a lane for a new handle.
     pub fn lane(self: &Arc<CallbackDispatcher>) -> Arc<CallbackLane> {
+        self.lane_with_signal_mask(None)
+    }
+
+    /// Creates a lane whose jobs run with `signal_mask`, if there is one.
+    pub(crate) fn lane_with_signal_mask(
+        self: &Arc<CallbackDispatcher>,
+        signal_mask: Option<SigSet>,
+    ) -> Arc<CallbackLane> {
         static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(1);
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
-        Arc::new(CallbackLane { number, dispatch: self.clone(), jobs: Mutex::default() })
+        Arc::new(CallbackLane {
+            number,
+            dispatch: self.clone(),
+            jobs: Mutex::default(),
+            signal_mask,
+        })
     }
 
     /// Returns whether any callback is running or queued.
@@ -233,15 +250,22 @@ impl CallbackLane {
     fn run_once(&self) -> bool {
         let batch = std::mem::take(&mut locked(&self.jobs).queue);
         CURRENT_LANE.set(self.number);
-        for job in batch {
-            if catch_unwind(AssertUnwindSafe(job)).is_err() {
-                log::error!("callbacks: a callback has panicked; other callbacks are not affected");
-            }
+        match &self.signal_mask {
+            Some(mask) => threads::with_signal_mask(mask, || run_jobs(batch)),
+            None => run_jobs(batch),
         }
         CURRENT_LANE.set(0);
         let mut jobs = locked(&self.jobs);
         jobs.scheduled = !jobs.queue.is_empty();
         jobs.scheduled
+    }
+}
+
+fn run_jobs(batch: VecDeque<LaneJob>) {
+    for job in batch {
+        if catch_unwind(AssertUnwindSafe(job)).is_err() {
+            log::error!("callbacks: a callback has panicked; other callbacks are not affected");
+        }
     }
 }
 

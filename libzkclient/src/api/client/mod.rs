@@ -76,6 +76,7 @@ struct ClientShared {
     handle: Arc<Handle<ClientKind>>,
     call_timeout_ms: AtomicU64,
     default_acl: Vec<Acl>,
+    has_legacy_callbacks: bool,
     process: ProcessIdentity,
 }
 
@@ -468,6 +469,11 @@ impl Client {
     /// Returns whether an expired session is replaced by a new one.
     pub(crate) fn recreates(&self) -> bool {
         self.shared.handle.kind.recreates
+    }
+
+    /// Returns whether the program was built with the C header of 0.1.1 or earlier.
+    pub(crate) fn has_legacy_callbacks(&self) -> bool {
+        self.shared.has_legacy_callbacks
     }
 
     /// Returns the underlying handle, which gives access to the local watch tables.

@@ -205,7 +205,11 @@ impl Drop for Cache {
         if client.check_same_process().is_err() {
             return;
         }
-        listener.replace(None);
+        if client.has_legacy_callbacks() {
+            listener.remove_without_waiting();
+        } else {
+            listener.replace(None);
+        }
         self.shared.lock_state().end(Error::Closing);
         client.unwatch_later(root, WATCH_MODE, watcher);
         client.unobserve(observer);
