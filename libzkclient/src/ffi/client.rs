@@ -146,12 +146,18 @@ pub unsafe extern "C" fn zkc_close(client: *mut zkc_client_t) -> i32 {
 fn close(entry: &ClientEntry) -> Result<()> {
     let Some(driver) = &entry.driver else { return entry.client.close() };
     entry.client.start_close(|| ())?;
-    // Inside a callback the driver is already running, and finishes the close itself.
+    // Inside a callback the driver is already running, and `zkc_process` finishes the close.
     let Ok(mut driver) = driver.try_lock() else { return Ok(()) };
-    while entry.client.state() != State::Closed {
+    finish_close(&mut driver)
+}
+
+/// Drives a closing client until all of its callbacks have run.
+fn finish_close(driver: &mut Driver) -> Result<()> {
+    while driver.client().state() != State::Closed {
         driver.process(crate::api::client::CLOSE_WAIT_MS)?;
     }
-    Ok(())
+    // A client without a connection is closed immediately, before its callbacks have run.
+    driver.process(0)
 }
 
 fn with_entry(client: *const zkc_client_t, action: impl FnOnce(&ClientEntry) -> i32) -> i32 {
@@ -374,8 +380,13 @@ pub unsafe extern "C" fn zkc_wait_ms(client: *mut zkc_client_t, wait_ms: *mut i6
 /// on the calling thread. Do not call this function from a callback.
 ///
 /// Waits up to `wait_ms` for work, so pass 0 if your event loop has already waited. Returns
-/// `ZKC_OK` even if there was nothing to do.
+/// `ZKC_OK` even if there was nothing to do. If a callback calls `zkc_close`, this function
+/// finishes the close, which includes the pending completions, before it returns.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_process(client: *mut zkc_client_t, wait_ms: u64) -> i32 {
-    with_driver(client, |driver| result_code(driver.process(wait_ms)))
+    with_driver(client, |driver| {
+        let processed = driver.process(wait_ms);
+        let was_closed = matches!(registry::get(client), Err(Error::Closing));
+        result_code(if was_closed { finish_close(driver) } else { processed })
+    })
 }
