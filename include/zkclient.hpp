@@ -420,7 +420,8 @@ class Client {
    * for the initial load. */
   [[nodiscard]]
   Cache cache(const std::string &path, Cache::Listener listener = {}) {
-    const zkc_cache_fn forward = [](std::int32_t kind, const char *changed_path, void *data) {
+    const zkc_cache_fn forward = [](std::int32_t kind, const char *changed_path,
+                                    void *data) noexcept {
       if (auto &callback = *static_cast<Cache::Listener *>(data)) callback(kind, changed_path);
     };
     zkc_cache_t *raw = nullptr;
@@ -457,10 +458,11 @@ class Client {
       Cache::Listener on_event;
       RecipeListener on_status;
     };
-    const zkc_cache_fn forward_event = [](std::int32_t kind, const char *changed_path, void *data) {
+    const zkc_cache_fn forward_event = [](std::int32_t kind, const char *changed_path,
+                                          void *data) noexcept {
       if (auto &listener = static_cast<Listeners *>(data)->on_event) listener(kind, changed_path);
     };
-    const zkc_status_fn forward_status = [](const zkc_status_t *status, void *data) {
+    const zkc_status_fn forward_status = [](const zkc_status_t *status, void *data) noexcept {
       detail::forward_status(status, &static_cast<Listeners *>(data)->on_status);
     };
     return *obtain<Cache, zkc_cache_t>(zkc_cache_start, path.c_str(), forward_event, forward_status,

@@ -11,6 +11,9 @@
 
 namespace zkc {
 
+/* Returns the name of the state of a lock, contender, registration or cache, such as "held". */
+inline const char *recipe_state_name(std::int32_t state) { return zkc_recipe_state_name(state); }
+
 /* The state of a contender, registration or cache. See zkc_status_t for the fields. */
 struct RecipeStatus {
   std::int32_t state = 0;
@@ -19,6 +22,8 @@ struct RecipeStatus {
   std::int64_t token = 0;
   std::string path{};
 
+  /* Returns the name of the state, such as "held". */
+  const char *name() const { return recipe_state_name(state); }
   /* In the state ZKC_HELD, returns an operation that makes a multi fail with ZKC_NO_NODE once the
    * lock is gone. */
   Op check() const { return Op::check(path); }
@@ -31,10 +36,20 @@ using RecipeListener = std::function<void(const RecipeStatus &)>;
 
 namespace detail {
 
-inline void forward_status(const zkc_status_t *status, void *data) {
-  if (auto &listener = *static_cast<RecipeListener *>(data)) {
-    listener({status->state, status->code, status->message, status->token, status->path});
-  }
+inline RecipeStatus copy_status(const zkc_status_t &status) {
+  return {status.state, status.code, status.message, status.token, status.path};
+}
+
+inline void forward_status(const zkc_status_t *status, void *data) noexcept {
+  if (auto &listener = *static_cast<RecipeListener *>(data)) listener(copy_status(*status));
+}
+
+/* Calls a function such as zkc_contender_status, and copies and frees its result. */
+template <typename T>
+RecipeStatus read_status(std::int32_t (*function)(const T *, zkc_status_t **), const T *object) {
+  zkc_status_t *raw = nullptr;
+  must(function(object, &raw));
+  return copy_status(*std::unique_ptr<zkc_status_t, Free<zkc_status_free>>(raw));
 }
 
 /* Owns an object that has a listener. Unlike std::unique_ptr, it keeps the pointer until the object
@@ -80,6 +95,11 @@ class Contender {
   explicit Contender(zkc_contender_t *contender) : contender_(contender) {}
   /* Returns ZKC_WAITING, ZKC_HELD, ZKC_SUSPECT or ZKC_LOST. */
   std::int32_t state() const { return zkc_contender_state(contender_.get()); }
+  /* Returns the current status, with the token and check() of a holder. Its message explains a
+   * loss, or why the client is not connected. Throws after release(). */
+  RecipeStatus status() const {
+    return detail::read_status(zkc_contender_status, contender_.get());
+  }
   /* Calls `listener` with the current state, and then whenever the state changes. */
   void on_change(RecipeListener listener) const {
     detail::must(zkc_contender_on_change(contender_.get(), detail::forward_status,
@@ -103,6 +123,11 @@ class Registration {
   explicit Registration(zkc_registration_t *registration) : registration_(registration) {}
   /* Returns ZKC_REGISTERED, ZKC_SUSPECT, ZKC_CONFLICT or ZKC_FAILED. */
   std::int32_t state() const { return zkc_registration_state(registration_.get()); }
+  /* Returns the current status. Its message explains a failure, or why the client is not
+   * connected. Throws after close(). */
+  RecipeStatus status() const {
+    return detail::read_status(zkc_registration_status, registration_.get());
+  }
   /* Calls `listener` with the current state unless that is ZKC_SUSPECT, and then whenever the
    * state changes. */
   void on_change(RecipeListener listener) const {
@@ -143,7 +168,7 @@ class Held {
    * at ZKC_SUSPECT. Outside a callback, this function, release() and the destructor wait for a
    * running listener to return. See zkc_held_on_change for details. */
   void on_change(Listener listener) const {
-    const zkc_held_fn forward = [](std::int32_t new_state, void *data) {
+    const zkc_held_fn forward = [](std::int32_t new_state, void *data) noexcept {
       if (auto &callback = *static_cast<Listener *>(data)) callback(new_state);
     };
     detail::must(zkc_held_on_change(held_.get(), forward, new Listener(std::move(listener)),
@@ -206,6 +231,9 @@ class Cache {
   using Listener = std::function<void(std::int32_t kind, const std::string &path)>;
 
   explicit Cache(zkc_cache_t *cache) : cache_(cache) {}
+  /* Returns the current status, which is ZKC_CURRENT, ZKC_STALE or ZKC_FAILED. Its message explains
+   * a failure, or why the client is not connected. */
+  RecipeStatus status() const { return detail::read_status(zkc_cache_status, cache_.get()); }
   /* Waits until the entire subtree has been loaded over the current connection. Returns false on
    * timeout. */
   bool wait_ready(Wait wait = forever) const {

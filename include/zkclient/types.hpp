@@ -50,6 +50,9 @@ inline void check(std::int32_t code) {
 /* Returns the version of the loaded library as major.minor.patch. */
 inline std::string version() { return zkc_version(); }
 
+/* Returns the name of a ZKC_STATE_* value, such as "connected". */
+inline const char *session_state_name(std::int32_t state) { return zkc_session_state_name(state); }
+
 /* A version argument that matches any version of the znode. */
 inline constexpr std::int32_t any_version = -1;
 
@@ -222,11 +225,17 @@ struct Call {
   std::chrono::milliseconds timeout{0};
   /* A callback that receives the result or error of an async_* call before the future becomes
    * ready. It runs on the same thread as watchers. It is not called if the call is rejected
-   * immediately. */
+   * immediately, so pass the future to check_started() instead of discarding it. */
   std::function<void(const Result &)> completion{};
   /* An optional output that receives the ticket of an async_* call, for Client::cancel. */
   std::uint64_t *ticket = nullptr;
 };
+
+/* Throws if an async_* call has already failed, which includes an immediate rejection. This never
+ * waits, so an event loop can use it for calls whose results go to a Call::completion. */
+inline void check_started(std::future<Result> future) {
+  if (future.wait_for(std::chrono::seconds(0)) == std::future_status::ready) future.get();
+}
 
 /* The options for opening a client. They mirror zkc_options_t, including the session watcher. */
 struct Options {
@@ -257,7 +266,9 @@ struct Options {
 
 namespace detail {
 
-inline void told(const zkc_event_t *event, void *data) {
+/* An exception cannot pass through the library. The functions that call the application are
+ * therefore noexcept, so that std::terminate can print the exception's type and message. */
+inline void told(const zkc_event_t *event, void *data) noexcept {
   (*static_cast<Watcher *>(data))(Event{event->kind, event->state, event->path, event->zxid});
 }
 
@@ -371,7 +382,8 @@ using Logger = std::function<void(std::int32_t, std::string_view, std::string_vi
 /* Sets the logger for all clients in this process. An empty logger disables logging. */
 inline void set_log(std::int32_t level, Logger logger) {
   if (!logger) return detail::must(zkc_set_log(level, nullptr, nullptr, nullptr));
-  const zkc_log_fn told = [](std::int32_t of, const char *part, const char *line, void *data) {
+  const zkc_log_fn told = [](std::int32_t of, const char *part, const char *line,
+                             void *data) noexcept {
     (*static_cast<Logger *>(data))(of, part, line);
   };
   detail::must(zkc_set_log(level, told, new Logger(std::move(logger)), detail::drop<Logger>));

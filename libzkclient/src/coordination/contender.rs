@@ -24,6 +24,8 @@ pub(super) struct ContenderMachine {
     znode: ContenderZnode,
     /// The reason why the contender has left the queue, until it rejoins.
     failure: Option<Error>,
+    /// The step that caused `failure`, unless the cause is the end of the session.
+    failed_step: Option<Arc<str>>,
     rejoins: u64,
 }
 
@@ -79,6 +81,7 @@ impl ContenderMachine {
             id,
             znode: ContenderZnode::Absent,
             failure: None,
+            failed_step: None,
             rejoins: 0,
         }
     }
@@ -112,6 +115,12 @@ impl ContenderMachine {
 
     /// Leaves the queue when there is no znode that the contender could delete.
     fn fail_without_znode(&mut self, error: Error) {
+        if let ContenderZnode::Queued(queued) = &self.znode
+            && is_missing(&error)
+        {
+            let step = format!("watch {} (deleted by a client or with its session)", queued.path);
+            self.failed_step = Some(step.into());
+        }
         self.znode = ContenderZnode::Absent;
         self.fail(error);
     }
@@ -218,7 +227,9 @@ impl QueuedZnode {
 impl RecipeMachine for ContenderMachine {
     fn status(&self) -> RecipeStatus {
         if let Some(error) = &self.failure {
-            return RecipeStatus::Failed { error: error.clone(), rejoins: self.rejoins };
+            let step = self.failed_step.clone();
+            let step = step.unwrap_or_else(|| format!("lock {}", self.lock_path).into());
+            return RecipeStatus::Failed { error: error.clone(), step, rejoins: self.rejoins };
         }
         let ContenderZnode::Queued(queued) = &self.znode else { return RecipeStatus::Joining };
         match queued.step {
@@ -266,6 +277,7 @@ impl RecipeMachine for ContenderMachine {
     }
 
     fn on_reply(&mut self, request: &RecipeRequest, reply: Result<RecipeReply<'_>>, session: i64) {
+        let had_failed = self.failure.is_some();
         match (&mut self.znode, &request.operation) {
             (_, Operation::CreateEphemeral { .. }) => self.on_create_reply(reply),
             // If the server refuses the delete, the znode remains until the session ends.
@@ -295,6 +307,9 @@ impl RecipeMachine for ContenderMachine {
                 Err(error) if is_missing(&error) => self.fail_without_znode(error),
                 Err(error) => self.fail(error),
             },
+        }
+        if !had_failed && let Some(error) = &self.failure {
+            self.failed_step.get_or_insert_with(|| request.describe_failure(error));
         }
     }
 
@@ -333,6 +348,7 @@ impl RecipeMachine for ContenderMachine {
         match command {
             RecipeCommand::Rejoin => {
                 self.failure = None;
+                self.failed_step = None;
                 self.rejoins += 1;
             }
             RecipeCommand::Close => self.fail(Error::Closing),

@@ -32,6 +32,8 @@ pub enum RecipeStatus {
     Failed {
         /// The reason.
         error: Error,
+        /// The operation that failed and its path, such as `create /app/leader`.
+        step: Arc<str>,
         /// The number of earlier rejoins, which distinguishes consecutive failures.
         rejoins: u64,
     },
@@ -44,6 +46,24 @@ pub enum RecipeStatus {
     ClosePostponed,
     /// The recipe is closed, with this result for the deletion of its znode. This state is final.
     Closed(Result<()>),
+}
+
+impl RecipeStatus {
+    /// Returns whether the application has closed the recipe.
+    pub(crate) fn is_closed(&self) -> bool {
+        matches!(
+            self,
+            RecipeStatus::Closing { .. } | RecipeStatus::ClosePostponed | RecipeStatus::Closed(_)
+        )
+    }
+
+    /// Returns the operation, the path and the error if the recipe has failed.
+    pub(crate) fn failure_message(&self) -> Option<String> {
+        match self {
+            RecipeStatus::Failed { error, step, .. } => Some(format!("{step}: {error}")),
+            _ => None,
+        }
+    }
 }
 
 /// An instruction from the application.

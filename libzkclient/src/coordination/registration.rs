@@ -22,6 +22,8 @@ pub(super) struct RegistrationMachine {
     znode: RegisteredZnode,
     /// The reason why the registration has stopped.
     failure: Option<Error>,
+    /// The request that caused `failure`, unless the cause is the end of the session.
+    failed_step: Option<Arc<str>>,
 }
 
 /// What the registration knows about the znode at its path.
@@ -58,6 +60,7 @@ impl RegistrationMachine {
             stored_data: StoredData::Outdated,
             znode: RegisteredZnode::Absent,
             failure: None,
+            failed_step: None,
         }
     }
 
@@ -104,7 +107,10 @@ impl RegistrationMachine {
             let parents = PathCreation::new(parent, self.chroot_length, false);
             self.znode = RegisteredZnode::LacksParent(parents);
         } else {
-            self.failure.get_or_insert(error);
+            if self.failure.is_none() {
+                self.failed_step = Some(request.describe_failure(&error));
+                self.failure = Some(error);
+            }
             let is_own = matches!(self.znode, RegisteredZnode::Own { .. });
             if !is_own || request.operation == Operation::Delete {
                 self.forget_znode();
@@ -116,7 +122,11 @@ impl RegistrationMachine {
 impl RecipeMachine for RegistrationMachine {
     fn status(&self) -> RecipeStatus {
         match (&self.failure, &self.znode) {
-            (Some(error), _) => RecipeStatus::Failed { error: error.clone(), rejoins: 0 },
+            (Some(error), _) => {
+                let step = self.failed_step.clone();
+                let step = step.unwrap_or_else(|| format!("register {}", self.path).into());
+                RecipeStatus::Failed { error: error.clone(), step, rejoins: 0 }
+            }
             (None, RegisteredZnode::Own { .. }) => RecipeStatus::Registered,
             (None, RegisteredZnode::Foreign { .. }) => RecipeStatus::Blocked,
             (None, _) => RecipeStatus::Suspect,
@@ -160,7 +170,10 @@ impl RecipeMachine for RegistrationMachine {
             match parents.on_result(reply.map(drop)) {
                 Ok(true) => self.forget_znode(),
                 Ok(false) => {}
-                Err(error) => self.failure = Some(error),
+                Err(error) => {
+                    self.failed_step = Some(request.describe_failure(&error));
+                    self.failure = Some(error);
+                }
             }
             return;
         }

@@ -85,6 +85,21 @@ impl RecipeRequest {
         }
     }
 
+    /// Names the operation and the path of a request whose `error` has stopped a recipe.
+    pub(super) fn describe_failure(&self, error: &Error) -> Arc<str> {
+        let name = match self.operation {
+            Operation::CreateEphemeral { .. } | Operation::CreateParent { .. } => "create",
+            _ => self.op().name().unwrap_or("request"),
+        };
+        let hint = match error.of_server() {
+            // Recipes create every other missing parent.
+            Some(Code::NO_NODE) if name == "create" => " (the chroot does not exist)",
+            Some(Code::INVALID_ACL) => " (check the client's default ACL)",
+            _ => "",
+        };
+        format!("{name} {}{hint}", self.path).into()
+    }
+
     /// Returns whether another client could make a recipe repeat this request without end.
     pub(super) fn needs_backoff(&self) -> bool {
         matches!(

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use super::boundary::{UserData, ffi_guard, str_arg};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_NOTHING, ZKC_OK};
-use super::failure::record_error;
-use super::objects::{parse_wait, return_object, wait_result_code};
+use super::failure::{record_error, record_message};
+use super::objects::{name_failure, parse_wait, return_object, wait_result_code};
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
-use super::status::{StatusReport, ZKC_CURRENT, ZKC_FAILED, ZKC_STALE, zkc_status_fn};
+use super::status::{
+    StatusReport, ZKC_CURRENT, ZKC_FAILED, ZKC_STALE, return_status, zkc_status_fn, zkc_status_t,
+};
 use super::types::{ZKC_EVENT_CHANGED, ZKC_EVENT_DELETED, ZKC_EVENT_SESSION, zkc_drop_fn};
 use crate::api::recipes::{Cache, CacheEvent, CacheStatus};
 use crate::error::{Error, Result};
@@ -38,11 +40,12 @@ pub unsafe extern "C" fn zkc_cache_open(
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         let data = UserData::new(user_data, drop);
-        return_object(client, out, |client| {
+        let code = return_object(client, out, |client| {
             let path = str_arg("path", path)?;
             let listener = move |event: &CacheEvent| deliver_event(event, told, &data);
             Ok(Some(zkc_cache_t(Cache::with_listener(client, path, listener)?)))
-        })
+        });
+        name_failure(code, "addWatch", path)
     }
 }
 
@@ -63,12 +66,14 @@ pub unsafe extern "C" fn zkc_cache_start(
     let event_data = Arc::new(UserData::new(user_data, drop));
     let status_data = event_data.clone();
     let listener = move |event: &CacheEvent| deliver_event(event, on_event, &event_data);
-    let status_listener =
-        move |status: &CacheStatus| report(status).deliver(on_status, &status_data);
+    let status_listener = move |status: &CacheStatus, message: Option<String>| {
+        report(status).explained(message).deliver(on_status, &status_data);
+    };
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         return_object(client, out, |client| {
-            let cache = Cache::open(client, str_arg("path", path)?, listener, status_listener)?;
+            let path = str_arg("path", path)?;
+            let cache = Cache::open_with_messages(client, path, listener, status_listener)?;
             Ok(Some(zkc_cache_t(cache)))
         })
     }
@@ -90,7 +95,7 @@ fn report(status: &CacheStatus) -> StatusReport {
     match status {
         CacheStatus::Current => StatusReport::new(ZKC_CURRENT),
         CacheStatus::Stale => StatusReport::new(ZKC_STALE),
-        CacheStatus::Failed(error) => StatusReport::with_error(ZKC_FAILED, error.clone()),
+        CacheStatus::Failed(error) => StatusReport::with_error(ZKC_FAILED, error),
     }
 }
 
@@ -108,8 +113,29 @@ fn with_cache(cache: *const zkc_cache_t, call: impl FnOnce(&Cache) -> Result<i32
 pub unsafe extern "C" fn zkc_cache_wait(cache: *const zkc_cache_t, wait_ms: i64) -> i32 {
     with_cache(cache, |cache| {
         let wait = parse_wait(wait_ms)?.unwrap_or(Duration::from_secs(u32::MAX.into()));
-        cache.wait_ready(wait).map(wait_result_code)
+        let result = cache.wait_ready(wait);
+        match (result, cache.status_with_reason()) {
+            (Err(error), (CacheStatus::Failed(failure), Some(message))) if error == failure => {
+                Ok(record_message(error.code().0, &message))
+            }
+            (result, _) => result.map(wait_result_code),
+        }
     })
+}
+
+/// Writes the cache's current status to `out`, like `zkc_contender_status`. Its state is
+/// `ZKC_CURRENT`, `ZKC_STALE` or `ZKC_FAILED`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_cache_status(
+    cache: *const zkc_cache_t,
+    out: *mut *mut zkc_status_t,
+) -> i32 {
+    let read = |cache: &zkc_cache_t| {
+        let (status, message) = cache.0.status_with_reason();
+        report(&status).explained(message)
+    };
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe { return_status(cache, out, read) }
 }
 
 /// Reads a znode's data, stat and sorted child names from the cache, without contacting the server.

@@ -15,6 +15,7 @@ pub use super::options::{
     zkc_options_init, zkc_options_t,
 };
 use super::registry::{self, ClientEntry, zkc_client_t};
+use super::types;
 use crate::api::client::{Watcher, WeakClient};
 use crate::api::driver::Driver;
 use crate::error::{Error, Result};
@@ -175,6 +176,25 @@ pub unsafe extern "C" fn zkc_state(client: *const zkc_client_t) -> i32 {
         Ok(entry) => entry.client.state() as i32,
         Err(_) => State::Closed as i32,
     })
+}
+
+/// Returns the name of a `ZKC_STATE_*` value, such as "connected", or "unknown". The string is
+/// static.
+#[unsafe(no_mangle)]
+pub extern "C" fn zkc_session_state_name(state: i32) -> *const c_char {
+    let name = match state {
+        types::ZKC_STATE_NOT_CONNECTED => c"not connected",
+        types::ZKC_STATE_DISCONNECTED => c"disconnected",
+        types::ZKC_STATE_CONNECTING => c"connecting",
+        types::ZKC_STATE_ASSOCIATING => c"associating",
+        types::ZKC_STATE_CONNECTED => c"connected",
+        types::ZKC_STATE_READ_ONLY => c"connected read-only",
+        types::ZKC_STATE_EXPIRED => c"expired",
+        types::ZKC_STATE_AUTH_FAILED => c"auth failed",
+        types::ZKC_STATE_CLOSED => c"closed",
+        _ => c"unknown",
+    };
+    name.as_ptr()
 }
 
 /// Waits up to `wait_ms` for the session to be established, or indefinitely if `wait_ms` is 0.

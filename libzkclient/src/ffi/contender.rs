@@ -5,7 +5,10 @@ use std::ffi::{c_char, c_void};
 use super::boundary::{UserData, bytes_arg, ffi_guard, str_arg};
 use super::objects::{close_object, free_object, return_object, with_object};
 use super::registry::zkc_client_t;
-use super::status::{StatusReport, ZKC_LOST, ZKC_SUSPECT, ZKC_WAITING, zkc_status_fn};
+use super::status::{
+    StatusReport, ZKC_LOST, ZKC_SUSPECT, ZKC_WAITING, free_status, return_status, state_name,
+    zkc_status_fn, zkc_status_t,
+};
 use super::types::zkc_drop_fn;
 use crate::api::recipes::{Contender, ContenderState, LockKind};
 use crate::error::{Error, Result};
@@ -64,9 +67,19 @@ pub unsafe extern "C" fn zkc_contender_on_change(
     drop: zkc_drop_fn,
 ) -> i32 {
     let data = UserData::new(user_data, drop);
-    let listener = move |state| report(state).deliver(callback, &data);
     // SAFETY: the C API requires the pointer to be NULL or to refer to a live object.
-    unsafe { with_object(contender, |contender| contender.0.on_change(listener)) }
+    unsafe {
+        with_object(contender, |contender| {
+            let recipe = &contender.0.recipe;
+            let chroot = recipe.client().chroot().to_owned();
+            recipe.listen(None, move |status| {
+                let message = status.failure_message();
+                report(ContenderState::new(status, &chroot))
+                    .explained(message)
+                    .deliver(callback, &data);
+            })
+        })
+    }
 }
 
 /// Returns `ZKC_WAITING`, `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. NULL is reported as `ZKC_LOST`.
@@ -75,6 +88,40 @@ pub unsafe extern "C" fn zkc_contender_state(contender: *const zkc_contender_t) 
     // SAFETY: the C API requires the pointer to be NULL or to refer to a live object.
     let contender = unsafe { contender.as_ref() };
     ffi_guard(|| contender.map_or(ZKC_LOST, |contender| report(contender.0.state()).state))
+}
+
+/// Writes the contender's current status to `out`, including its token and path if it is
+/// `ZKC_HELD`. Free the status with `zkc_status_free`. This function does not block.
+///
+/// While the handle has no connection, the message gives the reason for each server.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_contender_status(
+    contender: *const zkc_contender_t,
+    out: *mut *mut zkc_status_t,
+) -> i32 {
+    let read = |contender: &zkc_contender_t| {
+        let recipe = &contender.0.recipe;
+        let status = recipe.status_in_this_process();
+        let message = recipe.explain(&status);
+        report(ContenderState::new(status, recipe.client().chroot())).explained(message)
+    };
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe { return_status(contender, out, read) }
+}
+
+/// Frees a status from `zkc_contender_status`, `zkc_registration_status` or `zkc_cache_status`.
+/// Does nothing if `status` is NULL. Never free the status that a callback receives.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_status_free(status: *mut zkc_status_t) {
+    // SAFETY: the C API requires the pointer to be NULL or a status that is freed only once.
+    unsafe { free_status(status) }
+}
+
+/// Returns the name of the state of a lock, contender, registration or cache, such as "held" for
+/// `ZKC_HELD`, or "unknown". The string is static.
+#[unsafe(no_mangle)]
+pub extern "C" fn zkc_recipe_state_name(state: i32) -> *const c_char {
+    state_name(state).as_ptr()
 }
 
 /// Joins the end of the queue with a new znode and token, if the state is `ZKC_LOST`. Call it once
@@ -122,6 +169,6 @@ fn report(state: ContenderState) -> StatusReport {
         ContenderState::Waiting => StatusReport::new(ZKC_WAITING),
         ContenderState::Held(grant) => StatusReport::held(grant),
         ContenderState::Suspect => StatusReport::new(ZKC_SUSPECT),
-        ContenderState::Lost(error) => StatusReport::with_error(ZKC_LOST, error),
+        ContenderState::Lost(error) => StatusReport::with_error(ZKC_LOST, &error),
     }
 }

@@ -3,7 +3,7 @@
 //! The message is kept in a fixed-size buffer, so nothing needs to be freed when a thread exits.
 
 use std::cell::{Cell, RefCell};
-use std::ffi::c_char;
+use std::ffi::{CStr, c_char};
 
 use super::codes;
 use crate::api::client::Client;
@@ -27,6 +27,15 @@ pub(super) fn record_message(code: i32, text: &str) -> i32 {
     });
     RECORDED_CODE.set(code);
     code
+}
+
+/// Puts the step that failed before the message that the current call has recorded for `code`.
+pub(super) fn record_failed_step(code: i32, step: &str) -> i32 {
+    let text = MESSAGE.with_borrow(|buffer| {
+        let reason = CStr::from_bytes_until_nul(buffer).expect("the message is terminated");
+        format!("{step}: {}", reason.to_string_lossy())
+    });
+    record_message(code, &text)
 }
 
 /// Records an error, and returns its code.

@@ -1,11 +1,12 @@
 //! Converts the arguments and results that the C functions of all recipes share.
 
+use std::ffi::c_char;
 use std::time::Duration;
 
-use super::boundary::ffi_guard;
+use super::boundary::{ffi_guard, str_arg};
 use super::call::with_client;
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_NOTHING, ZKC_OK};
-use super::failure::record_error;
+use super::failure::{record_error, record_failed_step};
 use super::registry::zkc_client_t;
 use crate::api::client::Client;
 use crate::error::{Error, Result};
@@ -45,6 +46,20 @@ pub(super) unsafe fn return_object<T>(
             Err(code) => code,
         }
     })
+}
+
+/// Adds a recipe's operation and path to the message of its failure, and returns `code`.
+///
+/// # Safety
+/// `path` must be NULL or a NUL-terminated string.
+pub(super) unsafe fn name_failure(code: i32, operation: &str, path: *const c_char) -> i32 {
+    // The message for a bad argument already names that argument.
+    if code == ZKC_OK || code == ZKC_BAD_ARGUMENTS {
+        return code;
+    }
+    // SAFETY: both functions have the same requirements.
+    let path = unsafe { str_arg("path", path) }.unwrap_or_default();
+    record_failed_step(code, &format!("{operation} {path}"))
 }
 
 pub(super) fn result_code(result: Result<()>) -> i32 {

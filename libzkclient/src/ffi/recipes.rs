@@ -9,17 +9,17 @@ use std::time::Duration;
 use super::boundary::{UserData, bytes_arg, ffi_guard, str_arg};
 use super::call::run_blocking;
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_OK};
-use super::failure::record_error;
+use super::failure::{record_error, record_failed_step};
 use super::objects::{
-    close_object, free_object, parse_wait, result_code, return_object, wait_result_code,
+    close_object, free_object, name_failure, parse_wait, result_code, return_object,
+    wait_result_code,
 };
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
 use super::types::zkc_drop_fn;
 use crate::api::client::CLOSE_WAIT_MS;
 use crate::api::recipes::{
-    Barrier, Claimed, Counter, DoubleBarrier, Election, Held, Holding, Lock, Queue, RwLock,
-    Semaphore,
+    Barrier, Claimed, Counter, DoubleBarrier, Election, Held, Holding, LockKind, Queue,
 };
 use crate::error::Error;
 
@@ -50,6 +50,40 @@ fn wrap_lock(held: Option<Held>) -> Option<zkc_held_t> {
     held.map(|lock| zkc_held_t { path: CString::new(lock.path()).unwrap_or_default(), lock })
 }
 
+/// Waits for a lock of any kind, and writes it to `out`. `name` is stored in the holder's znode.
+///
+/// # Safety
+/// Each pointer must be valid or NULL.
+unsafe fn acquire(
+    client: *mut zkc_client_t,
+    path: *const c_char,
+    kind: LockKind,
+    name: *const c_void,
+    length: usize,
+    wait_ms: i64,
+    out: *mut *mut zkc_held_t,
+) -> i32 {
+    let mut failed_step = None;
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
+    unsafe {
+        let code = return_object(client, out, |client| {
+            let name = bytes_arg("name", name, length)?.unwrap_or_default();
+            let path = str_arg("path", path)?;
+            match Held::acquire_with_step(client, path, kind, name, parse_wait(wait_ms)?) {
+                Ok(held) => Ok(wrap_lock(held)),
+                Err(failure) => {
+                    failed_step = failure.step;
+                    Err(failure.error)
+                }
+            }
+        });
+        match failed_step {
+            Some(step) => record_failed_step(code, &step),
+            None => name_failure(code, "lock", path),
+        }
+    }
+}
+
 /// Acquires the exclusive lock at `path`. Clients get the lock in the order that they requested it.
 /// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
@@ -60,11 +94,7 @@ pub unsafe extern "C" fn zkc_lock(
     out: *mut *mut zkc_held_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        return_object(client, out, |client| {
-            Lock::new(client, str_arg("path", path)?).acquire(parse_wait(wait_ms)?).map(wrap_lock)
-        })
-    }
+    unsafe { acquire(client, path, LockKind::Exclusive, std::ptr::null(), 0, wait_ms, out) }
 }
 
 /// Acquires a read-write lock for shared access, after any writers that requested it earlier.
@@ -77,11 +107,7 @@ pub unsafe extern "C" fn zkc_read_lock(
     out: *mut *mut zkc_held_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        return_object(client, out, |client| {
-            RwLock::new(client, str_arg("path", path)?).read(parse_wait(wait_ms)?).map(wrap_lock)
-        })
-    }
+    unsafe { acquire(client, path, LockKind::Read, std::ptr::null(), 0, wait_ms, out) }
 }
 
 /// Acquires a read-write lock for exclusive access. Readers use `zkc_read_lock`.
@@ -94,11 +120,7 @@ pub unsafe extern "C" fn zkc_write_lock(
     out: *mut *mut zkc_held_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        return_object(client, out, |client| {
-            RwLock::new(client, str_arg("path", path)?).write(parse_wait(wait_ms)?).map(wrap_lock)
-        })
-    }
+    unsafe { acquire(client, path, LockKind::Write, std::ptr::null(), 0, wait_ms, out) }
 }
 
 /// Acquires a semaphore permit. All clients of `path` must pass the same nonzero `permits`.
@@ -111,13 +133,9 @@ pub unsafe extern "C" fn zkc_semaphore(
     wait_ms: i64,
     out: *mut *mut zkc_held_t,
 ) -> i32 {
+    let kind = LockKind::Semaphore(permits as usize);
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        return_object(client, out, |client| {
-            let semaphore = Semaphore::new(client, str_arg("path", path)?, permits as usize)?;
-            semaphore.acquire(parse_wait(wait_ms)?).map(wrap_lock)
-        })
-    }
+    unsafe { acquire(client, path, kind, std::ptr::null(), 0, wait_ms, out) }
 }
 
 /// Joins an election under the given name, and waits to become the leader.
@@ -132,13 +150,7 @@ pub unsafe extern "C" fn zkc_elect(
     out: *mut *mut zkc_held_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        return_object(client, out, |client| {
-            let name = bytes_arg("name", name, length)?.unwrap_or_default();
-            let lock = Lock::new(client, str_arg("path", path)?);
-            lock.acquire_as(name, parse_wait(wait_ms)?).map(wrap_lock)
-        })
-    }
+    unsafe { acquire(client, path, LockKind::Exclusive, name, length, wait_ms, out) }
 }
 
 /// Looks up the current leader of an election, or returns `ZKC_NOTHING` if there is none. Read the
@@ -151,10 +163,11 @@ pub unsafe extern "C" fn zkc_leader(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        return_object(client, out, |client| {
+        let code = return_object(client, out, |client| {
             let leader = Election::new(client, str_arg("path", path)?).leader()?;
             Ok(leader.map(|(name, term)| zkc_result_t::with_bytes(name).and_number(term)))
-        })
+        });
+        name_failure(code, "read the leader of", path)
     }
 }
 
@@ -233,7 +246,11 @@ pub unsafe extern "C" fn zkc_held_on_change(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_release(held: *mut zkc_held_t) -> i32 {
     // SAFETY: the C API requires the pointer to be NULL or an object that is freed only once.
-    unsafe { close_object(held, |held| held.lock.recipe.close()) }
+    unsafe {
+        let path = held.as_ref().map(|held| held.path.clone()).unwrap_or_default();
+        let code = close_object(held, |held| held.lock.recipe.close());
+        name_failure(code, "delete", path.as_ptr())
+    }
 }
 
 /// Releases and frees `held` like `zkc_release`, but never waits for a connection. Outside a
@@ -255,14 +272,16 @@ pub unsafe extern "C" fn zkc_queue_put(
     length: usize,
     priority: u32,
 ) -> i32 {
-    run_blocking(client, |client| {
+    let code = run_blocking(client, |client| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let path = unsafe { str_arg("path", path) }?;
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let data = unsafe { bytes_arg("data", data, length) }?;
         let priority = u16::try_from(priority).unwrap_or(u16::MAX);
         Queue::new(client, path).put_with(data.unwrap_or_default(), priority).map(|()| ZKC_OK)
-    })
+    });
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe { name_failure(code, "add to the queue", path) }
 }
 
 /// Removes the first item from a queue and returns it as the result's data (at-most-once delivery).
@@ -277,10 +296,11 @@ pub unsafe extern "C" fn zkc_queue_take(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        return_object(client, out, |client| {
+        let code = return_object(client, out, |client| {
             let item = Queue::new(client, str_arg("path", path)?).take(parse_wait(wait_ms)?)?;
             Ok(item.map(zkc_result_t::with_bytes))
-        })
+        });
+        name_failure(code, "take from the queue", path)
     }
 }
 
@@ -296,10 +316,11 @@ pub unsafe extern "C" fn zkc_queue_claim(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        return_object(client, out, |client| {
+        let code = return_object(client, out, |client| {
             let claimed = Queue::new(client, str_arg("path", path)?).claim(parse_wait(wait_ms)?)?;
             Ok(claimed.map(zkc_claim_t))
-        })
+        });
+        name_failure(code, "claim from the queue", path)
     }
 }
 
@@ -360,7 +381,7 @@ pub unsafe extern "C" fn zkc_counter_add(
     difference: i64,
     value: *mut i64,
 ) -> i32 {
-    run_blocking(client, |client| {
+    let code = run_blocking(client, |client| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let path = unsafe { str_arg("path", path) }?;
         let counter = Counter::new(client, path);
@@ -370,25 +391,31 @@ pub unsafe extern "C" fn zkc_counter_add(
             unsafe { value.write(sum) };
         }
         Ok(ZKC_OK)
-    })
+    });
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe { name_failure(code, "add to the counter", path) }
 }
 
 /// Sets a barrier, so that `zkc_barrier_wait` blocks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_barrier_set(client: *mut zkc_client_t, path: *const c_char) -> i32 {
-    run_blocking(client, |client| {
+    let code = run_blocking(client, |client| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
         Barrier::new(client, unsafe { str_arg("path", path) }?).set().map(|()| ZKC_OK)
-    })
+    });
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe { name_failure(code, "set the barrier", path) }
 }
 
 /// Removes a barrier, which releases all waiting clients.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_barrier_remove(client: *mut zkc_client_t, path: *const c_char) -> i32 {
-    run_blocking(client, |client| {
+    let code = run_blocking(client, |client| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
         Barrier::new(client, unsafe { str_arg("path", path) }?).remove().map(|()| ZKC_OK)
-    })
+    });
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe { name_failure(code, "remove the barrier", path) }
 }
 
 /// Waits until a barrier is removed.
@@ -399,11 +426,13 @@ pub unsafe extern "C" fn zkc_barrier_wait(
     path: *const c_char,
     wait_ms: i64,
 ) -> i32 {
-    run_blocking(client, |client| {
+    let code = run_blocking(client, |client| {
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let path = unsafe { str_arg("path", path) }?;
         Barrier::new(client, path).wait(parse_wait(wait_ms)?).map(wait_result_code)
-    })
+    });
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe { name_failure(code, "wait at the barrier", path) }
 }
 
 /// Enters a double barrier and waits until `count` participants (at least 1) have entered. Use a
@@ -419,11 +448,12 @@ pub unsafe extern "C" fn zkc_double_barrier_enter(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        return_object(client, out, |client| {
+        let code = return_object(client, out, |client| {
             let barrier = DoubleBarrier::new(client, str_arg("path", path)?, count as usize)?;
             let entered = barrier.enter(parse_wait(wait_ms)?)?;
             Ok(entered.then_some(zkc_double_barrier_t(barrier)))
-        })
+        });
+        name_failure(code, "enter the barrier", path)
     }
 }
 

@@ -6,10 +6,12 @@ use super::boundary::{UserData, bytes_arg, ffi_guard, str_arg};
 use super::objects::{close_object, free_object, return_object, with_object};
 use super::registry::zkc_client_t;
 use super::status::{
-    StatusReport, ZKC_CONFLICT, ZKC_FAILED, ZKC_REGISTERED, ZKC_SUSPECT, zkc_status_fn,
+    StatusReport, ZKC_CONFLICT, ZKC_FAILED, ZKC_REGISTERED, ZKC_SUSPECT, return_status,
+    zkc_status_fn, zkc_status_t,
 };
 use super::types::zkc_drop_fn;
 use crate::api::recipes::{Registration, RegistrationState};
+use crate::coordination::RecipeStatus;
 
 /// An ephemeral znode that lists a service instance. Free it with `zkc_registration_free`.
 pub struct zkc_registration_t(Registration);
@@ -47,9 +49,15 @@ pub unsafe extern "C" fn zkc_registration_on_change(
     drop: zkc_drop_fn,
 ) -> i32 {
     let data = UserData::new(user_data, drop);
-    let listener = move |state| report(state).deliver(callback, &data);
+    let listener = move |status: RecipeStatus| {
+        let message = status.failure_message();
+        report(RegistrationState::new(status)).explained(message).deliver(callback, &data);
+    };
+    let known = Some(RecipeStatus::Suspect);
     // SAFETY: the C API requires the pointer to be NULL or to refer to a live object.
-    unsafe { with_object(registration, |registration| registration.0.on_change(listener)) }
+    unsafe {
+        with_object(registration, |registration| registration.0.recipe.listen(known, listener))
+    }
 }
 
 /// Returns `ZKC_REGISTERED`, `ZKC_SUSPECT`, `ZKC_CONFLICT` or `ZKC_FAILED`. NULL is reported as
@@ -61,6 +69,22 @@ pub unsafe extern "C" fn zkc_registration_state(registration: *const zkc_registr
     ffi_guard(|| {
         registration.map_or(ZKC_FAILED, |registration| report(registration.0.state()).state)
     })
+}
+
+/// Writes the registration's current status to `out`, like `zkc_contender_status`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_registration_status(
+    registration: *const zkc_registration_t,
+    out: *mut *mut zkc_status_t,
+) -> i32 {
+    let read = |registration: &zkc_registration_t| {
+        let recipe = &registration.0.recipe;
+        let status = recipe.status_in_this_process();
+        let message = recipe.explain(&status);
+        report(RegistrationState::new(status)).explained(message)
+    };
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe { return_status(registration, out, read) }
 }
 
 /// Changes the znode's data in the background. After an outage, only the latest value is written.
@@ -100,6 +124,6 @@ fn report(state: RegistrationState) -> StatusReport {
         RegistrationState::Registered => StatusReport::new(ZKC_REGISTERED),
         RegistrationState::Suspect => StatusReport::new(ZKC_SUSPECT),
         RegistrationState::Conflict => StatusReport::new(ZKC_CONFLICT),
-        RegistrationState::Failed(error) => StatusReport::with_error(ZKC_FAILED, error),
+        RegistrationState::Failed(error) => StatusReport::with_error(ZKC_FAILED, &error),
     }
 }

@@ -1,9 +1,9 @@
 //! Defines the states of locks, contenders, registrations and caches, and their callback.
 
-use std::ffi::{CString, c_char, c_void};
+use std::ffi::{CStr, CString, c_char, c_void};
 
-use super::boundary::UserData;
-use super::codes::ZKC_OK;
+use super::boundary::{UserData, ffi_guard};
+use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_OK};
 use crate::api::recipes::Grant;
 use crate::error::Error;
 
@@ -29,15 +29,16 @@ pub const ZKC_CURRENT: i32 = 8;
 /// The cache is disconnected or is loading its subtree.
 pub const ZKC_STALE: i32 = 9;
 
-/// The state of a contender, registration or cache. The struct and its strings are valid only
-/// during the callback, and the strings are never NULL.
+/// The state of a contender, registration or cache. In a callback, the struct and its strings are
+/// valid only until the callback returns. The strings are never NULL.
 #[repr(C)]
 pub struct zkc_status_t {
     /// The state, such as `ZKC_HELD`.
     pub state: i32,
     /// The reason for `ZKC_LOST` or `ZKC_FAILED` as a result code, and otherwise `ZKC_OK`.
     pub code: i32,
-    /// A description of that reason, or an empty string.
+    /// A description of that reason with the operation and its path, or an empty string. Outside a
+    /// callback, it also explains why the handle is not connected.
     pub message: *const c_char,
     /// The fencing token for `ZKC_HELD`, and otherwise 0.
     pub token: i64,
@@ -53,37 +54,106 @@ pub type zkc_status_fn =
 /// A state in the terms of the C API.
 pub(super) struct StatusReport {
     pub(super) state: i32,
-    error: Option<Error>,
+    code: i32,
+    message: Option<String>,
     grant: Option<Grant>,
+}
+
+/// A status together with the strings that it points to.
+#[repr(C)]
+struct OwnedStatus {
+    /// This must be the first field, so that C can use a pointer to the whole struct.
+    status: zkc_status_t,
+    _strings: [CString; 2],
 }
 
 impl StatusReport {
     pub(super) fn new(state: i32) -> StatusReport {
-        StatusReport { state, error: None, grant: None }
+        StatusReport { state, code: ZKC_OK, message: None, grant: None }
     }
 
-    pub(super) fn with_error(state: i32, error: Error) -> StatusReport {
-        StatusReport { error: Some(error), ..StatusReport::new(state) }
+    pub(super) fn with_error(state: i32, error: &Error) -> StatusReport {
+        let message = Some(error.to_string());
+        StatusReport { state, code: error.code().0, message, grant: None }
     }
 
     pub(super) fn held(grant: Grant) -> StatusReport {
         StatusReport { grant: Some(grant), ..StatusReport::new(ZKC_HELD) }
     }
 
-    pub(super) fn deliver(&self, callback: zkc_status_fn, data: &UserData) {
-        let Some(callback) = callback else { return };
-        let message = self.error.as_ref().map(Error::to_string).unwrap_or_default();
-        let message = CString::new(message).unwrap_or_default();
-        let path = CString::new(self.grant.as_ref().map_or("", Grant::path)).unwrap_or_default();
+    /// Replaces the message if there is a more detailed one.
+    pub(super) fn explained(self, message: Option<String>) -> StatusReport {
+        StatusReport { message: message.or(self.message), ..self }
+    }
+
+    fn to_owned_status(&self) -> OwnedStatus {
+        let message = self.message.as_deref().unwrap_or_default();
+        let path = self.grant.as_ref().map_or("", Grant::path);
+        let strings = [message, path].map(|text| CString::new(text).unwrap_or_default());
         let status = zkc_status_t {
             state: self.state,
-            code: self.error.as_ref().map_or(ZKC_OK, |error| error.code().0),
-            message: message.as_ptr(),
+            code: self.code,
+            message: strings[0].as_ptr(),
             token: self.grant.as_ref().map_or(0, Grant::token),
-            path: path.as_ptr(),
+            path: strings[1].as_ptr(),
         };
+        OwnedStatus { status, _strings: strings }
+    }
+
+    pub(super) fn deliver(&self, callback: zkc_status_fn, data: &UserData) {
+        let Some(callback) = callback else { return };
+        let owned = self.to_owned_status();
         // SAFETY: the application provided the callback, `data` keeps its user data alive, and the
         // strings outlive the call.
-        unsafe { callback(&raw const status, data.get()) };
+        unsafe { callback(&raw const owned.status, data.get()) };
+    }
+}
+
+/// Writes the status of an object to `out`. The caller frees it with `zkc_status_free`.
+///
+/// # Safety
+/// `object` must be NULL or a live object, and `out` must be NULL or writable.
+pub(super) unsafe fn return_status<T>(
+    object: *const T,
+    out: *mut *mut zkc_status_t,
+    report: impl FnOnce(&T) -> StatusReport,
+) -> i32 {
+    ffi_guard(|| {
+        if out.is_null() {
+            return ZKC_BAD_ARGUMENTS;
+        }
+        // SAFETY: `out` is not NULL, and the caller guarantees that both pointers are valid.
+        unsafe {
+            out.write(std::ptr::null_mut());
+            let Some(object) = object.as_ref() else { return ZKC_BAD_ARGUMENTS };
+            out.write(Box::into_raw(Box::new(report(object).to_owned_status())).cast());
+        }
+        ZKC_OK
+    })
+}
+
+/// Frees a status from `return_status`.
+///
+/// # Safety
+/// `status` must be NULL, or come from `return_status` and not be used afterward.
+pub(super) unsafe fn free_status(status: *mut zkc_status_t) {
+    if !status.is_null() {
+        // SAFETY: the pointer came from `Box::into_raw` for an `OwnedStatus`.
+        drop(unsafe { Box::from_raw(status.cast::<OwnedStatus>()) });
+    }
+}
+
+pub(super) fn state_name(state: i32) -> &'static CStr {
+    match state {
+        ZKC_HELD => c"held",
+        ZKC_SUSPECT => c"suspect",
+        ZKC_LOST => c"lost",
+        ZKC_WAITING => c"waiting",
+        ZKC_REGISTERED => c"registered",
+        ZKC_CONFLICT => c"conflict",
+        ZKC_FAILED => c"failed",
+        ZKC_CURRENT => c"current",
+        ZKC_STALE => c"stale",
+        _ => c"unknown",
     }
 }

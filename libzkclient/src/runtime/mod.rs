@@ -8,6 +8,7 @@ pub mod transport;
 pub mod resolver;
 pub mod dispatch;
 pub(crate) mod listener;
+pub(crate) mod states;
 pub mod reactor;
 pub mod handle;
 pub mod worker;

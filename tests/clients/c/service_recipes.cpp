@@ -3,6 +3,7 @@
 // Method: the sanitizers watch objects being destroyed in listeners, beside them and in an outage.
 //
 //   service_recipes SERVER UNREACHABLE_ADDRESS
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -55,6 +56,81 @@ void a_lock_is_free_when_its_scope_ends(const zkc::Options &options) {
     int status = 1;
     CHECK(waitpid(child, &status, 0) == child && status == 0);
   }
+}
+
+// This forks too. The child's standard error must show why the exception ended it.
+void an_exception_in_a_listener_is_printed(const zkc::Options &options) {
+  int ends[2];
+  CHECK(pipe(ends) == 0);
+  const pid_t child = fork();
+  CHECK(child >= 0);
+  if (child == 0) {
+    const rlimit no_core_file{0, 0};
+    setrlimit(RLIMIT_CORE, &no_core_file);
+    dup2(ends[1], STDERR_FILENO);
+    zkc::Client client(options);
+    const auto contender = client.contender("/throwing");
+    contender.on_change([&](const zkc::RecipeStatus &) { client.sync("/"); });
+    std::this_thread::sleep_for(60s);
+    _exit(0);
+  }
+  close(ends[1]);
+  std::string output;
+  for (char byte; read(ends[0], &byte, 1) == 1;) output += byte;
+  close(ends[0]);
+  CHECK(waitpid(child, nullptr, 0) == child);
+  CHECK(output.find("blocking call") != std::string::npos);
+}
+
+bool contains(const std::string &text, const std::string &part) {
+  return text.find(part) != std::string::npos;
+}
+
+void a_status_can_be_read_outside_a_listener(zkc::Client &client) {
+  const auto contender = client.contender("/status");
+  WAIT_UNTIL(contender.state() == ZKC_HELD);
+  const zkc::RecipeStatus held = contender.status();
+  CHECK(held.name() == std::string("held") && held.message.empty());
+  CHECK(held.token == client.exists(held.path)->czxid);
+  client.multi({held.check()});
+
+  client.remove(held.path);
+  WAIT_UNTIL(contender.state() == ZKC_LOST);
+  CHECK(contender.status().code == ZKC_NO_NODE && contains(contender.status().message, held.path));
+  CHECK(zkc::session_state_name(client.state()) == std::string("connected"));
+  CHECK(zkc::recipe_state_name(0) == std::string("unknown"));
+}
+
+void recipes_explain_a_missing_connection(zkc::Options options, const std::string &unreachable) {
+  options.servers = unreachable;
+  auto client = zkc::Client::open(options);
+  const auto contender = client.contender("/lock");
+  const auto registration = client.registration("/instance");
+  const auto cache = client.start_cache("/");
+  WAIT_UNTIL(contains(contender.status().message, "connection refused"));
+  WAIT_UNTIL(contains(registration.status().message, "connection refused"));
+  WAIT_UNTIL(contains(cache.status().message, "connection refused"));
+  CHECK(contender.status().state == ZKC_WAITING && cache.status().state == ZKC_STALE);
+
+  zkc::check_started(client.async_sync("/"));
+  CHECK(error_code([&] { zkc::check_started(client.async_sync("x")); }) == ZKC_BAD_ARGUMENTS);
+}
+
+void failures_name_the_operation_and_the_path(zkc::Options options) {
+  options.servers += "/absent";
+  std::promise<std::string> message;
+  auto reported = message.get_future();
+  zkc::Client client(options);
+  CHECK(error_code([&] { (void)client.lock("/lock"); }) == ZKC_NO_NODE);
+  CHECK(contains(zkc_last_error(), "create /absent/lock (the chroot does not exist)"));
+  CHECK(error_code([&] { client.queue_put("/jobs", ""); }) == ZKC_NO_NODE);
+  CHECK(contains(zkc_last_error(), "add to the queue /jobs: "));
+
+  const auto contender = client.contender("/leader");
+  contender.on_change([&](const zkc::RecipeStatus &status) {
+    if (status.state == ZKC_LOST) message.set_value(status.message);
+  });
+  CHECK(contains(reported.get(), "create /absent/leader"));
 }
 
 // If each destructor waited even one second, the session would expire before the outage ends.
@@ -256,10 +332,14 @@ int main(int argc, char **argv) try {
   zkc::Options options;
   options.servers = argv[1];
   a_lock_is_free_when_its_scope_ends(options);
+  an_exception_in_a_listener_is_printed(options);
   destructors_do_not_wait_in_an_outage(options, argv[2]);
+  recipes_explain_a_missing_connection(options, argv[2]);
+  failures_name_the_operation_and_the_path(options);
 
   zkc::Client client(options);
   a_former_holder_cannot_write(client);
+  a_status_can_be_read_outside_a_listener(client);
   arguments_reach_the_library(client);
   recipes_run_in_an_event_loop(options, client);
   a_listener_destroys_its_own_object(client);

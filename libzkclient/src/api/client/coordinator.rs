@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::task::Waker;
 
 use super::delivery::{ClientKind, ReplyHandler, ReplyWaiter, locked};
 use super::{Client, Watcher};
@@ -13,6 +14,7 @@ use crate::coordination::{RecipeCommand, RecipeEngine, RecipeId, RecipeStatus};
 use crate::error::Result;
 use crate::runtime::handle::Handle;
 use crate::runtime::listener::ListenerSlot;
+use crate::runtime::states::StateSubscribers;
 use crate::runtime::sync::{Condvar, Mutex};
 use crate::session::{Session, SessionOutcome};
 
@@ -42,6 +44,8 @@ pub(super) struct PublishedStatus {
     pub(super) status: Mutex<RecipeStatus>,
     pub(super) changed: Condvar,
     pub(super) listener: ListenerSlot<RecipeStatus>,
+    /// Lock this only while `status` is locked, so that a new stream misses no change.
+    pub(super) subscribers: Mutex<StateSubscribers<RecipeStatus>>,
 }
 
 impl Coordinator {
@@ -76,6 +80,7 @@ impl Coordinator {
                 status: Mutex::new(RecipeStatus::Joining),
                 changed: Condvar::new(),
                 listener: ListenerSlot::new(None),
+                subscribers: Mutex::new(StateSubscribers::new()),
             });
             state.recipes.insert(id, published.clone());
             // A client without threads cannot finish any cleanup after its driver is dropped.
@@ -171,13 +176,15 @@ impl Coordinator {
             let result = change(&mut state, now_ms, session);
             (result, state.engine.advance(now_ms, session))
         });
+        let mut wakers = Vec::new();
         for (id, status) in changes {
-            state.publish(id, status);
+            wakers.extend(state.publish(id, status));
         }
-        if state.recipes.is_empty() {
-            let client = state.client.take();
-            drop(state);
-            drop(client);
+        let client = if state.recipes.is_empty() { state.client.take() } else { None };
+        drop(state);
+        drop(client);
+        for waker in wakers {
+            waker.wake();
         }
         result
     }
@@ -198,15 +205,33 @@ impl Coordinator {
 }
 
 impl CoordinatorState {
-    fn publish(&mut self, id: RecipeId, status: RecipeStatus) {
+    /// Stores a status, and returns the wakers of the tasks that await it.
+    fn publish(&mut self, id: RecipeId, status: RecipeStatus) -> Vec<Waker> {
         let published = &self.recipes[&id];
         let has_finished = matches!(status, RecipeStatus::Closed(_));
-        *locked(&published.status) = status;
-        published.changed.notify_all();
+        let wakers = published.replace(status);
         if has_finished {
             self.recipes.remove(&id);
         } else if published.listener.is_set() {
             self.unreported.insert(id);
         }
+        wakers
+    }
+}
+
+impl PublishedStatus {
+    fn replace(&self, status: RecipeStatus) -> Vec<Waker> {
+        let mut current = locked(&self.status);
+        let mut subscribers = locked(&self.subscribers);
+        subscribers.publish(&status);
+        if status.is_closed() {
+            subscribers.end();
+        }
+        let wakers = subscribers.take_wakers();
+        *current = status;
+        drop(subscribers);
+        drop(current);
+        self.changed.notify_all();
+        wakers
     }
 }

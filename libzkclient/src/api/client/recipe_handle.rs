@@ -10,6 +10,7 @@ use super::coordinator::{ClientEngine, ClientSession, Coordinator, PublishedStat
 use super::delivery::{locked, wait};
 use crate::coordination::{RecipeCommand, RecipeId, RecipeStatus};
 use crate::error::{Error, Result};
+use crate::runtime::states::{AwaitedState, States};
 use crate::runtime::sync::Mutex;
 use crate::state::State;
 
@@ -39,6 +40,21 @@ impl RecipeHandle {
 
     pub(crate) fn status(&self) -> RecipeStatus {
         locked(&self.published.status).clone()
+    }
+
+    /// Explains a failure in `status`, or else why the client is not connected.
+    pub(crate) fn explain(&self, status: &RecipeStatus) -> Option<String> {
+        status.failure_message().or_else(|| self.client.why_not_connected())
+    }
+
+    /// Returns the status, which is a failure in a forked child.
+    pub(crate) fn status_in_this_process(&self) -> RecipeStatus {
+        match self.client.check_same_process() {
+            Ok(()) => self.status(),
+            Err(error) => {
+                RecipeStatus::Failed { error, step: "use an inherited recipe".into(), rejoins: 0 }
+            }
+        }
     }
 
     pub(crate) fn command(&self, command: RecipeCommand) -> Result<()> {
@@ -74,6 +90,20 @@ impl RecipeHandle {
         })));
         coordinator.report_later(&client, id);
         Ok(())
+    }
+
+    /// Returns a stream that starts with the current state, unless that is the `known` one.
+    pub(crate) fn states<S: AwaitedState>(
+        &self,
+        known: Option<S>,
+        convert: impl Fn(RecipeStatus) -> S + Send + 'static,
+    ) -> States<S> {
+        if self.client.check_same_process().is_err() {
+            return States::once(convert(self.status_in_this_process()));
+        }
+        let status = locked(&self.published.status);
+        let mut subscribers = locked(&self.published.subscribers);
+        subscribers.subscribe(&status, known, move |status: &RecipeStatus| convert(status.clone()))
     }
 
     /// Removes the listener. Outside a callback, this waits for a running listener to return.

@@ -1,10 +1,10 @@
 //! Waits for a lock in `async` code.
 
+use zk_wire::Code;
+
 use super::AsyncClient;
-use super::reply::Reply;
-use crate::api::recipes::{Contender, ContenderState, Held, LockKind};
-use crate::error::Result;
-use crate::runtime::sync::Mutex;
+use crate::api::recipes::{Contender, ContenderState, Held, LockKind, SessionCheck};
+use crate::error::{Error, Result};
 
 impl AsyncClient {
     /// Waits for a lock, a permit or a leadership without occupying a thread.
@@ -34,33 +34,31 @@ impl AsyncClient {
         kind: LockKind,
         data: &[u8],
     ) -> impl Future<Output = Result<Held>> + Send + use<> {
-        let contender = Contender::open(&self.0, path, kind, data);
+        let opened = self.0.check_same_process().and_then(|()| {
+            let session_check = SessionCheck::new(&self.0);
+            Ok((Contender::open(&self.0, path, kind, data)?, session_check))
+        });
         async move {
-            let contender = contender?;
-            loop {
-                match contender.state() {
-                    ContenderState::Held(grant) => {
-                        contender.recipe.stop_listening();
-                        return Ok(Held::new(contender, grant));
-                    }
-                    ContenderState::Lost(error) => return Err(error),
-                    _ => held_or_lost(&contender).await?,
+            let (contender, session_check) = opened?;
+            let mut states = contender.states();
+            let error = loop {
+                match states.recv().await {
+                    Some(ContenderState::Held(grant)) => return Ok(Held::new(contender, grant)),
+                    Some(ContenderState::Lost(error)) => break error,
+                    Some(_) => {}
+                    None => break Error::Closing,
                 }
+            };
+            if error == Error::Server(Code::NO_NODE) {
+                let client = AsyncClient(contender.recipe.client().clone());
+                let mut reply = client.sync("/").await;
+                // A server that has ended the session closes the connection instead of replying.
+                if matches!(reply, Err(Error::ConnectionLoss { .. })) {
+                    reply = client.sync("/").await;
+                }
+                session_check.on_reply(&client.0, reply)?;
             }
+            Err(error)
         }
     }
-}
-
-fn held_or_lost(contender: &Contender) -> Reply<()> {
-    Reply::start(|promise| {
-        let promise = Mutex::new(Some(promise));
-        contender.on_change(move |state| {
-            if matches!(state, ContenderState::Held(_) | ContenderState::Lost(_)) {
-                let promise = promise.lock().expect("taking the promise cannot panic").take();
-                if let Some(promise) = promise {
-                    promise.fulfill(Ok(()));
-                }
-            }
-        })
-    })
 }

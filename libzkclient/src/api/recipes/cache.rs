@@ -15,6 +15,7 @@ use crate::api::calls::{self, AddWatchMode};
 use crate::api::client::{Client, Watcher};
 use crate::error::{Error, Result};
 use crate::runtime::listener::ListenerSlot;
+use crate::runtime::states::States;
 use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
 use crate::state::{State, WatchEvent};
 
@@ -68,6 +69,16 @@ impl Cache {
         listener: impl Fn(&CacheEvent) + Send + Sync + 'static,
         status_listener: impl Fn(&CacheStatus) + Send + Sync + 'static,
     ) -> Result<Cache> {
+        Cache::open_with_messages(client, path, listener, move |status, _| status_listener(status))
+    }
+
+    /// Works like [`Cache::open`], but also passes the message of a failure to `status_listener`.
+    pub(crate) fn open_with_messages(
+        client: &Client,
+        path: &str,
+        listener: impl Fn(&CacheEvent) + Send + Sync + 'static,
+        status_listener: impl Fn(&CacheStatus, Option<String>) + Send + Sync + 'static,
+    ) -> Result<Cache> {
         let cache = Cache { shared: CacheShared::new(client, path, listener, status_listener)? };
         // The observer is added first, so that it sees every state after the checks below.
         client.observe_with_moves(cache.shared.observer.clone());
@@ -107,7 +118,7 @@ impl Cache {
             return Cache::open(client, path, listener, |_| ());
         }
 
-        let shared = CacheShared::new(client, path, listener, |_| ())?;
+        let shared = CacheShared::new(client, path, listener, |_, _| ())?;
         let cache = Cache { shared: shared.clone() };
         shared.lock_state().begin_watch();
         client.observe_with_moves(shared.observer.clone());
@@ -152,6 +163,35 @@ impl Cache {
             Ok(()) => self.shared.lock_state().status().clone(),
             Err(error) => CacheStatus::Failed(error),
         }
+    }
+
+    /// Returns the current status and all later ones, for `async` code. To follow the contents as
+    /// well, wake your task from the listener of [`Cache::open`].
+    pub fn states(&self) -> States<CacheStatus> {
+        match self.shared.client.check_same_process() {
+            Ok(()) => self.shared.lock_state().states(),
+            Err(error) => States::once(CacheStatus::Failed(error)),
+        }
+    }
+
+    /// Explains why the cache has failed, or why it is waiting for a connection. Returns `None` if
+    /// neither is the case.
+    pub fn reason(&self) -> Option<String> {
+        self.status_with_reason().1
+    }
+
+    /// Returns the status and the reason that belongs to it.
+    pub(crate) fn status_with_reason(&self) -> (CacheStatus, Option<String>) {
+        let client = &self.shared.client;
+        if let Err(error) = client.check_same_process() {
+            let message = format!("watch {}: {error}", self.shared.root);
+            return (CacheStatus::Failed(error), Some(message));
+        }
+        let state = self.shared.lock_state();
+        let status = state.status().clone();
+        let message = state.failure_message();
+        drop(state);
+        (status, message.or_else(|| client.why_not_connected()))
     }
 
     /// Returns whether the cache is up to date, meaning that the subtree was read on the current
@@ -210,7 +250,11 @@ impl Drop for Cache {
         } else {
             listener.replace(None);
         }
-        self.shared.lock_state().end(Error::Closing);
+        let mut state = self.shared.lock_state();
+        state.end(Error::Closing);
+        state.subscribers.end();
+        drop(state);
+        self.shared.wake_tasks();
         client.unwatch_later(root, WATCH_MODE, watcher);
         client.unobserve(observer);
     }
@@ -236,13 +280,13 @@ impl CacheShared {
         client: &Client,
         root: &str,
         listener: impl Fn(&CacheEvent) + Send + Sync + 'static,
-        status_listener: impl Fn(&CacheStatus) + Send + Sync + 'static,
+        status_listener: impl Fn(&CacheStatus, Option<String>) + Send + Sync + 'static,
     ) -> Result<Arc<CacheShared>> {
         client.check_same_process()?;
         client.server_path(root, false)?;
         let notify = move |notification: &CacheNotification| match notification {
             CacheNotification::Event(event) => listener(event),
-            CacheNotification::Status(status) => status_listener(status),
+            CacheNotification::Status(status, message) => status_listener(status, message.clone()),
         };
         Ok(Arc::new_cyclic(|weak| CacheShared {
             client: client.clone(),
@@ -257,6 +301,13 @@ impl CacheShared {
 
     fn lock_state(&self) -> MutexGuard<'_, CacheState> {
         self.state.lock().expect("the cache lock should not be poisoned")
+    }
+
+    fn wake_tasks(&self) {
+        let wakers = self.lock_state().subscribers.take_wakers();
+        for waker in wakers {
+            waker.wake();
+        }
     }
 
     fn on_znode_event(self: &Arc<CacheShared>, change: &WatchEvent) {
@@ -316,8 +367,9 @@ impl CacheShared {
                 return;
             }
             for notification in &notifications {
-                if matches!(notification, CacheNotification::Status(_)) {
+                if matches!(notification, CacheNotification::Status(..)) {
                     self.status_changed.notify_all();
+                    self.wake_tasks();
                 }
                 self.listener.notify(notification);
             }

@@ -13,6 +13,7 @@ use super::waiting::is_request_lost;
 use crate::api::calls::Data;
 use crate::coordination::lock_queue::sorted_contenders;
 use crate::error::{Error, Result};
+use crate::runtime::states::{AwaitedState, StateSubscribers, States};
 
 /// The maximum number of reads that one cache has in flight. Further reads wait in its queue.
 const READS_IN_FLIGHT_MAX: usize = 2048;
@@ -52,10 +53,17 @@ pub enum CacheStatus {
     Failed(Error),
 }
 
+impl AwaitedState for CacheStatus {
+    fn is_interruption(&self) -> bool {
+        *self != CacheStatus::Current
+    }
+}
+
 /// A pending call of one of the two listeners.
 pub(super) enum CacheNotification {
     Event(CacheEvent),
-    Status(CacheStatus),
+    /// A new status, with the message of a failure.
+    Status(CacheStatus, Option<String>),
 }
 
 /// The reason for a read.
@@ -94,6 +102,8 @@ pub(super) struct CacheState {
     root: String,
     phase: CachePhase,
     status: CacheStatus,
+    /// The operation, the path and the error, while the status is a failure.
+    failure_message: Option<String>,
     /// The cached znodes by path, each with the generation in which it was last seen.
     nodes: BTreeMap<String, (Cached, u64)>,
     /// Znodes that exist but may be missing from `nodes`, because their read is pending or denied.
@@ -108,6 +118,7 @@ pub(super) struct CacheState {
     /// The number of queued or unanswered reads that belong to the current load.
     load_reads: usize,
     notifications: Vec<CacheNotification>,
+    pub(super) subscribers: StateSubscribers<CacheStatus>,
 }
 
 impl CacheState {
@@ -116,6 +127,7 @@ impl CacheState {
             root: root.to_owned(),
             phase: CachePhase::Unwatched,
             status: CacheStatus::Stale,
+            failure_message: None,
             nodes: BTreeMap::new(),
             unread: BTreeSet::new(),
             generation: 0,
@@ -124,11 +136,20 @@ impl CacheState {
             reads_in_flight: 0,
             load_reads: 0,
             notifications: Vec::new(),
+            subscribers: StateSubscribers::new(),
         }
     }
 
     pub(super) fn status(&self) -> &CacheStatus {
         &self.status
+    }
+
+    pub(super) fn failure_message(&self) -> Option<String> {
+        self.failure_message.clone()
+    }
+
+    pub(super) fn states(&mut self) -> States<CacheStatus> {
+        self.subscribers.subscribe(&self.status, None, CacheStatus::clone)
     }
 
     pub(super) fn has_ended(&self) -> bool {
@@ -181,7 +202,7 @@ impl CacheState {
                 self.phase = CachePhase::Unwatched;
                 // If the expiry were final, the cache would already have ended.
                 if !is_request_lost(&error) && error != Error::SessionExpired {
-                    self.set_status(CacheStatus::Failed(error));
+                    self.fail(&format!("addWatch {}", self.root), error);
                 }
             }
         }
@@ -209,7 +230,7 @@ impl CacheState {
     pub(super) fn end(&mut self, error: Error) {
         self.interrupt();
         self.phase = CachePhase::Ended;
-        self.set_status(CacheStatus::Failed(error));
+        self.fail(&format!("watch {}", self.root), error);
     }
 
     pub(super) fn on_znode_event(&mut self, path: &str, is_deleted: bool) {
@@ -315,7 +336,9 @@ impl CacheState {
             Err(error) if is_request_lost(&error) => self.on_disconnected(),
             Err(error) => {
                 self.interrupt();
-                self.set_status(CacheStatus::Failed(error));
+                let is_listing = read.purpose == ReadPurpose::LoadChildren;
+                let operation = if is_listing { "getChildren" } else { "getData" };
+                self.fail(&format!("{operation} {}", read.path), error);
             }
         }
         None
@@ -354,10 +377,19 @@ impl CacheState {
         }
     }
 
+    fn fail(&mut self, step: &str, error: Error) {
+        self.failure_message = Some(format!("{step}: {error}"));
+        self.set_status(CacheStatus::Failed(error));
+    }
+
     fn set_status(&mut self, status: CacheStatus) {
+        if !matches!(status, CacheStatus::Failed(_)) {
+            self.failure_message = None;
+        }
         if self.status != status {
             self.status = status.clone();
-            self.notifications.push(CacheNotification::Status(status));
+            self.subscribers.publish(&status);
+            self.notifications.push(CacheNotification::Status(status, self.failure_message()));
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::api::multi::Write;
 use crate::coordination::{LockKind, RecipeCommand, RecipeStatus};
 use crate::error::{Error, Result};
 use crate::runtime::clock::random_id;
+use crate::runtime::states::{AwaitedState, States};
 
 /// A place in the queue of a lock, a semaphore or an election.
 ///
@@ -55,7 +56,7 @@ pub enum ContenderState {
     /// The contender has left the queue, and stays out until you call [`Contender::rejoin`].
     ///
     /// The reason is [`Error::SessionExpired`], `NO_NODE` if another client deleted the znode, or
-    /// the error of a request, such as `NO_AUTH`.
+    /// the error of a request, such as `NO_AUTH`. [`Contender::reason`] adds the details.
     Lost(Error),
 }
 
@@ -90,11 +91,15 @@ impl Contender {
 
     /// Returns the current state.
     pub fn state(&self) -> ContenderState {
-        let client = self.recipe.client();
-        match client.check_same_process() {
-            Ok(()) => ContenderState::new(self.recipe.status(), client.chroot()),
-            Err(error) => ContenderState::Lost(error),
-        }
+        ContenderState::new(self.recipe.status_in_this_process(), self.recipe.client().chroot())
+    }
+
+    /// Explains why the contender is lost, or why it is waiting for a connection. Returns `None` if
+    /// neither is the case.
+    ///
+    /// The text for a failure names the operation and its path, including the chroot.
+    pub fn reason(&self) -> Option<String> {
+        self.recipe.explain(&self.recipe.status_in_this_process())
     }
 
     /// Calls `listener` with the current state, and then whenever the state changes.
@@ -111,6 +116,15 @@ impl Contender {
     ) -> Result<()> {
         let chroot = self.recipe.client().chroot().to_owned();
         self.recipe.listen(None, move |status| listener(ContenderState::new(status, &chroot)))
+    }
+
+    /// Returns the current state and all later ones, for `async` code.
+    ///
+    /// [`ContenderState::Suspect`] and [`ContenderState::Lost`] are never skipped, so you can stop
+    /// the leader's work at every new state, and start it at [`ContenderState::Held`].
+    pub fn states(&self) -> States<ContenderState> {
+        let chroot = self.recipe.client().chroot().to_owned();
+        self.recipe.states(None, move |status| ContenderState::new(status, &chroot))
     }
 
     /// Joins the end of the queue with a new znode and token, if the state is
@@ -137,7 +151,7 @@ impl Contender {
 }
 
 impl ContenderState {
-    pub(super) fn new(status: RecipeStatus, chroot: &str) -> ContenderState {
+    pub(crate) fn new(status: RecipeStatus, chroot: &str) -> ContenderState {
         match status {
             RecipeStatus::Joining | RecipeStatus::Blocked => ContenderState::Waiting,
             RecipeStatus::Held { token, path } => {
@@ -147,6 +161,12 @@ impl ContenderState {
             RecipeStatus::Failed { error, .. } => ContenderState::Lost(error),
             _ => ContenderState::Lost(Error::Closing),
         }
+    }
+}
+
+impl AwaitedState for ContenderState {
+    fn is_interruption(&self) -> bool {
+        matches!(self, ContenderState::Suspect | ContenderState::Lost(_))
     }
 }
 

@@ -11,6 +11,7 @@ use crate::api::client::Client;
 use crate::api::multi::Write;
 use crate::coordination::lock_queue::sorted_contenders;
 use crate::error::{Error, Result};
+use crate::runtime::states::States;
 
 /// A leader election in which candidates lead one at a time, in order of arrival.
 ///
@@ -123,6 +124,11 @@ impl Leader {
     /// Fails with [`Error::Closing`] if the client is closed, or [`Error::Forked`] after a fork.
     pub fn on_change(&self, listener: impl Fn(Holding) + Send + Sync + 'static) -> Result<()> {
         self.0.on_change(listener)
+    }
+
+    /// Returns the changes of the leadership, for `async` code. See [`Held::states`].
+    pub fn states(&self) -> States<Holding> {
+        self.0.states()
     }
 
     /// Resigns, and waits for the server's confirmation.

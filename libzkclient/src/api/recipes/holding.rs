@@ -1,16 +1,19 @@
 //! Defines [`Held`], and the blocking wait that turns a contender into a holder.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zk_wire::Code;
 
 use super::contender::{Contender, ContenderState, Grant};
+use super::session_check::SessionCheck;
 use super::waiting::{CLEANUP_WAIT_MS, STEP_LIMIT, request_wait_min};
 use crate::api::call::join;
 use crate::api::client::{Client, RecipeHandle};
 use crate::api::multi::Write;
 use crate::coordination::{LockKind, RecipeStatus};
 use crate::error::{Error, Result};
+use crate::runtime::states::{AwaitedState, States};
 use crate::state::State;
 
 /// The status of an acquired lock, permit or leadership.
@@ -37,6 +40,14 @@ pub struct Held {
     grant: Grant,
 }
 
+/// The error of a blocking wait for a lock.
+pub(crate) struct AcquireFailure {
+    pub(crate) error: Error,
+    /// The operation that failed and its path, if the contender knows them.
+    #[cfg_attr(not(feature = "capi"), allow(dead_code, reason = "only the C API reports it"))]
+    pub(crate) step: Option<Arc<str>>,
+}
+
 impl Held {
     pub(crate) fn new(contender: Contender, grant: Grant) -> Held {
         Held { recipe: contender.recipe, grant }
@@ -50,32 +61,49 @@ impl Held {
         data: &[u8],
         wait: Option<Duration>,
     ) -> Result<Option<Held>> {
-        client.check_may_block()?;
+        Held::acquire_with_step(client, path, kind, data, wait).map_err(|failure| failure.error)
+    }
+
+    /// Works like `acquire`, but keeps the step at which the contender failed.
+    pub(crate) fn acquire_with_step(
+        client: &Client,
+        path: &str,
+        kind: LockKind,
+        data: &[u8],
+        wait: Option<Duration>,
+    ) -> std::result::Result<Option<Held>, AcquireFailure> {
+        let without_step = |error| AcquireFailure { error, step: None };
+        client.check_may_block().map_err(without_step)?;
         if client.state() == State::ReadOnly {
-            return Err(Error::Server(Code::NOT_READ_ONLY));
+            return Err(without_step(Error::Server(Code::NOT_READ_ONLY)));
         }
         let started = Instant::now();
-        let contender = Contender::open(client, path, kind, data)?;
+        let session_check = SessionCheck::new(client);
+        let contender = Contender::open(client, path, kind, data).map_err(without_step)?;
         let recipe = &contender.recipe;
         // Even the shortest wait must be able to acquire a free lock.
         if wait != Some(Duration::ZERO) {
             wait_while_server_answers(recipe, started);
         } else if is_joining(&recipe.wait_while(started, client.call_timeout(), is_joining)) {
             let maybe_executed = client.state().is_connected();
-            return Err(Error::Timeout { waited_ms: client.call_timeout_ms(), maybe_executed });
+            let waited_ms = client.call_timeout_ms();
+            return Err(without_step(Error::Timeout { waited_ms, maybe_executed }));
         }
 
         let status = recipe.wait_while(started, wait, |status| {
             !matches!(status, RecipeStatus::Held { .. } | RecipeStatus::Failed { .. })
         });
-        match ContenderState::new(status, client.chroot()) {
-            ContenderState::Held(grant) => Ok(Some(Held::new(contender, grant))),
-            ContenderState::Lost(error) => Err(error),
-            ContenderState::Waiting | ContenderState::Suspect => {
-                recipe.close_within(Duration::from_millis(CLEANUP_WAIT_MS));
-                Ok(None)
+        if let RecipeStatus::Failed { error, step, .. } = status {
+            if error == Error::Server(Code::NO_NODE) {
+                session_check.run(client).map_err(without_step)?;
             }
+            return Err(AcquireFailure { error, step: Some(step) });
         }
+        if let ContenderState::Held(grant) = ContenderState::new(status, client.chroot()) {
+            return Ok(Some(Held::new(contender, grant)));
+        }
+        recipe.close_within(Duration::from_millis(CLEANUP_WAIT_MS));
+        Ok(None)
     }
 
     /// Returns the fencing token, which you should pass to the protected resource with each
@@ -130,13 +158,16 @@ impl Held {
     pub fn on_change(&self, listener: impl Fn(Holding) + Send + Sync + 'static) -> Result<()> {
         let path = join(self.recipe.client().chroot(), self.path()).into();
         let known = RecipeStatus::Held { token: self.token(), path };
-        self.recipe.listen(Some(known), move |status| {
-            listener(match status {
-                RecipeStatus::Held { .. } => Holding::Held,
-                RecipeStatus::Suspect => Holding::Suspect,
-                _ => Holding::Lost,
-            });
-        })
+        self.recipe.listen(Some(known), move |status| listener(Holding::new(status)))
+    }
+
+    /// Returns the changes of the lock's state, for `async` code.
+    ///
+    /// The first state is always [`Holding::Suspect`] or [`Holding::Lost`], and arrives immediately
+    /// if the lock is already in doubt. To stop exclusive work in time, run it in a `select!` with
+    /// [`States::recv`].
+    pub fn states(&self) -> States<Holding> {
+        self.recipe.states(Some(Holding::Held), Holding::new)
     }
 
     /// Releases the lock and waits for the server's confirmation.
@@ -148,6 +179,22 @@ impl Held {
     /// the delete continues in the background.
     pub fn release(self) -> Result<()> {
         self.recipe.close()
+    }
+}
+
+impl Holding {
+    fn new(status: RecipeStatus) -> Holding {
+        match status {
+            RecipeStatus::Held { .. } => Holding::Held,
+            RecipeStatus::Suspect => Holding::Suspect,
+            _ => Holding::Lost,
+        }
+    }
+}
+
+impl AwaitedState for Holding {
+    fn is_interruption(&self) -> bool {
+        *self != Holding::Held
     }
 }
 

@@ -11,6 +11,7 @@
 //! not know that it has lost the lock.
 
 mod waiting;
+mod session_check;
 mod contender;
 mod holding;
 mod lock;
@@ -26,6 +27,8 @@ use std::time::Duration;
 
 #[doc(inline)]
 pub use crate::coordination::LockKind;
+#[doc(inline)]
+pub use crate::runtime::states::States;
 pub use barrier::{Barrier, DoubleBarrier};
 pub use cache::Cache;
 pub use cache_state::{CacheEvent, CacheStatus, Cached};
@@ -36,6 +39,7 @@ pub use holding::{Held, Holding};
 pub use lock::{Lock, RwLock, Semaphore};
 pub use queue::{Claimed, Queue};
 pub use registration::{Registration, RegistrationState};
+pub(crate) use session_check::SessionCheck;
 
 /// A `wait` argument that waits without a time limit.
 pub const FOREVER: Option<Duration> = None;

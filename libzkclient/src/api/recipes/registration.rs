@@ -3,6 +3,7 @@
 use crate::api::client::{Client, RecipeHandle};
 use crate::coordination::{RecipeCommand, RecipeStatus};
 use crate::error::{Error, Result};
+use crate::runtime::states::{AwaitedState, States};
 
 /// An ephemeral znode that lists a service instance for as long as the instance runs.
 ///
@@ -69,10 +70,13 @@ impl Registration {
 
     /// Returns the current state.
     pub fn state(&self) -> RegistrationState {
-        match self.recipe.client().check_same_process() {
-            Ok(()) => RegistrationState::new(self.recipe.status()),
-            Err(error) => RegistrationState::Failed(error),
-        }
+        RegistrationState::new(self.recipe.status_in_this_process())
+    }
+
+    /// Explains why the registration has failed, or why it is waiting for a connection. See
+    /// [`Contender::reason`](super::Contender::reason).
+    pub fn reason(&self) -> Option<String> {
+        self.recipe.explain(&self.recipe.status_in_this_process())
     }
 
     /// Calls `listener` with the current state unless that is [`RegistrationState::Suspect`], and
@@ -89,6 +93,17 @@ impl Registration {
     ) -> Result<()> {
         let known = Some(RecipeStatus::Suspect);
         self.recipe.listen(known, move |status| listener(RegistrationState::new(status)))
+    }
+
+    /// Returns the current state and all later ones, for `async` code.
+    pub fn states(&self) -> States<RegistrationState> {
+        self.recipe.states(None, |status| {
+            if status.is_closed() {
+                RegistrationState::Failed(Error::Closing)
+            } else {
+                RegistrationState::new(status)
+            }
+        })
     }
 
     /// Changes the znode's data in the background. After an outage, only the latest value is
@@ -115,12 +130,18 @@ impl Registration {
 }
 
 impl RegistrationState {
-    fn new(status: RecipeStatus) -> RegistrationState {
+    pub(crate) fn new(status: RecipeStatus) -> RegistrationState {
         match status {
             RecipeStatus::Registered => RegistrationState::Registered,
             RecipeStatus::Blocked => RegistrationState::Conflict,
             RecipeStatus::Failed { error, .. } => RegistrationState::Failed(error),
             _ => RegistrationState::Suspect,
         }
+    }
+}
+
+impl AwaitedState for RegistrationState {
+    fn is_interruption(&self) -> bool {
+        *self != RegistrationState::Registered
     }
 }

@@ -3,15 +3,17 @@
 use std::sync::mpsc::{Receiver, channel};
 
 use zk_tests::fixture::RawSession;
+use zk_tests::ports::free_address;
 use zk_tests::wait::{self, DEADLINE};
 use zkclient::multi::{Outcome, Write};
 use zkclient::recipes::{
-    Contender, ContenderState, FOREVER, Grant, Lock, LockKind, NO_WAIT, Registration,
-    RegistrationState,
+    Cache, CacheStatus, Contender, ContenderState, FOREVER, Grant, Holding, Lock, LockKind,
+    NO_WAIT, Registration, RegistrationState,
 };
 use zkclient::{Acl, AsyncClient, Client, Code, Driver, Error, Settings, Watcher, WatcherType};
 use zkclient::{calls, perms};
 
+use super::futures::wait as block_on;
 use super::secured_server::{SecuredServer, connect_with};
 
 const LOCK: &str = "/app/locks/one";
@@ -103,7 +105,7 @@ fn a_canceled_future_leaves_the_queue_and_keeps_the_watches_of_the_application()
     let next = acquire();
     let token = held.token();
     drop(held);
-    assert!(super::futures::wait(next).unwrap().token() > token);
+    assert!(block_on(next).unwrap().token() > token);
 }
 
 #[test]
@@ -182,4 +184,117 @@ fn a_denied_request_or_an_exceeded_quota_stops_a_recipe() {
         wait::until("the registration fails", || registration.state() == failed);
         assert_eq!(registration.set_data(b""), Err(Error::Server(code)));
     }
+}
+
+#[test]
+fn a_recipe_names_the_request_that_failed_or_the_reason_why_it_has_no_connection() {
+    let server = SecuredServer::start();
+    let client = server.connect();
+    let reason = |client: &Client, path: &str| {
+        let (contender, states) = contend(client, path);
+        next_loss(&states);
+        contender.reason().unwrap()
+    };
+    let assert_starts = |text: String, start: &str| assert!(text.starts_with(start), "{text}");
+    assert_starts(reason(&client, "/typo/leader"), "create /typo: not permitted");
+
+    let held = Lock::new(&client, LOCK).acquire(FOREVER).unwrap().unwrap();
+    client.set_acl(held.path(), &[Acl::new(perms::ADMIN, "auth", "")], -1).unwrap();
+    assert_starts(reason(&client, LOCK), &format!("getData {}: not permitted", held.path()));
+
+    let servers = format!("{}/orders", server.settings().servers);
+    let chrooted = connect_with(Settings { servers, ..server.settings() });
+    assert_starts(reason(&chrooted, "/leader"), "create /orders/leader (the chroot does not");
+
+    let registration = Registration::open(&client, "/typo/one", b"").unwrap();
+    wait::until("the registration fails", || registration.reason().is_some());
+    assert_starts(registration.reason().unwrap(), "create /typo: not permitted");
+
+    client.create_all("/app/secret").unwrap();
+    client.set_acl("/app/secret", &[Acl::new(perms::ADMIN, "auth", "")], -1).unwrap();
+    let cache = Cache::open(&client, "/app/secret", |_| (), |_| ()).unwrap();
+    assert!(cache.wait_ready(DEADLINE).is_err());
+    assert!(cache.reason().unwrap().contains(" /app/secret: not permitted"));
+
+    let offline = Client::open(Settings::new(&free_address().to_string())).unwrap();
+    let (waiting, _states) = contend(&offline, LOCK);
+    wait::until("the reason is known", || {
+        waiting.reason().is_some_and(|reason| reason.contains("connection refused"))
+    });
+}
+
+#[test]
+fn a_waiter_can_tell_a_deleted_znode_from_an_expired_session() {
+    let server = SecuredServer::start();
+    let holder = server.connect();
+    let held = Lock::new(&holder, LOCK).acquire(FOREVER).unwrap().unwrap();
+    let client = server.recreating();
+    let waits: [&(dyn Fn() -> Error + Sync); 2] =
+        [&|| Lock::new(&client, LOCK).acquire(FOREVER).unwrap_err(), &|| {
+            let client = AsyncClient::from(client.clone());
+            block_on(client.acquire(LOCK, LockKind::Exclusive, b"")).unwrap_err()
+        }];
+    for acquire in waits {
+        for expected in [Error::Server(Code::NO_NODE), Error::SessionExpired] {
+            std::thread::scope(|scope| {
+                let waiter = scope.spawn(acquire);
+                let mut paths = Vec::new();
+                wait::until("the waiter watches its own znode", || {
+                    paths = client.run(calls::ephemerals(LOCK)).unwrap();
+                    paths.iter().any(|path| client.check_watches(path, WatcherType::Data).is_ok())
+                });
+                if expected == Error::SessionExpired {
+                    server.expire(&client);
+                } else {
+                    holder.remove(&paths[0]).unwrap();
+                }
+                assert_eq!(waiter.join().unwrap(), expected);
+            });
+        }
+    }
+    held.release().unwrap();
+}
+
+#[test]
+fn a_task_that_reads_late_still_learns_of_a_lost_leadership() {
+    let server = SecuredServer::start();
+    let client = server.connect();
+    let (contender, listened) = contend(&client, LOCK);
+    let first = next_grant(&listened);
+    let mut states = contender.states();
+    assert_eq!(block_on(states.recv()), Some(ContenderState::Held(first.clone())));
+
+    client.remove(first.path()).unwrap();
+    next_loss(&listened);
+    contender.rejoin().unwrap();
+    let second = next_grant(&listened);
+    assert_eq!(block_on(states.recv()), Some(ContenderState::Lost(Error::Server(Code::NO_NODE))));
+    assert_eq!(block_on(states.recv()), Some(ContenderState::Held(second)));
+
+    drop(contender);
+    assert_eq!(block_on(states.recv()), Some(ContenderState::Lost(Error::Closing)));
+    assert_eq!(block_on(states.recv()), None);
+}
+
+#[test]
+fn tasks_are_woken_when_a_lock_a_registration_and_a_cache_are_in_doubt() {
+    let mut server = SecuredServer::start();
+    let client = server.connect();
+    let held = Lock::new(&client, LOCK).acquire(FOREVER).unwrap().unwrap();
+    let registration = Registration::open(&client, INSTANCE, b"").unwrap();
+    let cache = Cache::open(&client, "/app", |_| (), |_| ()).unwrap();
+    let mut holding = held.states();
+    let mut registered = registration.states();
+    let mut cached = cache.states();
+    while block_on(registered.recv()).unwrap() != RegistrationState::Registered {}
+    while block_on(cached.recv()).unwrap() != CacheStatus::Current {}
+
+    server.process.kill();
+    assert_eq!(block_on(holding.recv()), Some(Holding::Suspect));
+    assert_eq!(block_on(registered.recv()), Some(RegistrationState::Suspect));
+    assert_eq!(block_on(cached.recv()), Some(CacheStatus::Stale));
+
+    drop(cache);
+    assert_eq!(block_on(cached.recv()), Some(CacheStatus::Failed(Error::Closing)));
+    assert_eq!(block_on(cached.recv()), None);
 }
