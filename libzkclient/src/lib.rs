@@ -3,7 +3,7 @@
 //! ```
 //! # let (doc, _) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
 //! # let servers = doc.servers.as_str();
-//! use zkclient::recipes::{FOREVER, Lock};
+//! use zkclient::recipes::Lock;
 //! use zkclient::{Client, Mode};
 //!
 //! // `servers` is a list such as "zk1:2181,zk2:2181,zk3:2181".
@@ -12,7 +12,7 @@
 //! assert_eq!(client.read("/greeting")?, b"hello");
 //!
 //! // One process at a time gets past this line, until it drops `held` or dies.
-//! let held = Lock::new(&client, "/locks/greeting").acquire(FOREVER)?;
+//! let held = Lock::new(&client, "/locks/greeting").hold()?;
 //! client.write("/greeting", "hello again")?;
 //! drop(held);
 //! client.close()?;
@@ -26,7 +26,7 @@
 //! | set timeouts, TLS and SASL | [`Settings`], [`ClientBuilder`] |
 //! | watch for changes | [`Watcher`], [`EventKind`], [`Events`] |
 //! | use locks, elections, queues, barriers, counters and caches | [`recipes`] |
-//! | change several znodes at once | [`Client::multi`] |
+//! | change several znodes at once | [`Client::commit`] |
 //! | restrict access | [`ClientBuilder::default_acl`], [`Client::create_with`], [`Acl`] |
 //! | handle failures | [`Error`], [`Code`] |
 //! | use callbacks, or an event loop without threads | [`Client::start`], [`calls`], [`Driver`] |

@@ -24,8 +24,8 @@ pub fn run(servers: &str, name: &str, serve: impl FnOnce()) -> Result<()> {
             // Stop the leader's work here.
             _ => println!("not leading"),
         }
-        if let (ContenderState::Lost(reason), Some(contender)) = (state, weak_contender.upgrade()) {
-            eprintln!("rejoining: {reason}");
+        if let (ContenderState::Lost(_), Some(contender)) = (state, weak_contender.upgrade()) {
+            eprintln!("rejoining: {}", contender.reason().unwrap_or_default());
             if let Err(error) = contender.rejoin() {
                 eprintln!("election: {error}");
             }

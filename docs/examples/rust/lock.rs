@@ -20,7 +20,7 @@ pub fn run(servers: &str) -> Result<()> {
             println!("held, token {}", held.token());
             // The check makes the server reject the write if the lock has been lost.
             let write = Write::Set("/examples/report", Some(b"ready"), ANY_VERSION);
-            client.multi(&[held.check(), write])?;
+            client.commit(&[held.check(), write])?;
             held.release()?;
         }
         None => println!("the lock is still taken after 30 s"),

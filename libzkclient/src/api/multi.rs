@@ -65,6 +65,53 @@ pub enum Outcome {
     Failed(Code),
 }
 
+/// The reason why [`Client::commit`] failed. The `?` operator converts it to an [`Error`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CommitError {
+    /// The error of the rejected operation, or of the request as a whole.
+    pub error: Error,
+    /// The index of the operation that the server rejected. If this is `None`, the request itself
+    /// failed, so check [`Error::maybe_executed`].
+    pub index: Option<usize>,
+}
+
+impl std::fmt::Display for CommitError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if let Some(index) = self.index {
+            write!(f, "the operation at index {index} of the transaction failed: ")?;
+        }
+        write!(f, "{}", self.error)
+    }
+}
+
+impl std::error::Error for CommitError {}
+
+impl From<CommitError> for Error {
+    fn from(failure: CommitError) -> Error {
+        failure.error
+    }
+}
+
+/// Converts the result of a `multi` so that a rejected transaction is an error.
+pub(crate) fn check_committed(
+    result: Result<Vec<Outcome>>,
+) -> std::result::Result<Vec<Outcome>, CommitError> {
+    let outcomes = result.map_err(|error| CommitError { error, index: None })?;
+    for (index, outcome) in outcomes.iter().enumerate() {
+        if let Outcome::Failed(code) = *outcome
+            && code != Code::OK
+        {
+            return Err(CommitError { error: Error::Server(code), index: Some(index) });
+        }
+    }
+    if outcomes.contains(&Outcome::Failed(Code::OK)) {
+        let error = Error::Protocol("a transaction was rejected without a reason".to_owned());
+        return Err(CommitError { error, index: None });
+    }
+    Ok(outcomes)
+}
+
 impl Write<'_> {
     /// Returns the path, and whether the server will append a sequence number to it.
     fn path(&self) -> (&str, bool) {
@@ -181,19 +228,30 @@ pub fn check_reads(client: &Client, reads: &[Read<'_>]) -> Result<()> {
 }
 
 impl Client {
-    /// Applies several operations atomically, so that either all or none of them take effect.
+    /// Applies several operations atomically, and fails if the server rejects any of them.
     ///
     /// ```
     /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
-    /// use zkclient::multi::{Outcome, Write};
-    /// use zkclient::{ANY_VERSION, Code, Mode};
+    /// use zkclient::multi::Write;
+    /// use zkclient::{ANY_VERSION, Mode};
     ///
     /// client.create("/a", b"1", Mode::Persistent)?;
     /// let writes = [Write::Set("/a", Some(b"2"), ANY_VERSION), Write::Delete("/b", ANY_VERSION)];
-    /// assert_eq!(client.multi(&writes)?[1], Outcome::Failed(Code::NO_NODE));
+    /// assert_eq!(client.commit(&writes).unwrap_err().index, Some(1));
     /// assert_eq!(client.read("/a")?, b"1");
     /// # Ok::<(), zkclient::Error>(())
     /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails with the error and the index of the rejected operation, in which case no operation has
+    /// taken effect. The [common errors](Client#errors) also apply.
+    pub fn commit(&self, writes: &[Write<'_>]) -> std::result::Result<Vec<Outcome>, CommitError> {
+        check_committed(self.multi(writes))
+    }
+
+    /// Sends a transaction, and returns `Ok` **even if the server rejects it.** Use
+    /// [`Client::commit`] unless you inspect the outcomes yourself.
     ///
     /// # Errors
     ///

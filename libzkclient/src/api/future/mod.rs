@@ -15,7 +15,7 @@ use crate::api::call::{Call, Encode};
 use crate::api::calls::{self, AddWatchMode, Data, Mode};
 use crate::api::client::{Client, ClientBuilder, Settings};
 use crate::api::convenience::{ANY_VERSION, NO_WATCH, none_if_missing, sorted};
-use crate::api::multi::{self, Outcome, Read, Write};
+use crate::api::multi::{self, CommitError, Outcome, Read, Write};
 use crate::error::{Error, Result};
 pub use events::{Events, UNREAD_EVENTS_MAX};
 pub use reply::Reply;
@@ -249,7 +249,21 @@ impl AsyncClient {
         self.run(calls::sync(path))
     }
 
-    /// Applies several operations atomically.
+    /// Applies several operations atomically, and fails if the server rejects any of them.
+    ///
+    /// # Errors
+    ///
+    /// See [`Client::commit`].
+    pub fn commit(
+        &self,
+        writes: &[Write<'_>],
+    ) -> impl Future<Output = std::result::Result<Vec<Outcome>, CommitError>> + Send + use<> {
+        let reply = self.multi(writes);
+        async move { multi::check_committed(reply.await) }
+    }
+
+    /// Sends a transaction, and returns `Ok` **even if the server rejects it.** Use
+    /// [`AsyncClient::commit`] unless you inspect the outcomes yourself.
     ///
     /// # Errors
     ///

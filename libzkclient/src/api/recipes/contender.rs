@@ -181,7 +181,7 @@ impl Grant {
         &self.path
     }
 
-    /// Returns an operation that makes a [`multi`](Client::multi) fail with `NO_NODE` once the lock
+    /// Returns an operation that makes [`Client::commit`] fail with `NO_NODE` once the lock
     /// is gone. Put it before the writes that only the holder may make.
     pub fn check(&self) -> Write<'_> {
         Write::Check(&self.path, ANY_VERSION)

@@ -9,6 +9,7 @@ use super::lock::Lock;
 use super::waiting::RetryDeadline;
 use crate::api::client::Client;
 use crate::api::multi::Write;
+use crate::coordination::LockKind;
 use crate::coordination::lock_queue::sorted_contenders;
 use crate::error::{Error, Result};
 use crate::runtime::states::States;
@@ -21,10 +22,10 @@ use crate::runtime::states::States;
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
-/// use zkclient::recipes::{Election, FOREVER};
+/// use zkclient::recipes::Election;
 ///
 /// let election = Election::new(&client, "/scheduler");
-/// let leader = election.campaign(b"host-1", FOREVER)?.expect("there is no time limit");
+/// let leader = election.lead(b"host-1")?;
 /// assert_eq!(election.leader()?, Some((b"host-1".to_vec(), leader.term())));
 /// leader.resign()?;
 /// # Ok::<(), zkclient::Error>(())
@@ -46,6 +47,15 @@ impl Election {
     /// automatically.
     pub fn new(client: &Client, path: &str) -> Election {
         Election { lock: Lock::new(client, path), client: client.clone(), dir: path.to_owned() }
+    }
+
+    /// Joins the election as `name` and waits without a time limit to become the leader.
+    ///
+    /// # Errors
+    ///
+    /// See [`Lock::acquire`].
+    pub fn lead(&self, name: &[u8]) -> Result<Leader> {
+        Held::hold(&self.client, &self.dir, LockKind::Exclusive, name).map(Leader)
     }
 
     /// Joins the election as `name` and waits up to `wait` to become the leader. Returns `None` on
@@ -107,7 +117,7 @@ impl Leader {
         self.0.path()
     }
 
-    /// Returns an operation that makes a multi depend on this leadership. See [`Held::check`].
+    /// Returns an operation that makes a commit depend on this leadership. See [`Held::check`].
     pub fn check(&self) -> Write<'_> {
         self.0.check()
     }

@@ -64,6 +64,13 @@ impl Held {
         Held::acquire_with_step(client, path, kind, data, wait).map_err(|failure| failure.error)
     }
 
+    /// Opens a contender and waits for it without a time limit.
+    pub(super) fn hold(client: &Client, path: &str, kind: LockKind, data: &[u8]) -> Result<Held> {
+        let held = Held::acquire(client, path, kind, data, None)?;
+        // Without a time limit, the wait ends empty only if the contender is closed.
+        held.ok_or(Error::Closing)
+    }
+
     /// Works like `acquire`, but keeps the step at which the contender failed.
     pub(crate) fn acquire_with_step(
         client: &Client,
@@ -120,7 +127,7 @@ impl Held {
         self.grant.path()
     }
 
-    /// Returns an operation that makes a multi depend on this lock. See [`Grant::check`].
+    /// Returns an operation that makes a commit depend on this lock. See [`Grant::check`].
     pub fn check(&self) -> Write<'_> {
         self.grant.check()
     }

@@ -16,10 +16,10 @@ use crate::error::Result;
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
-/// use zkclient::recipes::{FOREVER, Lock, NO_WAIT};
+/// use zkclient::recipes::{Lock, NO_WAIT};
 ///
 /// let lock = Lock::new(&client, "/locks/report");
-/// let held = lock.acquire(FOREVER)?.expect("there is no time limit");
+/// let held = lock.hold()?;
 /// println!("the fencing token is {}", held.token());
 /// assert!(lock.acquire(NO_WAIT)?.is_none());
 /// held.release()?;
@@ -38,6 +38,25 @@ impl Lock {
         Lock { client: client.clone(), dir: path.to_owned() }
     }
 
+    /// Waits for the lock without a time limit.
+    ///
+    /// The lock is released when the result is dropped, so the compiler warns if you discard it:
+    ///
+    /// ```compile_fail
+    /// #[deny(unused_must_use)]
+    /// fn work(lock: &zkclient::recipes::Lock) -> zkclient::Result<()> {
+    ///     lock.hold()?;
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// See [`Lock::acquire`].
+    pub fn hold(&self) -> Result<Held> {
+        Held::hold(&self.client, &self.dir, LockKind::Exclusive, b"")
+    }
+
     /// Waits up to `wait` to acquire the lock, and returns `None` on timeout.
     ///
     /// The limit also applies during an outage, but a very short one is extended to allow one
@@ -46,8 +65,8 @@ impl Lock {
     /// A `wait` of `None` means no limit. Zero makes one attempt within the client's call timeout.
     /// In a callback or an event loop, use a [`Contender`](super::Contender) instead.
     ///
-    /// Keep the result in a variable. `lock.acquire(FOREVER)?;` releases the lock immediately, and
-    /// the compiler does not warn about a discarded `Option`.
+    /// To wait without a limit, prefer [`Lock::hold`]. `lock.acquire(FOREVER)?;` releases the lock
+    /// immediately, and the compiler does not warn about a discarded `Option`.
     ///
     /// # Errors
     ///
@@ -93,6 +112,24 @@ impl RwLock {
     /// Returns a handle for the read-write lock at `path`. See [`Lock::new`].
     pub fn new(client: &Client, path: &str) -> RwLock {
         RwLock { client: client.clone(), dir: path.to_owned() }
+    }
+
+    /// Waits for shared access without a time limit.
+    ///
+    /// # Errors
+    ///
+    /// See [`Lock::acquire`].
+    pub fn hold_read(&self) -> Result<Held> {
+        Held::hold(&self.client, &self.dir, LockKind::Read, b"")
+    }
+
+    /// Waits for exclusive access without a time limit.
+    ///
+    /// # Errors
+    ///
+    /// See [`Lock::acquire`].
+    pub fn hold_write(&self) -> Result<Held> {
+        Held::hold(&self.client, &self.dir, LockKind::Write, b"")
     }
 
     /// Waits up to `wait` for shared access, and returns `None` on timeout.
@@ -145,6 +182,15 @@ impl Semaphore {
     pub fn new(client: &Client, path: &str, permits: usize) -> Result<Semaphore> {
         LockKind::Semaphore(permits).check()?;
         Ok(Semaphore { client: client.clone(), dir: path.to_owned(), permits })
+    }
+
+    /// Waits for a permit without a time limit.
+    ///
+    /// # Errors
+    ///
+    /// See [`Lock::acquire`].
+    pub fn hold(&self) -> Result<Held> {
+        Held::hold(&self.client, &self.dir, LockKind::Semaphore(self.permits), b"")
     }
 
     /// Waits up to `wait` for a permit, and returns `None` on timeout.

@@ -7,8 +7,8 @@ use zk_tests::ports::free_address;
 use zk_tests::wait::{self, DEADLINE};
 use zkclient::multi::{Outcome, Write};
 use zkclient::recipes::{
-    Cache, CacheStatus, Contender, ContenderState, FOREVER, Grant, Holding, Lock, LockKind,
-    NO_WAIT, Registration, RegistrationState,
+    Cache, CacheStatus, Contender, ContenderState, Election, FOREVER, Grant, Holding, Lock,
+    LockKind, NO_WAIT, Registration, RegistrationState, RwLock, Semaphore,
 };
 use zkclient::{Acl, AsyncClient, Client, Code, Driver, Error, Settings, Watcher, WatcherType};
 use zkclient::{calls, perms};
@@ -297,4 +297,43 @@ fn tasks_are_woken_when_a_lock_a_registration_and_a_cache_are_in_doubt() {
     drop(cache);
     assert_eq!(block_on(cached.recv()), Some(CacheStatus::Failed(Error::Closing)));
     assert_eq!(block_on(cached.recv()), None);
+}
+
+#[test]
+fn a_commit_fails_once_the_lock_is_lost() {
+    let server = SecuredServer::start();
+    let client = server.connect();
+    let held = Lock::new(&client, LOCK).hold().unwrap();
+    let write = |data: &'static [u8]| [held.check(), Write::Set("/app", Some(data), -1)];
+    client.commit(&write(b"first")).unwrap();
+    let rejected = client.commit(&[held.check(), Write::Check("/app", 7)]).unwrap_err();
+    assert_eq!((rejected.error, rejected.index), (Error::Server(Code::BAD_VERSION), Some(1)));
+
+    client.remove(held.path()).unwrap();
+    let lost = client.commit(&write(b"second")).unwrap_err();
+    assert_eq!(lost.index, Some(0));
+    let committed = AsyncClient::from(client.clone()).commit(&write(b"third"));
+    assert_eq!(block_on(committed), Err(lost.clone()));
+    assert_eq!(Error::from(lost), Error::Server(Code::NO_NODE));
+    assert_eq!(client.read("/app").unwrap(), b"first");
+}
+
+#[test]
+fn each_wait_without_a_limit_takes_its_own_kind_of_lock() {
+    let server = SecuredServer::start();
+    let client = server.connect();
+    let shared = RwLock::new(&client, "/app/shared");
+    let readers = [shared.hold_read().unwrap(), shared.hold_read().unwrap()];
+    assert!(shared.write(NO_WAIT).unwrap().is_none());
+    drop(readers);
+    let _writer = shared.hold_write().unwrap();
+    assert!(shared.read(NO_WAIT).unwrap().is_none());
+
+    let semaphore = Semaphore::new(&client, "/app/permits", 2).unwrap();
+    let _permits = [semaphore.hold().unwrap(), semaphore.hold().unwrap()];
+    assert!(semaphore.acquire(NO_WAIT).unwrap().is_none());
+
+    let election = Election::new(&client, "/app/election");
+    let leader = election.lead(b"ann").unwrap();
+    assert_eq!(election.leader().unwrap(), Some((b"ann".to_vec(), leader.term())));
 }
