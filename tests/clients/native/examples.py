@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""usage: examples.py [election|registry|fixture|cmake|zk-agent|zookeeper]..
+"""usage: examples.py [election|waiter|registry|fixture|cmake|zk-agent|zookeeper]..
 
-Goal: the long-running C and C++ examples recover from failures, and the test fixture and the CMake project work.
-Method: two instances of each example, one in each language, observe each other while the test causes the failures.
-The script needs ZK_AGENT_BIN, ZKCTL_BIN and ZK_C_LIBRARIES, and runs all parts by default.
+Goal: the long-running C, C++ and tokio examples recover from failures, and the test fixture and the CMake project work.
+Method: one instance of each example runs in each language. They observe each other while the test causes failures.
+The script needs cargo, ZK_AGENT_BIN, ZKCTL_BIN and ZK_C_LIBRARIES, and runs all parts by default.
 """
 
 import hashlib
@@ -14,6 +14,7 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import cache, partial
@@ -76,6 +77,20 @@ def check_election(cleanup: ExitStack, work: Path) -> None:
     follower.finish()
 
 
+def check_waiter(cleanup: ExitStack, work: Path) -> None:
+    """The server reports the deletion of a waiter's znode before the end of its session."""
+    server = StandaloneServer(cleanup)
+    leader = Program(cleanup, [build_example(work, "c/election.c"), server.address, "ann"])
+    leader.expect_number("leading in term")
+    for command in "lock", "elect":
+        waiter = Program(cleanup, [*server.zkctl, command, "/examples/election", "--", "true"])
+        run(*server.zkctl, "wait", "/examples/election", "--children", "2")
+        last = max(run(*server.zkctl, "ls", "/examples/election").split(), key=lambda name: name[-10:])
+        server.expire_owner(f"/examples/election/{last}")
+        assert waiter.process.wait(zk.DEADLINE_S) == UNREACHABLE
+    leader.finish()
+
+
 def check_registry(cleanup: ExitStack, work: Path) -> None:
     server = StandaloneServer(cleanup)
     first = Program(cleanup, [build_example(work, "c/registry.c"), server.address, "web1:80"])
@@ -118,68 +133,130 @@ def check_cmake(cleanup: ExitStack, work: Path) -> None:
     assert run(*server.zkctl, "get", "/examples/report").strip() == "3"
 
 
-class ServicePair:
-    """The C++ service and the libuv service, which take part in the same election as an ordinary user."""
+def build_cpp_service(work: Path, ensemble: SecureEnsemble) -> Path:
+    """Replaces the example's settings with this ensemble's, as a reader would."""
+    source = (EXAMPLES / "cpp/service.cpp").read_text()
+    for example, actual in {
+        '"zk1:2281,zk2:2281,zk3:2281/orders";': f'"{ensemble.addresses}{SERVICE_ROOT}"; options.session_timeout = 15s;',
+        "/etc/zk-tls/ca.pem": f"{ensemble.home}/ca.crt",
+        "/etc/zk-tls/orders.pem": f"{ensemble.home}/service.pem",
+        "CN=orders": "CN=service",
+    }.items():
+        assert example in source, example
+        source = source.replace(example, actual)
+    copy = ensemble.home / "service.cpp"
+    copy.write_text(source)
+    return build(copy, ensemble.home / "cpp-service", work / "libzkclient.so.1", f"-Wl,-rpath,{work}", "-pthread")
 
-    def __init__(self, cleanup: ExitStack, ensemble: SecureEnsemble, programs: dict[str, Path]) -> None:
+
+@cache
+def build_tokio_service(work: Path) -> Path:
+    """Builds a copy with the repository's lock file, so that the library gets its tested dependencies."""
+    crate = work / "tokio"
+    shutil.copytree(EXAMPLES / "tokio/src", crate / "src")
+    manifest = (EXAMPLES / "tokio/Cargo.toml").read_text()
+    (crate / "Cargo.toml").write_text(manifest.replace("../../..", str(TOP)))
+    shutil.copyfile(TOP / "Cargo.lock", crate / "Cargo.lock")
+    target = Path(os.environ.get("CARGO_TARGET_DIR", TOP / "target"), "tokio-example")
+    options = ["--target-dir", str(target), "--config", "profile.dev.debug=false"]
+    subprocess.run(["cargo", "build", "--quiet", "--manifest-path", crate / "Cargo.toml", *options], check=True)
+    return Path(shutil.copy(target / "debug/service", work / "tokio-service"))
+
+
+class ServiceGroup:
+    """The services, which take part in the same election as an ordinary user."""
+
+    def __init__(self, cleanup: ExitStack, ensemble: SecureEnsemble, work: Path) -> None:
         self.ensemble = ensemble
-        self.instances: dict[str, Program] = {}
-        self.leader, self.follower = programs
         ensemble.issue("service", "old-ca")
-        files = [ensemble.home / name for name in ("ca.crt", "service.crt", "service.key")]
+        ca, certificate, key, both = (
+            ensemble.home / name for name in ("ca.crt", "service.crt", "service.key", "service.pem")
+        )
+        libuv = build_example(work, "c/libuv_service.c", "-luv", "-Wno-unused-parameter")
+        commands: dict[str, list[str | Path]] = {
+            "cpp": [build_cpp_service(work, ensemble), "cpp"],
+            "tokio": [build_tokio_service(work), "tokio", ensemble.addresses + SERVICE_ROOT, ca, both],
+            "libuv": [libuv, ensemble.addresses, "libuv", ca, certificate, key],
+        }
         user = NOBODY if os.geteuid() == 0 else None
         if user:
-            shutil.chown(ensemble.home / "service.key", user)
-        for name, program in programs.items():
-            self.instances[name] = Program(cleanup, [program, ensemble.addresses, name, *files], user)
+            shutil.chown(key, user)
+        # The names are in the order of the election's queue.
+        self.queue = list(commands)
+        self.instances: dict[str, Program] = {}
+        for name, command in commands.items():
+            self.instances[name] = Program(cleanup, command, user)
             self.term = self.instances[self.leader].expect_number("leading in term")
+            self.zkctl("wait", f"{SERVICE_ROOT}/election", "--children", str(len(self.instances)))
+
+    @property
+    def leader(self) -> str:
+        return self.queue[0]
 
     def zkctl(self, *arguments: str) -> str:
         return run(*self.ensemble.zkctl("service"), *arguments).strip()
 
+    def view(self, peers: list[str]) -> str:
+        return f"leader: {self.leader}, peers: {' '.join(sorted(peers))}"
+
     def check_settled(self) -> None:
-        """Checks that the leader has written since the previous call, and that both instances see each other."""
+        """Checks that the leader has written since the previous call, and that all instances see each other."""
         assert self.instances[self.leader].expect_number("leading in term") == self.term
         self.instances[self.leader].expect("write: committed")
         for instance in self.instances.values():
-            instance.expect(f"leader: {self.leader}, peers: cpp libuv")
-        self.zkctl("wait", f"{SERVICE_ROOT}/election", "--children", "2")
+            instance.expect(self.view(self.queue))
+        self.zkctl("wait", f"{SERVICE_ROOT}/election", "--children", str(len(self.queue)))
         assert self.zkctl("get", SERVICE_ROOT) == self.leader
-        assert not self.instances[self.follower].matches("leading .*|write: committed")
+        for follower in self.queue[1:]:
+            assert not self.instances[follower].matches("leading .*|write: committed")
         for instance in self.instances.values():
             instance.skip_output()
 
     def check_discovery(self) -> None:
         """Adds and removes a peer, because a service prints nothing if its server keeps the connection open."""
-        for command, peers in ("create", "cpp libuv probe"), ("rm", "cpp libuv"):
+        for command, peers in ("create", [*self.queue, "probe"]), ("rm", self.queue):
             self.zkctl(command, f"{SERVICE_ROOT}/peers/probe")
             for instance in self.instances.values():
-                instance.expect(f"leader: {self.leader}, peers: {peers}")
+                instance.expect(self.view(peers))
                 instance.skip_output()
 
     def candidates(self) -> set[str]:
         return {f"election/{name}" for name in self.zkctl("ls", f"{SERVICE_ROOT}/election").split()}
 
     def expect_takeover(self) -> None:
-        self.leader, self.follower = self.follower, self.leader
-        self.instances[self.leader].expect(f"leader: {self.leader}, peers: {self.leader}")
+        self.queue.pop(0)
+        self.instances[self.leader].expect(self.view(self.queue))
         term = self.instances[self.leader].expect_number("leading in term")
         assert term > self.term
         self.term = term
 
     def expire_leader(self) -> None:
-        paused = self.instances[self.leader]
+        name = self.leader
+        paused = self.instances[name]
         paused.process.send_signal(signal.SIGSTOP)
         self.expect_takeover()
         paused.skip_output()
         paused.process.send_signal(signal.SIGCONT)
         paused.expect("not leading")
+        self.queue.append(name)
 
     def stop_leader(self) -> None:
-        """Checks that the instance removes its znodes, instead of leaving them until its session expires."""
-        self.instances[self.leader].process.terminate()
-        self.instances[self.leader].finish()
-        assert exit_code(*self.ensemble.zkctl("service"), "stat", f"{SERVICE_ROOT}/peers/{self.leader}") == NO_NODE
+        """Checks that the instance finishes its work before its successor starts, and that it removes its znodes."""
+        name = self.leader
+        stopping = self.instances[name]
+        stopping.skip_output()
+        stopping.process.terminate()
+        if len(self.queue) > 1:
+            successor = self.instances[self.queue[1]]
+            deadline = time.monotonic() + zk.DEADLINE_S
+            # A job lasts one second, so this must look much more often than that.
+            while not successor.matches("leading .*"):
+                assert time.monotonic() < deadline, f"no instance has taken over from {name}"
+                time.sleep(0.005)
+            assert stopping.matches("not leading"), f"the work of {name} overlaps with its successor's"
+            self.expect_takeover()
+        stopping.finish()
+        assert exit_code(*self.ensemble.zkctl("service"), "stat", f"{SERVICE_ROOT}/peers/{name}") == NO_NODE
 
 
 def exit_code(*command: str) -> int:
@@ -187,21 +264,17 @@ def exit_code(*command: str) -> int:
 
 
 def check_services(kind: str, cleanup: ExitStack, work: Path) -> None:
-    programs = {
-        "cpp": build_example(work, "cpp/service.cpp"),
-        "libuv": build_example(work, "c/libuv_service.c", "-luv", "-Wno-unused-parameter"),
-    }
     home = work / f"ensemble-{kind}"
     home.mkdir()
     ensemble = SecureEnsemble(cleanup, kind, home)
-    services = ServicePair(cleanup, ensemble, programs)
+    services = ServiceGroup(cleanup, ensemble, work)
     services.check_settled()
 
     print(f"{kind}: the root and the services' znodes are protected")
     assert exit_code(*ensemble.zkctl("service"), "create", "/other") == PERMISSION_DENIED
     ensemble.issue("stranger", "ca")
     candidates = services.candidates()
-    for path in "peers", "peers/cpp", "peers/libuv", "election", *candidates:
+    for path in "peers", "peers/cpp", "peers/tokio", "peers/libuv", "election", *candidates:
         assert exit_code(*ensemble.zkctl("stranger"), "get", f"{SERVICE_ROOT}/{path}") == PERMISSION_DENIED, path
 
     print(f"{kind}: the certificate is renewed, and the servers stop accepting the old one")
@@ -219,20 +292,20 @@ def check_services(kind: str, cleanup: ExitStack, work: Path) -> None:
     services.check_discovery()
     assert services.candidates() == candidates, "a service has lost its place"
 
-    for _ in programs:
+    for _ in services.instances:
         print(f"{kind}: the session of {services.leader} expires")
         services.expire_leader()
         services.check_settled()
 
-    print(f"{kind}: both services stop")
-    services.stop_leader()
-    services.expect_takeover()
-    services.stop_leader()
+    print(f"{kind}: the services stop, and their work does not overlap")
+    for _ in services.instances:
+        services.stop_leader()
 
 
 def main() -> None:
     parts: dict[str, Callable[[ExitStack, Path], None]] = {
         "election": check_election,
+        "waiter": check_waiter,
         "registry": check_registry,
         "fixture": check_fixture,
         "cmake": check_cmake,

@@ -64,3 +64,19 @@ fn the_election_and_the_registry_survive_an_expiry() {
     registry::run(&servers, "web1:80", || check_recovery("/examples/registry")).unwrap();
     assert_eq!(child_owner("/examples/registry"), None);
 }
+
+#[test]
+fn the_fragments_in_the_guide_come_from_the_tested_services() {
+    let guide = include_str!("../../../../docs/guides/write-a-long-running-service.md");
+    let unindented = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+    for (fence, source) in [
+        ("```cpp\n", include_str!("../../../../docs/examples/cpp/service.cpp")),
+        ("```rust\n", include_str!("../../../../docs/examples/tokio/src/main.rs")),
+    ] {
+        assert!(guide.contains(fence));
+        for block in guide.split(fence).skip(1) {
+            let (fragment, _) = block.split_once("```").unwrap();
+            assert!(unindented(source).contains(&unindented(fragment)), "{fragment}");
+        }
+    }
+}

@@ -184,6 +184,16 @@ mod tests {
     }
 
     #[test]
+    fn the_example_service_uses_the_generated_settings() {
+        let servers =
+            ["zk1", "zk2", "zk3"].map(|host| HostPort { host: host.to_owned(), port: 2281 });
+        let settings =
+            ClientSettings { name: "orders", servers: &servers, has_unrooted_clickhouse: false };
+        let service = include_str!("../../../../docs/examples/cpp/service.cpp");
+        assert!(service.replace("\n  ", "\n").contains(&settings.libzkclient()));
+    }
+
+    #[test]
     fn a_change_of_servers_is_not_a_change_of_settings() {
         let files = |host: &str| {
             let servers = [HostPort { host: host.to_owned(), port: 1 }];
