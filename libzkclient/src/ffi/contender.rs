@@ -3,7 +3,7 @@
 use std::ffi::{c_char, c_void};
 
 use super::boundary::{UserData, bytes_arg, ffi_guard, str_arg};
-use super::objects::{close_object, free_object, return_object, with_object};
+use super::objects::{close_named_object, free_object, return_object, with_object};
 use super::registry::zkc_client_t;
 use super::status::{
     StatusReport, ZKC_LOST, ZKC_SUSPECT, ZKC_WAITING, free_status, return_status, state_name,
@@ -23,7 +23,7 @@ pub const ZKC_LOCK_WRITE: i32 = 2;
 pub const ZKC_LOCK_SEMAPHORE: i32 = 3;
 
 /// A place in the queue of a lock, semaphore or election. Free it with `zkc_contender_free`.
-pub struct zkc_contender_t(Contender);
+pub struct zkc_contender_t(Contender, String);
 
 /// Joins the queue of the lock at `path`, and returns immediately. This works in callbacks and with
 /// `ZKC_OPEN_LOOP`. Call `zkc_contender_on_change` next to learn when the lock is granted.
@@ -48,8 +48,9 @@ pub unsafe extern "C" fn zkc_contender_open(
         return_object(client, out, |client| {
             let kind = parse_kind(kind, permits)?;
             let data = bytes_arg("data", data, length)?.unwrap_or_default();
-            let contender = Contender::open(client, str_arg("path", path)?, kind, data)?;
-            Ok(Some(zkc_contender_t(contender)))
+            let path = str_arg("path", path)?;
+            let contender = Contender::open(client, path, kind, data)?;
+            Ok(Some(zkc_contender_t(contender, path.to_owned())))
         })
     }
 }
@@ -139,7 +140,13 @@ pub unsafe extern "C" fn zkc_contender_rejoin(contender: *const zkc_contender_t)
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_contender_release(contender: *mut zkc_contender_t) -> i32 {
     // SAFETY: the C API requires the pointer to be NULL or an object that is freed only once.
-    unsafe { close_object(contender, |contender| contender.0.recipe.close()) }
+    unsafe {
+        close_named_object(
+            contender,
+            |zkc_contender_t(_, path)| format!("release {path}"),
+            |contender| contender.0.recipe.close(),
+        )
+    }
 }
 
 /// Frees the contender, and leaves the queue or releases the lock in the background. Does nothing

@@ -62,6 +62,25 @@ pub(super) unsafe fn name_failure(code: i32, operation: &str, path: *const c_cha
     record_failed_step(code, &format!("{operation} {path}"))
 }
 
+/// Frees an object like `close_object`, and adds `step` to the message of a failure.
+///
+/// # Safety
+/// See `close_object`.
+pub(super) unsafe fn close_named_object<T>(
+    object: *mut T,
+    step: impl FnOnce(&T) -> String,
+    close: impl FnOnce(&T) -> Result<()>,
+) -> i32 {
+    let mut failed_step = None;
+    // SAFETY: both functions have the same requirements.
+    let code = unsafe {
+        close_object(object, |object| {
+            close(object).inspect_err(|_| failed_step = Some(step(object)))
+        })
+    };
+    failed_step.map_or(code, |step| record_failed_step(code, &step))
+}
+
 pub(super) fn result_code(result: Result<()>) -> i32 {
     match result {
         Ok(()) => ZKC_OK,
@@ -90,7 +109,7 @@ pub(super) unsafe fn with_object<T>(object: *const T, call: impl FnOnce(&T) -> R
 ///
 /// # Safety
 /// `object` must be NULL, or an object from `return_object` that is not used afterward.
-pub(super) unsafe fn close_object<T>(object: *mut T, close: impl FnOnce(&T) -> Result<()>) -> i32 {
+unsafe fn close_object<T>(object: *mut T, close: impl FnOnce(&T) -> Result<()>) -> i32 {
     ffi_guard(|| {
         // SAFETY: the caller guarantees that the pointer is NULL or valid.
         let Some(result) = (unsafe { object.as_ref() }).map(close) else {

@@ -11,7 +11,7 @@ use super::call::run_blocking;
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_OK};
 use super::failure::{record_error, record_failed_step};
 use super::objects::{
-    close_object, free_object, name_failure, parse_wait, result_code, return_object,
+    close_named_object, free_object, name_failure, parse_wait, result_code, return_object,
     wait_result_code,
 };
 use super::registry::zkc_client_t;
@@ -37,10 +37,10 @@ pub struct zkc_held_t {
 }
 
 /// A claimed queue item. Free it with `zkc_claim_done` or `zkc_claim_drop`.
-pub struct zkc_claim_t(Claimed);
+pub struct zkc_claim_t(Claimed, String);
 
 /// A participant in a double barrier. Free it with `zkc_double_barrier_free`.
-pub struct zkc_double_barrier_t(DoubleBarrier);
+pub struct zkc_double_barrier_t(DoubleBarrier, String);
 
 /// A callback that receives a lock's new state: `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. It runs on
 /// the same thread as watchers.
@@ -247,9 +247,11 @@ pub unsafe extern "C" fn zkc_held_on_change(
 pub unsafe extern "C" fn zkc_release(held: *mut zkc_held_t) -> i32 {
     // SAFETY: the C API requires the pointer to be NULL or an object that is freed only once.
     unsafe {
-        let path = held.as_ref().map(|held| held.path.clone()).unwrap_or_default();
-        let code = close_object(held, |held| held.lock.recipe.close());
-        name_failure(code, "delete", path.as_ptr())
+        close_named_object(
+            held,
+            |held| format!("delete {}", held.lock.path()),
+            |held| held.lock.recipe.close(),
+        )
     }
 }
 
@@ -317,8 +319,9 @@ pub unsafe extern "C" fn zkc_queue_claim(
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         let code = return_object(client, out, |client| {
-            let claimed = Queue::new(client, str_arg("path", path)?).claim(parse_wait(wait_ms)?)?;
-            Ok(claimed.map(zkc_claim_t))
+            let path = str_arg("path", path)?;
+            let claimed = Queue::new(client, path).claim(parse_wait(wait_ms)?)?;
+            Ok(claimed.map(|claimed| zkc_claim_t(claimed, path.to_owned())))
         });
         name_failure(code, "claim from the queue", path)
     }
@@ -356,7 +359,13 @@ pub unsafe extern "C" fn zkc_claim_done(claim: *mut zkc_claim_t) -> i32 {
             return ZKC_BAD_ARGUMENTS;
         }
         // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
-        result_code(unsafe { Box::from_raw(claim) }.0.done())
+        let zkc_claim_t(claimed, path) = *unsafe { Box::from_raw(claim) };
+        match claimed.done() {
+            Ok(()) => ZKC_OK,
+            Err(error) => {
+                record_failed_step(record_error(&error), &format!("finish an item of {path}"))
+            }
+        }
     })
 }
 
@@ -449,9 +458,10 @@ pub unsafe extern "C" fn zkc_double_barrier_enter(
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
         let code = return_object(client, out, |client| {
-            let barrier = DoubleBarrier::new(client, str_arg("path", path)?, count as usize)?;
+            let path = str_arg("path", path)?;
+            let barrier = DoubleBarrier::new(client, path, count as usize)?;
             let entered = barrier.enter(parse_wait(wait_ms)?)?;
-            Ok(entered.then_some(zkc_double_barrier_t(barrier)))
+            Ok(entered.then_some(zkc_double_barrier_t(barrier, path.to_owned())))
         });
         name_failure(code, "enter the barrier", path)
     }
@@ -467,9 +477,10 @@ pub unsafe extern "C" fn zkc_double_barrier_leave(
     ffi_guard(|| {
         // SAFETY: the C API requires the pointer to be NULL or to refer to a live object.
         let Some(barrier) = (unsafe { barrier.as_ref() }) else { return ZKC_BAD_ARGUMENTS };
-        match parse_wait(wait_ms).and_then(|wait| barrier.0.leave(wait)) {
+        let zkc_double_barrier_t(barrier, path) = barrier;
+        match parse_wait(wait_ms).and_then(|wait| barrier.leave(wait)) {
             Ok(done) => wait_result_code(done),
-            Err(error) => record_error(&error),
+            Err(error) => record_failed_step(record_error(&error), &format!("leave {path}")),
         }
     })
 }

@@ -3,7 +3,7 @@
 use std::ffi::{c_char, c_void};
 
 use super::boundary::{UserData, bytes_arg, ffi_guard, str_arg};
-use super::objects::{close_object, free_object, return_object, with_object};
+use super::objects::{close_named_object, free_object, return_object, with_object};
 use super::registry::zkc_client_t;
 use super::status::{
     StatusReport, ZKC_CONFLICT, ZKC_FAILED, ZKC_REGISTERED, ZKC_SUSPECT, return_status,
@@ -14,7 +14,7 @@ use crate::api::recipes::{Registration, RegistrationState};
 use crate::coordination::RecipeStatus;
 
 /// An ephemeral znode that lists a service instance. Free it with `zkc_registration_free`.
-pub struct zkc_registration_t(Registration);
+pub struct zkc_registration_t(Registration, String);
 
 /// Starts keeping an ephemeral znode with `data` at `path`, and returns immediately. This works in
 /// callbacks and with `ZKC_OPEN_LOOP`.
@@ -33,8 +33,9 @@ pub unsafe extern "C" fn zkc_registration_open(
     unsafe {
         return_object(client, out, |client| {
             let data = bytes_arg("data", data, length)?.unwrap_or_default();
-            let registration = Registration::open(client, str_arg("path", path)?, data)?;
-            Ok(Some(zkc_registration_t(registration)))
+            let path = str_arg("path", path)?;
+            let registration = Registration::open(client, path, data)?;
+            Ok(Some(zkc_registration_t(registration, path.to_owned())))
         })
     }
 }
@@ -108,7 +109,13 @@ pub unsafe extern "C" fn zkc_registration_set_data(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_registration_close(registration: *mut zkc_registration_t) -> i32 {
     // SAFETY: the C API requires the pointer to be NULL or an object that is freed only once.
-    unsafe { close_object(registration, |registration| registration.0.recipe.close()) }
+    unsafe {
+        close_named_object(
+            registration,
+            |zkc_registration_t(_, path)| format!("delete {path}"),
+            |registration| registration.0.recipe.close(),
+        )
+    }
 }
 
 /// Frees the registration, and deletes its znode in the background. Does nothing if `registration`

@@ -126,11 +126,14 @@ void failures_name_the_operation_and_the_path(zkc::Options options) {
   CHECK(error_code([&] { client.queue_put("/jobs", ""); }) == ZKC_NO_NODE);
   CHECK(contains(zkc_last_error(), "add to the queue /jobs: "));
 
-  const auto contender = client.contender("/leader");
+  auto contender = client.contender("/leader");
   contender.on_change([&](const zkc::RecipeStatus &status) {
     if (status.state == ZKC_LOST) message.set_value(status.message);
   });
   CHECK(contains(reported.get(), "create /absent/leader"));
+  client.close();
+  CHECK(error_code([&] { contender.release(); }) == ZKC_CLOSING);
+  CHECK(contains(zkc_last_error(), "release /leader: "));
 }
 
 // If each destructor waited even one second, the session would expire before the outage ends.
