@@ -16,6 +16,7 @@ const ELECTIONS_MAX: usize = 5;
 /// half tick, so the expiry check needs some slack, especially on a busy machine.
 const PROMISES: CheckedGuarantees = CheckedGuarantees {
     linearizable_sync: false,
+    linearizable_reads: false,
     session_order: false,
     expiry_slack_ms: Some(4_000),
 };

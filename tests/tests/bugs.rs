@@ -83,6 +83,9 @@ const FOUND: &[(&str, &str)] = &[
     ("keeper-under-old-leader", "i52_old_leaders_get_no_keeper_write"),
     ("keeper-not-handed-over", "i26_client_promises"),
     ("keeper-positions-lost", "i26_client_promises"),
+    ("read-trusts-lease", "i26_client_promises"),
+    ("read-shares-sync", "i26_client_promises"),
+    ("read-unapplied", "i26_client_promises"),
 ];
 
 /// The bugs that [`SimWorld::client_moves_unseen`] finds, with its argument and the invariant.
@@ -137,6 +140,17 @@ fn plan_for(bug: &str, seed: u64) -> SimPlan {
         "released-unsynced" | "released-unapplied" | "resume-unlogged" | "adopted-above" => {
             SimPlan::held_clients(seed)
         }
+        "read-trusts-lease" | "read-shares-sync" | "read-unapplied" => SimPlan {
+            linearizable_reads: true,
+            waits_for_disk: true,
+            clients: 5,
+            readers: 2,
+            pipeline: 8,
+            think_ms: 5,
+            late_one_in: 3,
+            faults_ms: 5_000,
+            ..faulty(&[SimFault::SlowDisk])
+        },
         _ if bug.starts_with("keeper-") => SimPlan::keeper_clients(seed),
         _ => SimPlan::from_seed(seed),
     }

@@ -98,6 +98,9 @@ pub enum PlantedBug {
     KeeperUnderOldLeader,
     KeeperNotHandedOver,
     KeeperPositionsLost,
+    ReadTrustsLease,
+    ReadSharesSync,
+    ReadUnapplied,
     /// A request can expand into a transaction of any size. This bug is not in [`ALL`], because the
     /// simulator only sends small requests.
     TxnUnbounded,
@@ -388,6 +391,21 @@ pub const ALL: &[(PlantedBug, &str, &str)] = &[
         PlantedBug::KeeperPositionsLost,
         "keeper-positions-lost",
         "a resent multi forgets its create-if-not-exists operations",
+    ),
+    (
+        PlantedBug::ReadTrustsLease,
+        "read-trusts-lease",
+        "a member with a lease answers a linearizable read without a sync",
+    ),
+    (
+        PlantedBug::ReadSharesSync,
+        "read-shares-sync",
+        "a sync confirms linearizable reads that arrived after it was sent",
+    ),
+    (
+        PlantedBug::ReadUnapplied,
+        "read-unapplied",
+        "a linearizable read is answered before earlier commits are applied",
     ),
 ];
 

@@ -121,6 +121,8 @@ pub struct Config {
     pub zookeeper_request_bytes_max: usize,
     /// Whether clients are offered ClickHouse Keeper's operations (`agent.keeperFeatures`).
     pub keeper_features: bool,
+    /// Whether a member confirms each read with a quorum (`agent.linearizableReads`).
+    pub linearizable_reads: bool,
     /// Whether every create of an existing znode becomes an error transaction, as in ZooKeeper.
     /// Only tests that compare zxids with ZooKeeper's set this (`ZK_TEST_LOG_FAILED_CREATES`).
     pub logs_failed_creates: bool,
@@ -198,6 +200,7 @@ impl Default for Config {
             create2_in_multi: false,
             zookeeper_request_bytes_max: ZOOKEEPER_REQUEST_BYTES_MAX,
             keeper_features: false,
+            linearizable_reads: false,
             logs_failed_creates: false,
             ensemble: None,
             peer_names: PeerNamePolicy::Required,

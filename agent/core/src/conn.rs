@@ -93,8 +93,9 @@ pub enum SessionScope {
 pub enum QueuedRequest {
     /// A write, which is answered when its transaction is applied.
     Write,
-    /// The frame of a sync that the leader has not confirmed yet.
-    Sync(Box<[u8]>),
+    /// A sync or a linearizable read that the leader has not confirmed yet, with the expected size
+    /// of its reply.
+    Sync(Box<[u8]>, usize),
     /// A request that only has to wait for earlier requests, with the expected size of its reply.
     Frame(Box<[u8]>, usize),
     /// A request that will be answered with this code and no body, after the earlier requests.
@@ -102,10 +103,18 @@ pub enum QueuedRequest {
 }
 
 impl QueuedRequest {
+    /// Returns the frame of a request that has not been executed yet.
+    pub fn frame(&self) -> Option<&[u8]> {
+        match self {
+            QueuedRequest::Sync(frame, _) | QueuedRequest::Frame(frame, _) => Some(&frame[..]),
+            QueuedRequest::Write | QueuedRequest::Refused(..) => None,
+        }
+    }
+
     /// Marks a sync as confirmed, so that it can be answered. Returns `false` for other requests.
     pub fn confirm(&mut self) -> bool {
-        let QueuedRequest::Sync(frame) = self else { return false };
-        *self = QueuedRequest::Frame(std::mem::take(frame), 0);
+        let QueuedRequest::Sync(frame, reply_bytes) = self else { return false };
+        *self = QueuedRequest::Frame(std::mem::take(frame), *reply_bytes);
         true
     }
 }

@@ -333,6 +333,20 @@ fn local_sessions(values: &SettingValues, ensemble: Option<&EnsembleSettings>) -
     }
 }
 
+/// Returns whether reads are confirmed by a quorum, which only an ensemble has.
+fn linearizable_reads(values: &SettingValues, ensemble: Option<&EnsembleSettings>) -> bool {
+    const KEY: &str = "agent.linearizableReads";
+    let is_enabled = values.flag(KEY) && ensemble.is_some();
+    if is_enabled && values.flag("readonlymode.enabled") {
+        values.warn(
+            KEY,
+            "clients that allow read-only sessions can still read stale data while this server has \
+             no quorum; unset readonlymode.enabled to prevent that",
+        );
+    }
+    is_enabled
+}
+
 fn core(
     values: &SettingValues,
     source: &SettingsSource,
@@ -370,6 +384,7 @@ fn core(
         create2_in_multi: values.flag("agent.create2InMulti"),
         zookeeper_request_bytes_max: values.int("agent.zookeeperMaxBuffer")? as usize,
         keeper_features: values.flag("agent.keeperFeatures"),
+        linearizable_reads: linearizable_reads(values, ensemble),
         logs_failed_creates: std::env::var_os("ZK_TEST_LOG_FAILED_CREATES").is_some(),
         reconfig_enabled: values.flag("reconfigEnabled"),
         standalone_enabled: values.flag("standaloneEnabled"),

@@ -88,6 +88,21 @@ fn local_sessions_and_read_only_mode_are_for_ensembles() {
 }
 
 #[test]
+fn linearizable_reads_are_for_ensembles_and_warn_of_read_only_mode() {
+    let place = ConfigDir::with_myid("1");
+    let enabled = "agent.linearizableReads=true";
+    let load = |lines: &str| {
+        let settings = place.load(lines).unwrap();
+        let warns = settings.warnings.iter().any(|it| it.key == "agent.linearizableReads");
+        (settings.core.linearizable_reads, warns)
+    };
+    assert_eq!(load(&format!("{BASE}{THREE}")), (false, false));
+    assert_eq!(load(&format!("{BASE}{THREE}\n{enabled}")), (true, false));
+    assert_eq!(load(&format!("{BASE}{THREE}\n{enabled}\nreadonlymode.enabled=true")), (true, true));
+    assert_eq!(load(&format!("dataDir=@\nclientPort=2181\n{enabled}")), (false, false));
+}
+
+#[test]
 fn what_an_operator_should_know_is_said() {
     let place = ConfigDir::with_myid("4");
     let more = "server.4=d:2888:3888\npeerType=observer\nreconfigEnabled=true\ncnxTimeout=5\n\

@@ -388,6 +388,7 @@ impl ChaosRun {
         let mut entries = self.load.finish();
         let promises = CheckedGuarantees {
             linearizable_sync: true,
+            linearizable_reads: false,
             session_order: false,
             expiry_slack_ms: Some(EXPIRY_SLACK_MS),
         };

@@ -327,6 +327,7 @@ mod tests {
                 &history,
                 &CheckedGuarantees {
                     linearizable_sync: true,
+                    linearizable_reads: false,
                     session_order: false,
                     expiry_slack_ms: None,
                 },

@@ -217,6 +217,8 @@ pub struct ClientHistory {
 pub struct CheckedGuarantees {
     /// A read after a `sync` shows everything that any client saw before the sync was called.
     pub linearizable_sync: bool,
+    /// Every read shows everything that any client saw before the read was called.
+    pub linearizable_reads: bool,
     /// A reply reflects every earlier write of its session that ever takes effect, even if that
     /// write's connection was lost.
     pub session_order: bool,
@@ -245,7 +247,7 @@ pub enum ConsistencyRule {
     /// All stats show the same time for the same zxid.
     Time,
     /// A write has a higher zxid than any that a client had seen before it was sent. A create that
-    /// fails without a transaction may also have an equal zxid.
+    /// fails without a transaction, or a linearizable read, may also have an equal zxid.
     RealTime,
     /// A session's replies arrive in order, and their zxids never decrease.
     SessionOrder,

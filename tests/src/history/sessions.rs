@@ -205,6 +205,14 @@ impl SessionChecker<'_, '_> {
             );
             self.anomalies.add(ConsistencyRule::RealTime, text);
         }
+        let is_read = call.request.read_path().is_some() && !failed;
+        if self.promises.linearizable_reads && is_read && zxid < seen_before {
+            let text = format!(
+                "{:?} returned zxid {zxid:#x}, but {seen_before:#x} had already been seen",
+                call.request
+            );
+            self.anomalies.add(ConsistencyRule::RealTime, text);
+        }
         // The first zxid of an epoch has no transaction, so its state is that of the previous one.
         if zxid & 0xffff_ffff != 0 {
             self.seen_zxid = self.seen_zxid.max(zxid);
@@ -410,8 +418,12 @@ mod tests {
     use crate::drive::model::{ChangeResult, TreeChange};
     use crate::history::{CheckSummary, CommittedKind, CommittedTxn, HistoryEntry, check};
 
-    const PROMISES: CheckedGuarantees =
-        CheckedGuarantees { linearizable_sync: true, session_order: false, expiry_slack_ms: None };
+    const PROMISES: CheckedGuarantees = CheckedGuarantees {
+        linearizable_sync: true,
+        linearizable_reads: false,
+        session_order: false,
+        expiry_slack_ms: None,
+    };
 
     fn history(events: Vec<RecordedEvent>) -> ClientHistory {
         let entries = events.into_iter().enumerate();
@@ -492,6 +504,21 @@ mod tests {
             let rule = result.err().map(|anomalies| anomalies[0].rule);
             assert_eq!(rule, is_answered.then_some(ConsistencyRule::SessionOrder));
         }
+    }
+
+    /// Session 8 creates `/c` at zxid 3. Session 7 then reads the state at zxid 2.
+    #[test]
+    fn a_stale_read_is_an_anomaly_only_if_reads_are_linearizable() {
+        let mut events = early_watch(2, 3);
+        events.pop();
+        let request = RecordedRequest::Exists("/c".to_owned(), false);
+        let reply = RecordedReply::Failed(Code::NO_NODE);
+        events.push(RecordedEvent::Invoke { call: 3, session: 7, cxid: 2, request });
+        events.push(RecordedEvent::Return { call: 3, zxid: 2, reply });
+        let recorded = history(events);
+        assert!(check(&recorded, &PROMISES).is_ok());
+        let promises = CheckedGuarantees { linearizable_reads: true, ..PROMISES };
+        assert_eq!(check(&recorded, &promises).unwrap_err()[0].rule, ConsistencyRule::RealTime);
     }
 
     /// Session 8 creates `/c` at zxid 3. Session 7 then gets `NODEEXISTS`, and ends at zxid 4.

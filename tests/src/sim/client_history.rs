@@ -212,6 +212,8 @@ impl SimWorld {
         let has_exact_expiry = self.plan.fault_every_ms == 0 && self.servers.len() == 1;
         let promises = CheckedGuarantees {
             linearizable_sync: true,
+            // A read-only server cannot confirm its reads.
+            linearizable_reads: self.plan.linearizable_reads && !self.plan.read_only,
             session_order: true,
             expiry_slack_ms: has_exact_expiry.then_some(2_500),
         };

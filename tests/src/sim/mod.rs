@@ -225,6 +225,7 @@ fn config(plan: &SimPlan, server: usize, seed: u64) -> Config {
         hold_ms: if plan.never_hold.contains(&server) { 0 } else { plan.hold_ms },
         logs_authors: plan.logs_authors,
         keeper_features: plan.keeper_features && !plan.without_keeper.contains(&server),
+        linearizable_reads: plan.linearizable_reads,
         tick_ms: 1000,
         session_timeout_min_ms: 2_000,
         session_timeout_max_ms: SESSION_MS_MAX,

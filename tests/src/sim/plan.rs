@@ -303,6 +303,8 @@ pub struct SimPlan {
     pub keeper_features: bool,
     /// The servers that act like a release without those operations.
     pub without_keeper: Vec<usize>,
+    /// The value of `agent.linearizableReads`.
+    pub linearizable_reads: bool,
 }
 
 /// The first N kinds of faults are drawn from a seed's first random stream. Later kinds have a
@@ -318,6 +320,7 @@ impl SimPlan {
     pub fn from_seed(seed: u64) -> SimPlan {
         let mut plan = SimPlan::with_all_faults(seed);
         plan.schedules_snapshots = Rng::new(seed ^ 0x5c4e).one_in(2);
+        plan.linearizable_reads = Rng::new(seed ^ 0x11ea).one_in(4);
         if plan.operator_activity != OperatorActivity::None {
             plan.file_episodes = *Rng::new(seed ^ 0xf11e).pick(&[0, 0, 1, 2]);
         } else if Rng::new(seed ^ 0xc11c).one_in(3) {
@@ -526,6 +529,7 @@ impl SimPlan {
             never_hold: Vec::new(),
             keeper_features: false,
             without_keeper: Vec::new(),
+            linearizable_reads: false,
         }
     }
 
@@ -586,6 +590,7 @@ impl SimPlan {
             never_hold: Vec::new(),
             keeper_features: false,
             without_keeper: Vec::new(),
+            linearizable_reads: false,
         }
     }
 }

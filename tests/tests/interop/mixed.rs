@@ -30,6 +30,7 @@ const A39: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
 /// A learner is touched when the leader pings, every half of a tick; two ticks for a busy machine.
 const PROMISES: CheckedGuarantees = CheckedGuarantees {
     linearizable_sync: false,
+    linearizable_reads: false,
     session_order: false,
     expiry_slack_ms: Some(4_000),
 };

@@ -13,8 +13,12 @@ use zk_tests::history::{
 use zk_tests::rng::Rng;
 use zk_tests::search_size::search_size;
 
-const STRICT: CheckedGuarantees =
-    CheckedGuarantees { linearizable_sync: true, session_order: false, expiry_slack_ms: Some(0) };
+const STRICT: CheckedGuarantees = CheckedGuarantees {
+    linearizable_sync: true,
+    linearizable_reads: false,
+    session_order: false,
+    expiry_slack_ms: Some(0),
+};
 
 fn history(seed: u64) -> ClientHistory {
     let servers = 1 + seed as usize % 5;

@@ -78,6 +78,23 @@ fn keeper_clients_get_correct_replies() {
     assert!(counts.0["forwarded Keeper multi"] > 100, "{:?}", counts.0);
 }
 
+/// Goal: every read is linearizable with the setting on, also across holds and restarts.
+#[test]
+fn reads_are_linearizable_with_the_setting() {
+    let mut reads = 0;
+    for seed in 1..=search_size(3, 50) {
+        for plan in [SimPlan::held_clients(seed), SimPlan::without_operator(seed).with_holds(seed)]
+        {
+            let plan = SimPlan { linearizable_reads: true, read_only: false, ..plan };
+            match trial::run_plan(plan, seed, false).result {
+                Ok(summary) => reads += summary.reads,
+                Err(failure) => panic!("{}\n{}", failure.text, failure.trace.join("\n")),
+            }
+        }
+    }
+    assert!(reads > 100, "only {reads} reads were checked");
+}
+
 /// Goal: a leader is elected although a joiner stood for election once, and a server with an empty
 /// disk, which does not know the joiner, heard a vote for it.
 #[test]

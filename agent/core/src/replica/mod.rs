@@ -202,7 +202,10 @@ impl Replica {
         let Replica { config, pipeline, clients, ensemble, metrics } = self;
         let cx = &mut StepContext { now, config, effects, metrics };
         clients.check_for_stall(cx, pipeline, is_busy);
-        with_server(cx, pipeline, ensemble, |server| clients.continue_listing(server));
+        with_server(cx, pipeline, ensemble, |server| {
+            clients.continue_listing(server);
+            clients.continue_reads(server);
+        });
         if let Some(ensemble) = ensemble {
             ensemble.step(cx, pipeline, clients, Event::Tick);
         }

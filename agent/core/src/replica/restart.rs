@@ -119,7 +119,7 @@ impl Replica {
         out: &mut Vec<u8>,
     ) -> Result<i64, &'static str> {
         let until_ms = now.mono_ms + self.restart_ms();
-        self.clients.encode_held(conn, self.config.hold_ms, until_ms, out)
+        self.clients.encode_held(conn, &self.config, until_ms, out)
     }
 
     /// Verifies that the loaded state matches the state that the previous process served.

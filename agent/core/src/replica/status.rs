@@ -95,9 +95,14 @@ impl Replica {
         self.ensemble.as_ref()?.data_problem(&self.pipeline)
     }
 
-    /// Returns warnings for the operator about this member's data and membership.
+    /// Returns warnings for the operator about this member's data, membership and reads.
     pub fn warnings(&self, now: Now) -> Vec<String> {
-        self.ensemble.as_ref().map_or_else(Vec::new, |ensemble| ensemble.warnings(now))
+        let Some(ensemble) = &self.ensemble else { return Vec::new() };
+        let mut warnings = ensemble.warnings(now);
+        if self.config.linearizable_reads {
+            warnings.extend(ensemble.stale_read_warning(&self.clients));
+        }
+        warnings
     }
 
     /// Returns the leader's answer to a recent operator command. No answer arrives if there is no

@@ -146,6 +146,10 @@ pub const CLIENTS: &[SettingKey] = &[
          refreshable views in replicated databases. Upgrade all members first, then enable the \
          setting on all of them, and only then use those features. They stop working if you \
          return to ZooKeeper. The restart that changes this setting closes all client connections"),
+    flag("agent.linearizableReads").extension().help(
+        "Confirms each read with a quorum, so that the read sees every write that was acknowledged \
+         before it was sent. Each read then takes at least one round trip between servers. Set \
+         this on all members. A standalone server needs no confirmation, and ignores the setting"),
     int("nio.sessionlessCnxnTimeout", 1..=INT_MAX).default("10000").always_printed().help(
         "How long a new connection may take to send its session request (ConnectRequest), in \
          milliseconds"),

@@ -12,6 +12,7 @@ mod holds;
 mod identity;
 mod keeper;
 mod large;
+mod linearizable_reads;
 mod liveness;
 mod local_sessions;
 mod logs;

@@ -26,6 +26,7 @@ use super::{Ran, command, finish};
 /// As in the tests of TLS between servers.
 const PROMISES: CheckedGuarantees = CheckedGuarantees {
     linearizable_sync: false,
+    linearizable_reads: false,
     session_order: false,
     expiry_slack_ms: Some(4_000),
 };

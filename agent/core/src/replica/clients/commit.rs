@@ -142,7 +142,7 @@ impl ClientManager {
         let earlier =
             conn.waiting.iter().take_while(|waiting| !matches!(waiting, QueuedRequest::Write));
         let Some(last_sync) = earlier
-            .filter(|waiting| matches!(waiting, QueuedRequest::Sync(_)))
+            .filter(|waiting| matches!(waiting, QueuedRequest::Sync(..)))
             .count()
             .checked_sub(1)
         else {
@@ -271,6 +271,9 @@ impl ClientManager {
         while let Some(client) = server.upstream.next_synced(server.cx, server.pipeline) {
             match self.conns.find_client(client).map(|conn| conn.phase) {
                 Some(ConnPhase::Opening) => self.confirmed_syncs.push_back((Zxid::ZERO, client)),
+                _ if self.are_reads_postponed() => {
+                    self.confirmed_syncs.push_back((Zxid::ZERO, client));
+                }
                 _ => self.finish_sync(server, client),
             }
         }
@@ -279,7 +282,9 @@ impl ClientManager {
     /// Handles the leader's confirmation of a sync. The client is answered once everything
     /// committed so far has been applied.
     pub fn on_sync_confirmed(&mut self, server: &mut ClientEventContext, client: ClientHandle) {
-        self.confirmed_syncs.push_back((server.pipeline.committed(), client));
+        let is_early = bugs::on(PlantedBug::ReadUnapplied) && server.cx.config.linearizable_reads;
+        let zxid = if is_early { Zxid::ZERO } else { server.pipeline.committed() };
+        self.confirmed_syncs.push_back((zxid, client));
         self.release_syncs(server);
     }
 
@@ -287,6 +292,7 @@ impl ClientManager {
     pub fn release_syncs(&mut self, server: &mut ClientEventContext) {
         while let Some(&(zxid, client)) = self.confirmed_syncs.front()
             && zxid <= server.pipeline.applied()
+            && !self.are_reads_postponed()
         {
             self.confirmed_syncs.pop_front();
             match self.conns.find_client(client).map(|conn| conn.phase) {
@@ -312,7 +318,11 @@ impl ClientManager {
                 break;
             }
         }
-        self.drain(server.cx, server.pipeline, client.conn);
+        if server.cx.config.linearizable_reads {
+            self.answer_confirmed_reads(server, client.conn);
+        } else {
+            self.drain(server.cx, server.pipeline, client.conn);
+        }
     }
 
     /// Answers the syncs that precede a write which is about to be applied.

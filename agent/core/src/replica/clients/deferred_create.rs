@@ -87,12 +87,7 @@ impl ClientManager {
 
         let create = DeferredCreate { request, identity_count, body: body.into() };
         conn.deferred_create = Some(Box::new(create));
-        if role.forwards() {
-            self.forward_own_sync(server, id);
-        } else {
-            server.upstream.begin_sync(server.cx, server.pipeline, conn.client);
-            self.answer_synced(server);
-        }
+        self.begin_own_sync(server, id);
         true
     }
 

@@ -16,6 +16,7 @@ use super::ClientManager;
 use super::forwarded::ForwardedWrites;
 use super::hold::{HeldConnection, LeaderContact, hold_deadline_ms};
 use crate::bugs::{self, PlantedBug};
+use crate::config::Config;
 use crate::conn::{ClientConn, ConnPhase, HandshakeState, QueuedRequest};
 use crate::effect::Effect;
 use crate::ids::ConnId;
@@ -49,17 +50,21 @@ impl ClientManager {
     pub fn encode_held(
         &self,
         id: ConnId,
-        hold_ms: i64,
+        config: &Config,
         until_ms: i64,
         out: &mut Vec<u8>,
     ) -> Result<i64, &'static str> {
         let held = self.hold.as_ref().and_then(|hold| Some((hold.contact, hold.conns.get(&id)?)));
         let (contact, held) = held.ok_or("the client has no global session")?;
         let conn = &self.conns[id];
-        if !conn.waiting.is_empty() || conn.sasl_xid.is_some() {
-            return Err("a request is still in progress");
-        }
-        let due_ms = hold_deadline_ms(contact, hold_ms, conn);
+        // An unanswered read has had no effect yet, so the next process can execute it instead.
+        let may_repeat_reads = config.linearizable_reads || conn.waiting.is_empty();
+        let frames: Option<Vec<&[u8]>> =
+            conn.waiting.iter().chain(&held.parked).map(QueuedRequest::frame).collect();
+        let frames = frames
+            .filter(|_| may_repeat_reads && conn.sasl_xid.is_none())
+            .ok_or("a request is still in progress")?;
+        let due_ms = hold_deadline_ms(contact, config.hold_ms, conn);
         if due_ms < until_ms {
             return Err("the restart would take longer than the client can be held");
         }
@@ -87,11 +92,8 @@ impl ClientManager {
         }
 
         out.put_buffer(Some(&[self.delayed.frames_of(id), &held.output].concat()));
-        out.put_int(held.parked.len() as i32);
-        for waiting in &held.parked {
-            let QueuedRequest::Frame(frame, _) = waiting else {
-                unreachable!("only frames are parked, found {waiting:?}")
-            };
+        out.put_int(frames.len() as i32);
+        for frame in frames {
             out.put_buffer(Some(frame));
         }
         if conn.is_keeper && !bugs::on(PlantedBug::KeeperNotHandedOver) {

@@ -441,8 +441,12 @@ impl ClientManager {
             // The sync that ended the hold was sent after these syncs arrived, so it confirms them.
             let conn = &mut self.conns[id];
             conn.syncs_passed = 0;
-            for waiting in &mut conn.waiting {
-                waiting.confirm();
+            if server.cx.config.linearizable_reads {
+                self.confirm_held_reads(server, id);
+            } else {
+                for waiting in &mut conn.waiting {
+                    waiting.confirm();
+                }
             }
             self.drain(server.cx, server.pipeline, id);
             self.handle_parked(server, id, held.parked);

@@ -4,7 +4,7 @@
 //! implements read-only mode, and holds the clients while there is no leader.
 //!
 //! Each connection receives its replies in request order. A read is answered immediately unless an
-//! earlier write or sync on the same connection is still waiting.
+//! earlier write or sync on the same connection is still waiting, or reads are linearizable.
 
 mod table;
 mod upstream;
@@ -21,6 +21,7 @@ mod watches;
 mod write;
 mod commit;
 mod deferred_create;
+mod linearizable_reads;
 mod local_sessions;
 mod throttle;
 mod lease;
@@ -95,6 +96,8 @@ pub struct ClientManager {
     /// Confirmed syncs and handshakes of reconnecting clients. Each is answered once its zxid has
     /// been applied.
     confirmed_syncs: VecDeque<(Zxid, ClientHandle)>,
+    /// The cost of the linearizable reads that have been answered since the last tick.
+    answer_cost: usize,
     /// The cache of encoded child lists. It must be cleared when the tree is replaced.
     cache: ChildrenCache,
     /// The pending reads of long lists, oldest first. Only the first is being encoded.
@@ -121,6 +124,7 @@ impl ClientManager {
             write_window: write_window::WriteWindow::new(),
             large_readers: Vec::new(),
             confirmed_syncs: VecDeque::new(),
+            answer_cost: 0,
             cache: ChildrenCache::default(),
             listings: VecDeque::new(),
             stats: ServerStats::new(now.mono_ms),
@@ -219,7 +223,7 @@ impl ClientManager {
     }
 
     pub fn deadline_ms(&self, now: Now) -> i64 {
-        if !self.listings.is_empty() {
+        if !self.listings.is_empty() || self.are_reads_postponed() {
             return now.mono_ms;
         }
         let locals = &self.locals.table;

@@ -75,6 +75,31 @@ fn needs_quorum(op: Op, upstream: &dyn UpstreamRole) -> bool {
     op == Op::SYNC && upstream.txn_role() != TxnRole::Standalone && !bugs::on(PlantedBug::SyncLocal)
 }
 
+/// Returns whether a read has to wait for a sync if reads are linearizable.
+///
+/// Pings and watch management return nothing from the tree, and neither does a read of Keeper's
+/// flags. A read-only server has no quorum to ask, and its clients have accepted stale data.
+#[inline(never)]
+fn read_needs_quorum(server: &ClientEventContext, op: Op, body: &[u8]) -> bool {
+    let reads_tree = keeper::is_list(op)
+        || matches!(
+            op,
+            Op::EXISTS
+                | Op::GET_DATA
+                | Op::GET_ACL
+                | Op::GET_CHILDREN
+                | Op::GET_CHILDREN2
+                | Op::MULTI_READ
+                | Op::GET_EPHEMERALS
+                | Op::GET_ALL_CHILDREN_NUMBER
+        );
+    let reads_flags = server.cx.config.keeper_features && keeper::reads_feature_flags(op, body);
+    reads_tree
+        && !reads_flags
+        && matches!(server.upstream.txn_role(), TxnRole::Leading | TxnRole::Following)
+        && !bugs::on(PlantedBug::ReadTrustsLease)
+}
+
 fn may_read_now(conn: &ClientConn) -> bool {
     conn.waiting.is_empty() || bugs::on(PlantedBug::ReadOvertakes)
 }
@@ -263,6 +288,12 @@ impl ClientManager {
             conn.outstanding += u32::from(xid > 0);
             self.sync(server, id, &frame);
         } else if is_read(op) || conn.is_keeper && keeper::is_list(op) {
+            if server.cx.config.linearizable_reads
+                && read_needs_quorum(server, op, frame.body.rest())
+            {
+                self.read_after_sync(server, id, &frame);
+                return;
+            }
             if may_read_now(conn) {
                 self.read(server.cx, server.pipeline, id, frame);
                 return;
@@ -422,7 +453,7 @@ impl ClientManager {
     fn answer_waiting(&mut self, cx: &mut StepContext, pipeline: &CommitPipeline, id: ConnId) {
         while let conn = &mut self.conns[id]
             && conn.phase == ConnPhase::Open
-            && !matches!(conn.waiting.front(), Some(QueuedRequest::Write | QueuedRequest::Sync(_)))
+            && !matches!(conn.waiting.front(), Some(QueuedRequest::Write | QueuedRequest::Sync(..)))
         {
             match conn.waiting.pop_front() {
                 Some(QueuedRequest::Refused(header, code)) => {

@@ -73,6 +73,11 @@ pub trait UpstreamRole: TxnSequencer {
     /// Asks a quorum to confirm that this server is still the leader.
     fn begin_sync(&mut self, _: &mut StepContext, _: &CommitPipeline, _: ClientHandle) {}
 
+    /// Returns the number of syncs that are waiting for the leader's confirmation.
+    fn unconfirmed_syncs(&self) -> usize {
+        0
+    }
+
     /// Returns the next client whose sync has been confirmed by this leader's quorum.
     fn next_synced(&mut self, _: &mut StepContext, _: &CommitPipeline) -> Option<ClientHandle> {
         None

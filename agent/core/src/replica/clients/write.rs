@@ -145,6 +145,16 @@ impl ClientManager {
         server.upstream.forward(server.cx, request, session, &[], &path);
     }
 
+    /// Starts a sync that a member needs in order to answer a client's request.
+    pub(super) fn begin_own_sync(&mut self, server: &mut ClientEventContext, id: ConnId) {
+        if server.upstream.txn_role().forwards() {
+            self.forward_own_sync(server, id);
+        } else {
+            server.upstream.begin_sync(server.cx, server.pipeline, self.conns[id].client);
+            self.answer_synced(server);
+        }
+    }
+
     /// Starts a sync in an ensemble. The reply waits until a quorum has confirmed the leader.
     pub(super) fn sync(
         &mut self,
@@ -154,7 +164,7 @@ impl ClientManager {
     ) {
         let conn = &mut self.conns[id];
         conn.waiting_bytes += frame.bytes.len();
-        conn.waiting.push_back(QueuedRequest::Sync(frame.bytes.into()));
+        conn.waiting.push_back(QueuedRequest::Sync(frame.bytes.into(), 0));
         if server.upstream.txn_role().forwards() {
             let request = UnappliedWrite::new(Some(conn.client), frame.header, server.cx.now);
             server.upstream.forward(server.cx, request, conn.session, &conn.ids, frame.body.rest());

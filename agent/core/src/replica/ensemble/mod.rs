@@ -261,6 +261,25 @@ impl EnsembleMember {
         warnings
     }
 
+    /// Explains why this server answers reads that a quorum has not confirmed, even though they
+    /// should be linearizable.
+    pub fn stale_read_warning(&self, clients: &ClientManager) -> Option<String> {
+        let cause = match &self.role {
+            _ if clients.are_read_only() => {
+                "this server is in read-only mode; restore the quorum, or unset \
+                 readonlymode.enabled"
+            }
+            MemberRole::Learning(learner)
+                if learner.serves() && !learner.leader_announces_moves() =>
+            {
+                "the leader runs ZooKeeper or an early release; move the leadership to an \
+                 upgraded member"
+            }
+            _ => return None,
+        };
+        Some(format!("reads may be stale despite agent.linearizableReads, because {cause}"))
+    }
+
     pub fn command_result(&self, number: i64) -> Option<&LeaderCommandResult> {
         self.peers.command_results.get(&number)
     }

@@ -10,6 +10,7 @@ mod certificates;
 mod ensemble_id;
 mod failed_creates;
 mod failover;
+mod linearizable_reads;
 mod local;
 mod lost_members;
 mod memory;

@@ -63,6 +63,8 @@ pub(super) struct TestServer {
     pub answers: BTreeMap<i32, Code>,
     /// The clients other than the default client.
     pub extra_clients: BTreeMap<ConnId, ExtraClient>,
+    /// The connections from which the server has asked not to read.
+    pub paused: BTreeSet<ConnId>,
     pub lines: Vec<String>,
     pub audit_log: Vec<AuditEntry>,
 }
@@ -142,7 +144,7 @@ enum EffectCompletion {
 /// All servers, and the network between them.
 pub(super) struct TestEnsemble {
     pub nodes: BTreeMap<Sid, TestServer>,
-    now: Now,
+    pub now: Now,
     in_flight: VecDeque<(Sid, NetworkEvent)>,
     pub links: BTreeMap<(Sid, PeerId), (Sid, PeerId)>,
     /// The host names in each server's certificate. Servers without an entry do not use TLS.
@@ -250,6 +252,7 @@ impl TestEnsemble {
             xid: 0,
             answers: BTreeMap::new(),
             extra_clients: BTreeMap::new(),
+            paused: BTreeSet::new(),
             lines: Vec::new(),
             audit_log: Vec::new(),
         };
@@ -420,7 +423,9 @@ impl TestEnsemble {
                 }
             }
             Effect::ClosePeer { peer } => self.disconnect((sid, peer)),
-            Effect::Pause { .. } | Effect::Resume { .. } | Effect::MembershipActivated { .. } => {}
+            Effect::Pause { conn } => node.paused.extend([conn]),
+            Effect::Resume { conn } => node.paused.retain(|paused| *paused != conn),
+            Effect::MembershipActivated { .. } => {}
             Effect::ClientRefused { .. } => {}
             Effect::SetDataAside | Effect::RepairFinished => {}
             other => panic!("server {sid} produced the unexpected effect {other:?}"),

@@ -105,6 +105,10 @@ impl UpstreamRole for LeaderHandle<'_> {
         self.leader.begin_sync(cx, pipeline, SyncRequestOrigin::Client(client));
     }
 
+    fn unconfirmed_syncs(&self) -> usize {
+        self.leader.syncs.len()
+    }
+
     fn quorum_confirmed_ms(&self, now_ms: i64) -> Option<i64> {
         self.leader.serves().then(|| self.leader.confirmed_ms(self.peers, now_ms))
     }

@@ -109,7 +109,11 @@ impl UpstreamRole for LearnerHandle<'_> {
     }
 
     fn leader_announces_moves(&self) -> bool {
-        self.learner.extensions & extension::MOVES != 0
+        self.learner.leader_announces_moves()
+    }
+
+    fn unconfirmed_syncs(&self) -> usize {
+        self.learner.requests.syncs.len()
     }
 
     fn revalidate(
@@ -147,6 +151,12 @@ impl UpstreamRole for LearnerHandle<'_> {
 }
 
 impl Learner {
+    /// Returns whether the leader announces moved sessions. Every such leader also has a quorum
+    /// confirm each sync.
+    pub fn leader_announces_moves(&self) -> bool {
+        self.extensions & extension::MOVES != 0
+    }
+
     fn keeps_history(&self) -> bool {
         self.serves() || !bugs::on(PlantedBug::Zk4925)
     }

@@ -1,0 +1,93 @@
+//! Makes reads linearizable by treating each one as a sync that carries the read's frame.
+//!
+//! A read is answered only after a quorum has confirmed the leader later than the read arrived, and
+//! this server has applied everything that was committed before then. No clock is involved. Like a
+//! sync, a read is also confirmed by a later write of its connection, and by the end of a hold.
+//!
+//! Confirmations arrive in bursts, and the shell cannot pace replies that it did not ask for. This
+//! module therefore limits how many reads wait, and how many are answered between two ticks.
+
+use zk_wire::Zxid;
+
+use super::ClientManager;
+use super::request::{RequestFrame, estimate_reply_bytes};
+use super::upstream::ClientEventContext;
+use crate::bugs::{self, PlantedBug};
+use crate::conn::QueuedRequest;
+use crate::ids::ConnId;
+use crate::request::cost::result_cost;
+
+/// While this many syncs are unanswered on a server, a connection is paused after each read. The
+/// limit keeps pings and acknowledgments from queuing behind a flood of syncs.
+const UNANSWERED_SYNCS_MAX: usize = 16_384;
+/// Once answers have cost this much, the remaining confirmed reads wait for the next tick, which is
+/// due immediately.
+const ANSWER_COST_MAX: usize = 1 << 20;
+/// The cost of answering a read, excluding its result.
+const ANSWER_COST: usize = 256;
+
+impl ClientManager {
+    /// Queues a read, and starts the sync that confirms it.
+    #[inline(never)]
+    pub(super) fn read_after_sync(
+        &mut self,
+        server: &mut ClientEventContext,
+        id: ConnId,
+        frame: &RequestFrame<'_>,
+    ) {
+        let conn = &mut self.conns[id];
+        // A write that has already been answered must not inflate the estimate.
+        conn.note_write(0);
+        let reply_bytes = estimate_reply_bytes(conn, server.pipeline, frame);
+        conn.outstanding += u32::from(frame.header.xid > 0);
+        conn.waiting_bytes += frame.bytes.len() + reply_bytes;
+        conn.waiting.push_back(QueuedRequest::Sync(frame.bytes.into(), reply_bytes));
+
+        // The connection resumes with its next reply, so it is paused before the sync can finish.
+        let unanswered = server.upstream.unconfirmed_syncs() + self.confirmed_syncs.len();
+        if unanswered >= UNANSWERED_SYNCS_MAX {
+            self.pause(server.cx, id);
+        }
+        self.pause_if_needed(server.cx, server.pipeline, id);
+        self.begin_own_sync(server, id);
+    }
+
+    /// Answers the requests that a confirmation has unblocked, and records their cost.
+    pub(super) fn answer_confirmed_reads(&mut self, server: &mut ClientEventContext, id: ConnId) {
+        if bugs::on(PlantedBug::ReadSharesSync) {
+            let conn = &mut self.conns[id];
+            let shared: u32 = conn.waiting.iter_mut().map(|read| u32::from(read.confirm())).sum();
+            conn.syncs_passed += shared;
+        }
+
+        let bytes_before = server.cx.effects.bytes.len();
+        let scanned_before = server.cx.metrics.scanned_znodes;
+        self.drain(server.cx, server.pipeline, id);
+        let output_bytes = server.cx.effects.bytes.len() - bytes_before;
+        let scanned_znodes = server.cx.metrics.scanned_znodes - scanned_before;
+        self.answer_cost += ANSWER_COST + result_cost(output_bytes, scanned_znodes);
+    }
+
+    /// Confirms the reads that a connection sent before a hold, subject to the limit on answers.
+    pub(super) fn confirm_held_reads(&mut self, server: &mut ClientEventContext, id: ConnId) {
+        let conn = &self.conns[id];
+        let reads = conn.waiting.iter().filter(|read| matches!(read, QueuedRequest::Sync(..)));
+        self.confirmed_syncs.extend(reads.map(|_| (Zxid::ZERO, conn.client)));
+        self.release_syncs(server);
+    }
+
+    /// Returns whether confirmed reads have to wait for [`ClientManager::continue_reads`].
+    #[inline]
+    pub(super) fn are_reads_postponed(&self) -> bool {
+        self.answer_cost >= ANSWER_COST_MAX
+    }
+
+    /// Restarts the cost limit, and answers the reads that it has postponed.
+    pub fn continue_reads(&mut self, server: &mut ClientEventContext) {
+        let were_postponed = self.are_reads_postponed();
+        self.answer_cost = 0;
+        if were_postponed {
+            self.release_syncs(server);
+        }
+    }
+}
