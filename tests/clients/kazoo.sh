@@ -3,6 +3,7 @@
 # genuine one, which tells whether a failure is ours.
 #   ZK_AGENT_BIN  our server (ours)         ZKPEER  directory above zk39/ (apache), /opt/zkpeer
 #   KAZOO_SERVERS 1 (default) or 3: the ensemble that the suite is written for
+#   LINEARIZABLE_READS  if not empty, our servers set agent.linearizableReads
 # Tests that need an ensemble are listed in kazoo-left-out.txt; with three servers none is left out.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)

@@ -75,6 +75,8 @@ class Trial:
         (data / "myid").write_text(str(at + 1))
         lines = [f"dataDir={data}", "tickTime=2000", "initLimit=10", "syncLimit=5", self.blocks("ini")]
         lines += self.server_settings(at)
+        if os.environ.get("LINEARIZABLE_READS"):
+            lines.append("agent.linearizableReads=true")
         lines.append(f"agent.adminSocket={self.home}/zk{at}.sock")
         words = [*re.findall("whitelist=(.*)", self.blocks("ini")), "cons"]
         lines.append(f"4lw.commands.whitelist={','.join(words)}")

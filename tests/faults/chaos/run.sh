@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# run.sh [--servers N] [--seconds S] [--seed N] - zk-test chaos in namespaces of its own: what it makes,
+# run.sh [OPTION].. - zk-test chaos, whose --help lists the options, in namespaces of its own: what it makes,
 # processes, namespaces, mounts and loop devices, is gone when it ends, however it ends.
 #   ZK_AGENT_BIN  our server      ZK_TEST_BIN  the program that is run (target/debug/zk-test)
 # Needs root, nftables, iproute2, e2fsprogs, python3.

@@ -30,15 +30,15 @@ pub struct ChaosCluster {
 }
 
 impl ChaosCluster {
-    /// Creates and starts the servers, with settings that depend on the seed.
+    /// Creates and starts the servers.
     pub fn start(
         home: &Path,
         voters: usize,
+        settings: DrawnSettings,
         seed: u64,
         binary: PathBuf,
         duration: Duration,
     ) -> ChaosCluster {
-        let settings = DrawnSettings::new(seed);
         println!("chaos: {settings:?}");
         let count = voters + settings.observers;
         let net = ChaosNetwork::new(count, seed);
@@ -230,6 +230,12 @@ impl ChaosCluster {
     }
 }
 
+/// Returns a server's entry in the membership.
+pub fn server_line(number: usize, role: &str) -> String {
+    let [quorum_port, election_port] = PEER_PORTS;
+    format!("server.{number}={}:{quorum_port}:{election_port}:{role}", net::address(number))
+}
+
 fn config_text(node: &ChaosServer, voters: usize, settings: &DrawnSettings) -> String {
     let mut text = format!(
         "clientPort={CLIENT_PORT}\nclientPortAddress={}\nadmin.enableServer=false\n\
@@ -240,11 +246,9 @@ fn config_text(node: &ChaosServer, voters: usize, settings: &DrawnSettings) -> S
     if settings.has_log_dir {
         text += &format!("dataLogDir={}\n", node.log_dir().display());
     }
-    let [quorum_port, election_port] = PEER_PORTS;
     for number in 1..=voters + settings.observers {
         let role = if number <= voters { "participant" } else { "observer" };
-        let host = net::address(number);
-        text += &format!("server.{number}={host}:{quorum_port}:{election_port}:{role}\n");
+        text += &format!("{}\n", server_line(number, role));
     }
     text
 }

@@ -15,3 +15,4 @@ pub mod cluster;
 pub mod recipes;
 pub mod run;
 pub mod compare;
+pub mod plain_reads;

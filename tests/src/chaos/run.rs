@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use super::cluster::ChaosCluster;
 use super::net::BlockMode;
 use super::recipes::KazooRecipes;
+use super::settings::DrawnSettings;
 use crate::ensemble::load::{self, RecordedWorkload, ServerAccess, WorkloadPlan};
 use crate::ensemble::{committed_log, compare};
 use crate::history::{
@@ -117,8 +118,10 @@ pub fn run(options: &ChaosOptions) -> CheckSummary {
     let home = ScratchDir::new("chaos");
     let seed = options.seed;
     let count = options.servers;
+    let settings = DrawnSettings::new(seed);
+    let binary = options.binary.clone();
     let mut cluster =
-        ChaosCluster::start(home.path(), count, seed, options.binary.clone(), options.duration);
+        ChaosCluster::start(home.path(), count, settings, seed, binary, options.duration);
     cluster.wait_serving();
 
     let addresses: Vec<_> =
@@ -388,7 +391,7 @@ impl ChaosRun {
         let mut entries = self.load.finish();
         let promises = CheckedGuarantees {
             linearizable_sync: true,
-            linearizable_reads: false,
+            linearizable_reads: self.cluster.settings.has_linearizable_reads(),
             session_order: false,
             expiry_slack_ms: Some(EXPIRY_SLACK_MS),
         };

@@ -11,6 +11,7 @@ use crate::record;
 use crate::rng::Rng;
 
 const TABLE: &str = include_str!("../../faults/settings.txt");
+const LINEARIZABLE_READS: &str = "agent.linearizableReads";
 const DEFAULT_TICK_MS: i32 = 3_000;
 const DEFAULT_REQUEST_BYTES_MAX: i32 = 0xf_ffff;
 /// The size of a znode that only a raised `jute.maxbuffer` allows.
@@ -39,12 +40,32 @@ impl DrawnSettings {
             // The workloads create ephemeral znodes.
             values.insert("localSessionsUpgradingEnabled", "true");
         }
+        // This key is not in the table, because the other searches use standalone servers.
+        if rng.one_in(2) {
+            values.insert(LINEARIZABLE_READS, "true");
+        }
         let observers = values.remove("observers").expect("the table has this key");
         DrawnSettings {
             observers: observers.parse().expect("the value is a number"),
             has_log_dir: values.remove("dataLogDir").is_some(),
             values,
         }
+    }
+
+    /// Returns the settings of an ensemble that has one observer, and that any client may
+    /// reconfigure.
+    pub fn reconfigurable(has_linearizable_reads: bool) -> DrawnSettings {
+        let mut values = BTreeMap::from([
+            ("tickTime", "2000"),
+            ("initLimit", "10"),
+            ("syncLimit", "5"),
+            ("reconfigEnabled", "true"),
+            ("skipACL", "yes"),
+        ]);
+        if has_linearizable_reads {
+            values.insert(LINEARIZABLE_READS, "true");
+        }
+        DrawnSettings { observers: 1, has_log_dir: false, values }
     }
 
     /// Returns the lines for `zoo.cfg`.
@@ -59,6 +80,10 @@ impl DrawnSettings {
 
     pub fn has_local_sessions(&self) -> bool {
         self.values.contains_key("localSessionsEnabled")
+    }
+
+    pub fn has_linearizable_reads(&self) -> bool {
+        self.values.contains_key(LINEARIZABLE_READS)
     }
 
     pub fn request_bytes_max(&self) -> i32 {

@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use zk_tests::chaos::compare::programs::TestSubject;
 use zk_tests::chaos::compare::schedule::FaultSchedule;
 use zk_tests::chaos::compare::trial;
+use zk_tests::chaos::plain_reads;
 use zk_tests::chaos::run::{ChaosOptions, run};
 
 #[derive(clap::Args)]
@@ -28,6 +29,9 @@ pub struct ChaosArgs {
     /// Directory for the results of the trial
     #[arg(long, value_name = "DIR")]
     output: Option<PathBuf>,
+    /// Check reads without a sync with Porcupine, with this value of agent.linearizableReads
+    #[arg(long, value_name = "true|false", conflicts_with = "ensemble")]
+    plain_reads: Option<bool>,
 }
 
 fn parse_subject(name: &str) -> Result<TestSubject, &'static str> {
@@ -49,6 +53,11 @@ pub fn main(args: &ChaosArgs) -> ExitCode {
 
     if let (Some(subject), Some(output)) = (args.ensemble, &args.output) {
         trial::run(&FaultSchedule::new(seed, args.servers), subject, output);
+        return ExitCode::SUCCESS;
+    }
+
+    if let Some(is_setting_on) = args.plain_reads {
+        plain_reads::run(&options, is_setting_on);
         return ExitCode::SUCCESS;
     }
 

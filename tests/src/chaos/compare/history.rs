@@ -41,7 +41,7 @@ pub enum RegisterResult {
     UnknownDelete,
 }
 
-/// A write or a synced read of the register.
+/// A write or a read of the register.
 #[derive(Clone, Debug)]
 pub struct RegisterCall {
     pub span_ms: Range<u64>,

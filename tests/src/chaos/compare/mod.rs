@@ -6,10 +6,10 @@
 
 pub mod programs;
 pub mod schedule;
-mod history;
+pub mod history;
 mod measures;
-mod linearizable;
-mod session;
+pub mod linearizable;
+pub mod session;
 mod adapter;
 mod roles;
 mod workload;
