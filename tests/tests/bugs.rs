@@ -76,6 +76,9 @@ const FOUND: &[(&str, &str)] = &[
     ("watch-not-kept", "i26_client_promises"),
     ("observer-keeps-leader", "i29_every_request_ends"),
     ("standalone-unmarked", "i40_moved_clients_are_not_released"),
+    ("tree-kept", "i53_one_tree_at_a_time"),
+    ("released-tree-votes", "i54_a_released_tree_is_not_used"),
+    ("released-tree-saved", "i54_a_released_tree_is_not_used"),
     ("stale-list-counts", "i47_files_undo_no_request"),
     ("late-report-counts", "i47_files_undo_no_request"),
     ("minority-replaces-voters", "i46_a_minority_replaces_no_voter"),
@@ -126,6 +129,11 @@ fn plan_for(bug: &str, seed: u64) -> SimPlan {
                 SimFault::CrashLeader,
             ];
             SimPlan { wipes: true, ..faulty(&faults) }
+        }
+        "tree-kept" | "released-tree-votes" | "released-tree-saved" => {
+            let faults =
+                [SimFault::Crash, SimFault::CrashInSnap, SimFault::CrashLeader, SimFault::Reset];
+            SimPlan { from_log: true, snapshot_txns: 20, think_ms: 20, ..faulty(&faults) }
         }
         "epoch-below-version" => {
             let needs = [SimFault::Order, SimFault::Restore];

@@ -91,6 +91,9 @@ pub enum PlantedBug {
     CreateFailsUnsynced,
     CreateFailsOnPending,
     CreateOvertaken,
+    TreeKept,
+    ReleasedTreeVotes,
+    ReleasedTreeSaved,
     StaleListCounts,
     MinorityReplacesVoters,
     ForeignListServes,
@@ -360,6 +363,13 @@ pub const ALL: &[(PlantedBug, &str, &str)] = &[
         PlantedBug::CreateOvertaken,
         "create-overtaken",
         "a write overtakes a create that waits for a sync",
+    ),
+    (PlantedBug::TreeKept, "tree-kept", "a member keeps its tree while it loads another one"),
+    (PlantedBug::ReleasedTreeVotes, "released-tree-votes", "a member votes without its tree"),
+    (
+        PlantedBug::ReleasedTreeSaved,
+        "released-tree-saved",
+        "a member writes a snapshot without its tree",
     ),
     (PlantedBug::StaleListCounts, "stale-list-counts", "a file that missed a reconfig undoes it"),
     (

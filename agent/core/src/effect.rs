@@ -107,7 +107,7 @@ pub enum Effect {
     RepairFinished,
     /// Durably remove all transactions and snapshots after `cut`, then reload the state. Nothing is
     /// removed if the state at `cut` cannot be rebuilt from the remaining files. The shell responds
-    /// with `Event::Reloaded`.
+    /// with `Event::StateReloaded`. The core has already released its tree.
     ReloadState {
         /// The last transaction to keep, or `None` to reload without truncating.
         cut: Option<Zxid>,

@@ -44,7 +44,7 @@ impl RunningServer {
                     disk.schedule.on_begun(self.now.mono_ms, disk.queued_bytes());
                     disk.snapshots.begin(zxid, replaces);
                     if replaces {
-                        release_replaced_tree();
+                        return_tree_memory();
                     }
                 }
                 Effect::SnapshotBytes { piece, last } => disk.snapshots.piece(&bytes[piece], last),
@@ -57,7 +57,10 @@ impl RunningServer {
                 Effect::SaveMembership { list } => disk.save_membership(&list),
                 Effect::SetDataAside => disk.sets_aside = true,
                 Effect::RepairFinished => on_repaired(info, disk),
-                Effect::ReloadState { cut } => disk.reload(cut),
+                Effect::ReloadState { cut } => {
+                    return_tree_memory();
+                    disk.reload(cut);
+                }
                 Effect::ReadLog { peer, after, through, bytes_max } => {
                     disk.read_log(peer, after, through, bytes_max);
                 }
@@ -102,11 +105,11 @@ impl RunningServer {
     }
 }
 
-/// Returns the memory of a tree that the core has just replaced to the kernel.
+/// Returns the memory that releasing or loading a tree has freed to the kernel.
 ///
 /// The server has no clients at this point. Otherwise, the next trim would do this work, possibly
 /// while the server is the leader and a long pause would cause an election.
-pub(super) fn release_replaced_tree() {
+pub(super) fn return_tree_memory() {
     heap::trim();
 }
 

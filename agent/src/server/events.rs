@@ -7,7 +7,7 @@ use zk_core::{ConnId, Event};
 use zk_secure::sasl::SaslServerStep;
 
 use super::core::TimerWork;
-use super::effects::release_replaced_tree;
+use super::effects::return_tree_memory;
 use super::{LoopExit, RunningServer};
 use crate::disk::log::reader::LogReadResult;
 use crate::disk::{DiskServiceEvent, LogWriterEvent};
@@ -36,7 +36,7 @@ impl RunningServer {
                 }
                 DiskServiceEvent::Reloaded(recovered) => {
                     self.step(Event::StateReloaded { recovered: &mut Some(recovered) });
-                    release_replaced_tree();
+                    return_tree_memory();
                 }
                 DiskServiceEvent::LogRead(LogReadResult { peer, after, chunk }) => {
                     self.step(Event::LogRead { peer, after, chunk: chunk.as_deref() });
@@ -89,8 +89,12 @@ impl RunningServer {
                 PeerEvent::Bytes(peer, bytes) => Event::PeerBytes { peer: *peer, bytes },
                 PeerEvent::Closed(peer) => Event::PeerClosed { peer: *peer },
             };
+            let had_tree = self.core.replica.has_tree();
             self.core.step(self.now, event);
             self.carry_out();
+            if had_tree && !self.core.replica.has_tree() {
+                return_tree_memory();
+            }
         }
     }
 

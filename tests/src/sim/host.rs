@@ -115,6 +115,8 @@ impl SimWorld {
         self.steps += 1;
         self.fingerprint.mix((server as u64) << 48 ^ self.now_ms as u64);
         self.fingerprint.mix_effects(&effects);
+        self.require(self.i53_one_tree_at_a_time(server, &effects.list));
+        self.require(self.i54_a_released_tree_is_not_used(server, &effects.list));
         self.follow_handshakes(server);
         let is_alive = self.carry_out(server, &effects);
         effects.clear();

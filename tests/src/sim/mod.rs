@@ -23,6 +23,7 @@ mod restarts;
 mod keeper_peers;
 mod peer_links;
 mod snapshots;
+mod released_trees;
 mod host;
 mod client_driver;
 mod faults;

@@ -21,6 +21,7 @@ mod tests;
 
 use zk_wire::{Op, Zxid};
 
+use crate::bugs::{self, PlantedBug};
 use crate::config::Config;
 use crate::effect::Effects;
 use crate::event::Event;
@@ -297,6 +298,7 @@ fn may_snapshot(
 ) -> bool {
     let has_backlog = pipeline.committed() > pipeline.durable();
     clients.are_served()
+        || bugs::on(PlantedBug::ReleasedTreeSaved) && !pipeline.has_tree()
         || has_backlog && ensemble.as_deref().is_some_and(EnsembleMember::is_catching_up)
 }
 

@@ -185,7 +185,7 @@ impl Replica {
         let line = format!("{ADOPTED} connections={count} closed={closed} paused_ms={paused_ms}");
         cx.log(LogLevel::Info, line);
         if ensemble.is_none() {
-            clients.on_confirmed(cx, Zxid::ZERO);
+            clients.on_confirmed(cx, pipeline, Zxid::ZERO);
         }
     }
 }

@@ -130,15 +130,15 @@ impl Replica {
 
     pub fn status(&self) -> ReplicaStatus {
         let Replica { pipeline, clients, .. } = self;
-        let tree = pipeline.tree();
+        let size = pipeline.tree_size();
         let watches = clients.watches().counts();
         ReplicaStatus {
             stats: clients.stats().clone(),
             zxid: pipeline.applied(),
             logged: pipeline.logged(),
-            znodes: tree.len() + 1,
-            ephemerals: tree.ephemeral_count(),
-            content_bytes: tree.content_bytes(),
+            znodes: size.znodes + 1,
+            ephemerals: size.ephemerals,
+            content_bytes: size.content_bytes,
             data_watches: watches.data,
             child_watches: watches.child,
             sessions: pipeline.sessions().len(),
@@ -212,8 +212,23 @@ impl Replica {
     }
 
     /// Returns the tree as of the last applied transaction.
+    ///
+    /// Unless [`Replica::has_tree`] is true, this is a stand-in in which only the last zxid and the
+    /// root's ACL are meaningful.
     pub fn tree(&self) -> &DataTree {
         self.pipeline.tree()
+    }
+
+    /// Returns false while a member receives a snapshot or reloads its state. It does not serve
+    /// clients then.
+    #[inline]
+    pub fn has_tree(&self) -> bool {
+        self.pipeline.has_tree()
+    }
+
+    /// Returns the number of znodes that clients have created, even if the tree is not in memory.
+    pub fn client_znodes(&self) -> usize {
+        self.pipeline.tree_size().client_znodes
     }
 
     /// Returns the ID and the timeout in milliseconds of each global session.

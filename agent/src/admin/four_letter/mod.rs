@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use zk_core::metrics::SizeStats;
-use zk_core::start::count_client_znodes;
 use zk_core::tree::watch_table::mark;
 use zk_core::{ConnId, Now, Replica};
 use zk_wire::ensemble::hosts_checksum;
@@ -224,7 +223,7 @@ fn member_status(
         mode: readings::server_mode(&core.role()),
         zxid,
         epoch,
-        znodes: count_client_znodes(core.tree()) as i64,
+        znodes: core.client_znodes() as i64,
         id_max: *id_max,
         last_txn,
         hosts: Some(hosts),

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use zk_core::EnsembleMembership;
 use zk_core::leader_command::{LeaderCommand, LeaderCommandResult};
 use zk_core::replica::{EnsembleOverview, ZabPhase};
-use zk_core::start::count_client_znodes;
 use zk_wire::ensemble::TEXT_BYTES_MAX;
 
 use super::access::AdminCaller;
@@ -88,7 +87,7 @@ fn describe(view: &mut ServerView<'_>) -> Json {
         "leader": serving_overview(view).and_then(|overview| overview.leader),
         "zxid": Json::hex(logged.0),
         "epoch": overview.map_or(logged.epoch(), |overview| overview.accepted_epoch),
-        "znodes": count_client_znodes(view.core.tree()),
+        "znodes": view.core.client_znodes(),
         "version": Json::hex(overview.map_or(0, |overview| overview.members.version)),
         "changing": overview.is_some_and(|overview| overview.proposed.is_some()),
         "members": Json::list(members),

@@ -115,7 +115,9 @@ pub fn visible_paths(
     let rights = rights.clone();
     let next_batch = move |mut rest: std::vec::IntoIter<String>, view: &mut ServerView<'_>| {
         let show = |path: String| {
-            rights.visible_path(view.core.tree(), &path).filter(|path| !path.is_empty())
+            // Without the tree, the ACLs that protect a path are unknown.
+            let tree = view.core.has_tree().then(|| view.core.tree())?;
+            rights.visible_path(tree, &path).filter(|path| !path.is_empty())
         };
         let batch =
             take_batch(rest.by_ref().map(show), 64, |path| path.as_ref().map_or(0, String::len));

@@ -50,6 +50,22 @@ pub fn path_param(request: &HttpRequest) -> HandlerResult<String> {
     Ok(argument.to_owned())
 }
 
+/// Returns the tree, or an error while this member is replacing it.
+pub fn loaded_tree<'a>(view: &'a ServerView<'_>) -> HandlerResult<&'a DataTree> {
+    if !view.core.has_tree() {
+        return Err(HttpResponse::error(
+            503,
+            "this server is catching up and has no data in memory; ask another member",
+        ));
+    }
+    Ok(view.core.tree())
+}
+
+/// Fails if a list that was just collected may be incomplete because the tree is missing.
+fn check_loaded(shared: &AdminState) -> HandlerResult<()> {
+    shared.queries.ask(|view| loaded_tree(view).map(|_| ()))?
+}
+
 /// Looks up the znode at `path`, and checks that the caller may see and read it.
 fn find_readable(tree: &DataTree, rights: &AccessRights, path: &str) -> HandlerResult<u32> {
     if !rights.may_see(tree, path) {
@@ -76,7 +92,7 @@ pub fn znode(
     let path = path_param(request)?;
     let rights = caller.rights.clone();
     let (path, kind, stat, data, acl) = shared.queries.ask(move |view| {
-        let tree = view.core.tree();
+        let tree = loaded_tree(view)?;
         let number = find_readable(tree, &rights, &path)?;
         let data = tree.data(number).map(<[u8]>::to_vec);
         let acl = tree.acls.list(tree.node(number).acl).to_vec();
@@ -138,7 +154,10 @@ pub fn children(
     let rights = caller.rights.clone();
     let limit = limit_param(request)?;
     let next_batch = move |first: u32, view: &mut ServerView<'_>| {
-        let tree = view.core.tree();
+        let tree = match loaded_tree(view) {
+            Ok(tree) => tree,
+            Err(refusal) => return (Err(refusal), None),
+        };
         match find_readable(tree, &rights, &path) {
             Ok(parent) => {
                 let (batch, next) = children_from(tree, &rights, parent, first);
@@ -255,6 +274,7 @@ pub fn search(
 
     let mut paths = Vec::new();
     shared.queries.ask_in_batches((0, limit + 1), next_batch, |batch| paths.extend(batch))?;
+    check_loaded(shared)?;
     let complete = paths.len() <= limit;
     paths.truncate(limit);
     paths.sort();
@@ -263,6 +283,7 @@ pub fn search(
 
 pub fn quotas(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     let quotas = collect::quotas(&shared.queries)?;
+    check_loaded(shared)?;
     let paths = visible_paths(
         shared,
         &caller.rights,

@@ -21,7 +21,7 @@ use super::access::AdminCaller;
 use super::origin::CallerOrigin;
 use super::sessions::session_id_param;
 use super::shared::{AdminState, HandlerResult};
-use super::tree::path_param;
+use super::tree::{loaded_tree, path_param};
 use crate::admin::http::body::RequestBody;
 use crate::admin::http::{HttpConnection, HttpRequest, HttpResponse};
 use crate::admin::view::{AdminAction, CallerIdentity};
@@ -175,9 +175,10 @@ fn connect_request() -> ConnectRequest<'static> {
 fn parent_acl(shared: &AdminState, path: &str) -> HandlerResult<Vec<Acl>> {
     let parent = path::parent(path).filter(|parent| !parent.is_empty()).unwrap_or("/").to_owned();
     let acl = shared.queries.ask(move |view| {
-        let tree = view.core.tree();
-        tree.find(&parent).map(|number| tree.acls.list(tree.node(number).acl).to_vec())
-    })?;
+        let tree = loaded_tree(view)?;
+        let acl = tree.find(&parent).map(|number| tree.acls.list(tree.node(number).acl).to_vec());
+        HandlerResult::Ok(acl)
+    })??;
     match acl {
         None => Err(HttpResponse::error(404, format!("{path}: its parent does not exist"))),
         Some(acl) => Ok(if acl.is_empty() { Acl::open() } else { acl }),

@@ -38,6 +38,7 @@ const REQUEST_BYTES_MAX: usize = 32 << 20;
 /// The time that a client must have left to reconnect when its hold times out. The Java client
 /// sleeps for up to a second before it reconnects.
 const RECONNECT_MS: i64 = 1_200;
+const SYNCHRONIZED: &str = "a member that has joined or established an epoch has its tree";
 const TOO_MANY_REQUESTS: &str = "too many requests are waiting";
 const TIMED_OUT: &str =
     "no leader was reached within agent.holdMs, or the client is about to time out";
@@ -330,7 +331,7 @@ impl ClientManager {
         epoch: i64,
     ) -> bool {
         let Some(hold) = &mut self.hold else {
-            self.begin_serving(cx);
+            self.begin_serving(cx, pipeline.tree_presence().expect(SYNCHRONIZED));
             return false;
         };
         hold.contact.epoch = epoch;
@@ -347,12 +348,12 @@ impl ClientManager {
 
     /// Schedules the release of the clients for when `zxid` has been applied. This is called when
     /// the sync after joining is answered, or when this server becomes the leader.
-    pub fn on_confirmed(&mut self, cx: &mut StepContext, zxid: Zxid) {
+    pub fn on_confirmed(&mut self, cx: &mut StepContext, pipeline: &CommitPipeline, zxid: Zxid) {
         if let Some(hold) = &mut self.hold {
             let is_early = bugs::on(PlantedBug::ReleasedUnapplied);
             hold.stage = HoldStage::Confirmed(if is_early { Zxid::ZERO } else { zxid });
         } else if self.is_off() {
-            self.begin_serving(cx);
+            self.begin_serving(cx, pipeline.tree_presence().expect(SYNCHRONIZED));
         }
     }
 
@@ -422,7 +423,7 @@ impl ClientManager {
 
     fn release(&mut self, server: &mut ClientEventContext, mut hold: ClientHold) {
         if hold.stage != HoldStage::Waiting {
-            self.begin_serving(server.cx);
+            self.begin_serving(server.cx, server.pipeline.tree_presence().expect(SYNCHRONIZED));
         }
         self.close_unanswerable(server.cx, &mut hold);
         hold.report(server.cx);

@@ -36,7 +36,7 @@ use std::net::IpAddr;
 use zk_wire::Zxid;
 
 use super::context::StepContext;
-use super::pipeline::CommitPipeline;
+use super::pipeline::{CommitPipeline, TreePresence};
 use crate::config::Config;
 use crate::conn::{ClientConn, ConnPhase};
 use crate::effect::{Effect, LogLevel};
@@ -158,7 +158,12 @@ impl ClientManager {
         self.service == ServiceMode::ReadOnly
     }
 
-    fn begin_serving(&mut self, cx: &mut StepContext) {
+    fn begin_read_only(&mut self, cx: &mut StepContext, _: TreePresence<'_>) {
+        self.close_held(cx, "this server is entering read-only mode");
+        self.service = ServiceMode::ReadOnly;
+    }
+
+    fn begin_serving(&mut self, cx: &mut StepContext, _: TreePresence<'_>) {
         assert!(self.is_off(), "the server is already serving clients");
         self.service = ServiceMode::Full;
         self.write_window = write_window::WriteWindow::new();
@@ -238,9 +243,10 @@ impl ClientManager {
 
     pub fn on_tick(&mut self, cx: &mut StepContext, pipeline: &CommitPipeline) {
         if cx.now.mono_ms >= self.read_only_at_ms() {
-            if pipeline.is_consistent() {
-                self.close_held(cx, "this server is entering read-only mode");
-                self.service = ServiceMode::ReadOnly;
+            if let Some(tree) = pipeline.tree_presence()
+                && pipeline.is_consistent()
+            {
+                self.begin_read_only(cx, tree);
                 cx.log(LogLevel::Warn, format!("{READ_ONLY}={}", pipeline.applied()));
             } else {
                 self.service = OFF;

@@ -3,6 +3,7 @@
 use zk_wire::{DecodeError, Zxid};
 
 use super::peers::PeerState;
+use crate::effect::{Effect, LogLevel};
 use crate::load::LoadedState;
 use crate::members::{EnsembleMembership, Sid};
 use crate::replica::clients::ClientManager;
@@ -61,6 +62,43 @@ impl RoleContext<'_> {
     /// Writes the active membership to the `/zookeeper/config` znode.
     pub fn update_config_znode(&mut self) {
         self.pipeline.update_config_znode(&self.peers.known().committed, self.cx.now);
+    }
+
+    /// Frees the tree and its caches, so that the next tree does not need additional memory.
+    pub fn release_tree(&mut self) {
+        let is_serving = self.clients.are_served() || self.clients.are_read_only();
+        assert!(!is_serving, "the tree was released while clients were being served");
+        self.clients.on_tree_replaced(&mut self.cx);
+        self.peers.txn_cache = self.peers.txn_cache.emptied(self.peers.txn_cache.last());
+        self.pipeline.release_tree(&mut self.cx);
+    }
+
+    /// Releases the tree and asks the shell to load it from disk, after truncating the log if `cut`
+    /// is set.
+    pub fn reload(&mut self, cut: Option<Zxid>) {
+        self.release_tree();
+        self.peers.reloading = true;
+        self.cx.push(Effect::ReloadState { cut });
+    }
+
+    /// Reloads the tree that was released for a transfer which did not finish.
+    pub fn reload_released_tree(&mut self) {
+        let reason = "the transfer of the leader's snapshot was interrupted";
+        self.cx.log(LogLevel::Info, format!("ensemble: reloading reason={reason:?}"));
+        // The first zxid of an epoch has no transaction, so it is not in the log.
+        let logged = self.pipeline.logged();
+        self.peers.attempts.released_txn = (logged.counter() != 0).then_some(logged);
+        self.reload(None);
+    }
+
+    /// Starts a repair if the reloaded state ends before the released one did. The server may have
+    /// acknowledged the missing transactions, so it must not vote.
+    pub fn repair_if_shortened(&mut self) {
+        let expected = self.peers.attempts.released_txn.take();
+        if expected.is_some_and(|zxid| self.pipeline.logged() < zxid) {
+            let cause = "transactions have disappeared from this server's files";
+            self.peers.provenance.begin_repair(&mut self.cx, cause);
+        }
     }
 
     /// Replaces the in-memory state with state that was loaded from disk or received from a leader.

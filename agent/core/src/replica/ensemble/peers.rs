@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use zk_wire::Zxid;
+
 use super::certificates::PeerCertificates;
 use super::membership::MembershipState;
 use super::provenance::ProvenanceState;
@@ -88,6 +90,8 @@ pub struct JoinAttempts {
     pub snapshot_sender: Option<Sid>,
     /// Whether the next leader must send a snapshot because the log could not be truncated.
     pub needs_snapshot: bool,
+    /// The last transaction that the files must contain, while a released tree is being reloaded.
+    pub released_txn: Option<Zxid>,
     /// The lineage of the snapshot that is being written, if the leader sent one.
     pub lineage: Option<Lineage>,
     /// Whether the snapshot that is being written may replace a different history.

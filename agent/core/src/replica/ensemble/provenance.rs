@@ -262,10 +262,11 @@ impl ProvenanceState {
     }
 
     pub fn repair_tree(&mut self, cx: &mut StepContext) {
-        cx.log(
-            LogLevel::Error,
-            format!("{REPAIR_BEGUN} cause=\"this server's tree differs from that of a quorum\""),
-        );
+        self.begin_repair(cx, "this server's tree differs from that of a quorum");
+    }
+
+    pub fn begin_repair(&mut self, cx: &mut StepContext, cause: &str) {
+        cx.log(LogLevel::Error, format!("{REPAIR_BEGUN} cause=\"{cause}\""));
         self.provenance.begin_repair(RepairPhase::Fetching, cx.now.wall_ms);
         self.save(cx, false);
     }

@@ -3,6 +3,8 @@
 //! ```text
 //! Flushing --all on disk--> Looking --elected--> Leading or Learning --RoleExit--> Flushing
 //! ```
+//!
+//! A learner that has released its tree stays in `Flushing` until it has reloaded the tree.
 
 use zk_wire::Zxid;
 
@@ -12,7 +14,7 @@ use super::learner::Learner;
 use super::peers::PeerState;
 use crate::bugs::{self, PlantedBug};
 use crate::config::EmptyDiskPolicy;
-use crate::effect::{Effect, LogLevel};
+use crate::effect::LogLevel;
 use crate::event::Event;
 use crate::ids::{PeerId, PeerPort};
 use crate::leader_command::LeaderCommand;
@@ -20,7 +22,7 @@ use crate::log_events::{ELECTED, HANDING_OVER, LOOKING};
 use crate::members::{EnsembleMembership, Sid};
 use crate::replica::clients::LeaderContact;
 use crate::replica::clients::forwarded::ForwardedWrites;
-use crate::replica::pipeline::CommitPipeline;
+use crate::replica::pipeline::{CommitPipeline, TreePresence};
 use crate::zab::election::{ElectionCandidate, ElectionState};
 use crate::zab::message::{ExtensionMessage, ListStatus};
 use crate::zab::notification::{self, NotificationTrailer};
@@ -164,6 +166,7 @@ impl MemberRole {
                 replica.peers.reloading = false;
                 replica
                     .install(*recovered.take().expect("a reload event contains the loaded state"));
+                replica.repair_if_shortened();
             }
             Event::SnapshotTaken { .. } => replica.on_snapshot_written(),
             Event::Tick => self.process_notifications(replica, Vec::new()),
@@ -205,8 +208,7 @@ impl MemberRole {
                 SNAPSHOT_BACKOFF_MS.1,
             );
         }
-        replica.peers.reloading = true;
-        replica.cx.push(Effect::ReloadState { cut: None });
+        replica.reload(None);
         leave("the received snapshot could not be written")
     }
 
@@ -243,6 +245,11 @@ impl MemberRole {
             return Ok(());
         }
 
+        let Some(tree) = replica.pipeline.tree_presence() else {
+            replica.reload_released_tree();
+            return Ok(());
+        };
+        let candidate = candidate(replica, tree);
         *self = MemberRole::Looking;
         replica.peers.members.forget_lost_proposal(&mut replica.cx, replica.pipeline.logged());
         if replica.peers.provenance.may_serve_readers()
@@ -255,7 +262,6 @@ impl MemberRole {
         }
 
         let now_ms = replica.now_ms();
-        let candidate = candidate(replica);
         let PeerState { me, voting, members, provenance, .. } = &mut *replica.peers;
         if let Some(leader) = voting.designated.take() {
             voting.election.designate(leader, candidate.zxid);
@@ -321,7 +327,10 @@ impl MemberRole {
         payload: &[u8],
     ) -> RoleResult {
         let has_empty_disk = matches!(self, MemberRole::Looking)
-            && candidate(replica).disk != EmptyDiskPolicy::Votes;
+            && replica
+                .pipeline
+                .tree_presence()
+                .is_some_and(|tree| candidate(replica, tree).disk != EmptyDiskPolicy::Votes);
         let history_end = replica.log_end();
         let now = replica.cx.now;
         let cx = &mut replica.cx;
@@ -545,7 +554,7 @@ pub fn end_election_early(replica: &mut RoleContext) {
 }
 
 /// Returns the state that this server claims to have in an election.
-fn candidate(replica: &RoleContext) -> ElectionCandidate {
+fn candidate(replica: &RoleContext, _: TreePresence<'_>) -> ElectionCandidate {
     let epochs = replica.peers.epochs.saved;
     let pipeline = &replica.pipeline;
     let zxid = if bugs::on(PlantedBug::Zk2845) { pipeline.applied() } else { pipeline.logged() };

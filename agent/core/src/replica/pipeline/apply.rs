@@ -58,9 +58,10 @@ pub struct ApplyBatch {
 }
 
 impl CommitPipeline {
-    /// Starts a batch of committed transactions. Returns `None` if no transaction is pending.
+    /// Starts a batch of committed transactions. Returns `None` if no transaction is pending, or
+    /// if the tree has been released.
     pub fn begin_batch(&mut self, cx: &StepContext, role: TxnRole) -> Option<ApplyBatch> {
-        if self.pending.is_empty() {
+        if self.pending.is_empty() || !self.has_tree() {
             return None;
         }
         let through = if self.committed <= self.durable {
@@ -107,7 +108,7 @@ impl CommitPipeline {
         if cx.config.audit {
             self.audit(cx, role, txn, request);
         }
-        self.tree.mark_applied(zxid);
+        self.tree.expect_mut().mark_applied(zxid);
         self.outstanding.remove_applied(zxid);
 
         if txn.digest.is_some_and(|digest| digest != self.tree.digest()) {
@@ -198,6 +199,7 @@ impl<W: TreeListener> TxnApplier<'_, '_, W> {
             }
             TxnBody::Error(code) => return *code,
             _ if self.role == TxnRole::CatchingUp => {
+                let tree = tree.expect_mut();
                 tree.replaying = true;
                 replay(tree, self.header, body);
                 tree.replaying = false;
@@ -270,7 +272,7 @@ impl<W: TreeListener> TxnApplier<'_, '_, W> {
     }
 
     fn apply_change(&mut self, op: Op, body: &TxnBody<'_>) -> Result<(), Code> {
-        let tree = &mut self.pipeline.tree;
+        let tree = self.pipeline.tree.expect_mut();
         let &TxnHeader { session, zxid, time_ms, .. } = self.header;
         let (change, path, number) = match body {
             TxnBody::Create(txn) => {
@@ -303,7 +305,7 @@ impl<W: TreeListener> TxnApplier<'_, '_, W> {
     }
 
     fn delete(&mut self, path: &str) -> Result<(), Code> {
-        let tree = &mut self.pipeline.tree;
+        let tree = self.pipeline.tree.expect_mut();
         let zxid = self.header.zxid;
         self.watchers.before_delete(tree, path);
         let acl = tree.delete(path, zxid)?;

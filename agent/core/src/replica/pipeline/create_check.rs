@@ -51,7 +51,7 @@ impl CommitPipeline {
         let mut quota_refusals = BTreeMap::new();
         let mut preparer = TxnPreparer {
             config,
-            tree: &mut self.tree,
+            tree: self.tree.expect_mut(),
             outstanding: if sees_pending { &mut self.outstanding } else { &mut no_changes },
             ids,
             has_zookeeper_member,

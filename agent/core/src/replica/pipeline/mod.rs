@@ -4,6 +4,7 @@
 //! applied once it is committed, subject to the limits in `apply_ahead.rs`. It does not manage
 //! connections or peers.
 
+mod tree_slot;
 mod sequencer;
 mod authors;
 mod write;
@@ -21,6 +22,7 @@ use zk_wire::{Op, Zxid};
 
 use super::context::StepContext;
 use super::rate_limit::LogRateLimit;
+use crate::bugs::{self, PlantedBug};
 use crate::config::Config;
 use crate::effect::{Effect, LogLevel};
 use crate::log_events::{LOG_FULL, LOG_HAS_SPACE};
@@ -35,6 +37,8 @@ use crate::zab::message::DigestComparison;
 
 pub use apply::{TreeListener, ZnodeChange};
 pub use sequencer::{TxnRole, TxnSequencer};
+use tree_slot::TreeSlot;
+pub use tree_slot::{TreePresence, TreeSize};
 pub use write::WriteRequest;
 
 /// The replicated state and the transactions that are about to change it.
@@ -42,8 +46,8 @@ pub use write::WriteRequest;
 /// The invariants `durable <= logged` and `applied <= committed` always hold.
 #[derive(Debug)]
 pub struct CommitPipeline {
-    /// The tree as of the last applied transaction.
-    tree: DataTree,
+    /// The tree as of the last applied transaction, unless it has been released.
+    tree: TreeSlot,
     /// Whether the tree is known to be consistent. A leader's snapshot may be fuzzy, so this is
     /// false from its arrival until this server has caught up.
     consistent: bool,
@@ -105,7 +109,7 @@ impl CommitPipeline {
 
         let last = tree.last_zxid();
         CommitPipeline {
-            tree,
+            tree: TreeSlot::new(tree),
             consistent: true,
             sessions,
             closed_early: BTreeSet::new(),
@@ -144,8 +148,23 @@ impl CommitPipeline {
         );
     }
 
+    /// Returns the tree, or its stand-in if it has been released.
     pub fn tree(&self) -> &DataTree {
         &self.tree
+    }
+
+    #[inline]
+    pub fn has_tree(&self) -> bool {
+        !self.tree.is_released()
+    }
+
+    /// Returns the proof that voting and serving need, or `None` if the tree has been released.
+    pub fn tree_presence(&self) -> Option<TreePresence<'_>> {
+        self.tree.presence()
+    }
+
+    pub fn tree_size(&self) -> TreeSize {
+        self.tree.size()
     }
 
     pub fn sessions(&self) -> &SessionTable {
@@ -263,7 +282,7 @@ impl CommitPipeline {
         self.logged = self.logged.max(first);
         self.durable = first;
         self.committed = first;
-        self.tree.mark_applied(first);
+        self.tree.expect_mut().mark_applied(first);
     }
 
     /// Discards the transactions after `last`, which were prepared for an epoch that never began.
@@ -294,13 +313,22 @@ impl CommitPipeline {
         self.ending = session_close::SessionCleanup::default();
     }
 
+    /// Frees the tree until [`CommitPipeline::install`] provides another one. No stored data
+    /// changes, and neither do the logged and durable zxids.
+    pub fn release_tree(&mut self, cx: &mut StepContext) {
+        self.abandon_snapshot(cx);
+        if !bugs::on(PlantedBug::TreeKept) {
+            self.tree.release(cx.config);
+        }
+    }
+
     /// Replaces the tree and the sessions, and discards all pending transactions.
     pub fn install(&mut self, tree: DataTree, sessions: BTreeMap<i64, i32>) {
         let last = tree.last_zxid();
         self.logged = last;
         self.durable = last;
         self.committed = last;
-        self.tree = tree;
+        self.tree = TreeSlot::new(tree);
         self.sessions.replace(sessions);
         self.pending = PendingQueue::default();
         self.outstanding = OutstandingChanges::default();
@@ -313,22 +341,30 @@ impl CommitPipeline {
     /// Writes the active membership to `/zookeeper/config` without a transaction.
     ///
     /// This is needed at startup, after receiving a snapshot, and when a membership arrives with
-    /// NEWLEADER or during an election.
+    /// NEWLEADER or during an election. A released tree is skipped, because the next tree gets the
+    /// membership when it is installed.
     pub fn update_config_znode(&mut self, members: &EnsembleMembership, now: Now) {
+        let Some(tree) = self.tree.get_mut() else { return };
         let text = members.text.as_bytes();
         let zxid = Zxid(members.version);
-        let result = self.tree.set_data(CONFIG_PATH, Some(text), -1, zxid, now.wall_ms);
+        let result = tree.set_data(CONFIG_PATH, Some(text), -1, zxid, now.wall_ms);
         result.expect("the loader always creates /zookeeper/config");
     }
 
     pub fn shrink(&mut self) {
-        self.tree.shrink();
+        if let Some(tree) = self.tree.get_mut() {
+            tree.shrink();
+        }
     }
 
     /// Frees unused ACLs, unless a pending transaction or a snapshot may still need them.
     pub fn sweep_acls(&mut self) {
-        if self.pending.is_empty() && self.tree.acls.len() > 1 && !self.tree.is_snapshot_running() {
-            self.tree.acls.sweep();
+        if let Some(tree) = self.tree.get_mut()
+            && self.pending.is_empty()
+            && tree.acls.len() > 1
+            && !tree.is_snapshot_running()
+        {
+            tree.acls.sweep();
         }
     }
 

@@ -202,6 +202,7 @@ impl CommitPipeline {
     }
 
     fn begin_snapshot(&mut self, cx: &mut StepContext, running: ActiveSnapshot) {
+        let Some(tree) = self.tree.get_mut() else { return };
         let snapshots = &mut self.snapshots;
         snapshots.running = running;
         snapshots.delay = None;
@@ -209,10 +210,10 @@ impl CommitPipeline {
         snapshots.logged = LogAmount::default();
         snapshots.limits = draw_limits(cx.config, &mut snapshots.rng);
 
-        let zxid = self.tree.last_zxid();
+        let zxid = tree.last_zxid();
         let replaces = running == ActiveSnapshot::Received;
         cx.push(Effect::SnapshotBegin { zxid, replaces });
-        self.tree.snapshot_begin(self.sessions.iter(), |piece| {
+        tree.snapshot_begin(self.sessions.iter(), |piece| {
             let piece = cx.encode(|out| out.extend_from_slice(piece));
             cx.push(Effect::SnapshotBytes { piece, last: false });
         });
@@ -221,7 +222,7 @@ impl CommitPipeline {
     /// Cancels the disk snapshot because the state is about to be replaced.
     pub fn abandon_snapshot(&mut self, cx: &mut StepContext) {
         if self.tree.is_snapshot_running() {
-            self.tree.snapshot_abort();
+            self.tree.expect_mut().snapshot_abort();
         }
         if std::mem::replace(&mut self.snapshots.running, ActiveSnapshot::None)
             != ActiveSnapshot::None
@@ -241,10 +242,10 @@ impl CommitPipeline {
             return;
         }
         let mut last = false;
-        let piece = cx.encode(|out| last = self.tree.snapshot_slice(bytes_max, out));
+        let piece = cx.encode(|out| last = self.tree.expect_mut().snapshot_slice(bytes_max, out));
         cx.push(Effect::SnapshotBytes { piece, last: false });
         if last {
-            let piece = cx.encode(|out| self.tree.snapshot_end(out));
+            let piece = cx.encode(|out| self.tree.expect_mut().snapshot_end(out));
             cx.push(Effect::SnapshotBytes { piece, last: true });
         }
     }
@@ -261,7 +262,7 @@ impl CommitPipeline {
     /// leader.
     pub fn on_snapshot_failed(&mut self, now: Now) -> bool {
         if self.has_snapshot_pieces() {
-            self.tree.snapshot_abort();
+            self.tree.expect_mut().snapshot_abort();
         }
         self.snapshots.retry_at_ms = Some(now.mono_ms + self.snapshots.retry_ms);
         self.snapshots.retry_ms = RETRY_MS_MAX.min(2 * self.snapshots.retry_ms);
@@ -313,7 +314,7 @@ impl CommitPipeline {
         self.snapshots.running = ActiveSnapshot::Sending { peer, disk_busy };
         self.snapshots.transfer_deficit_bytes = 0;
         let sessions: Vec<(i64, i32)> = self.sessions.iter().collect();
-        self.tree.transfer_begin(&sessions, out);
+        self.tree.expect_mut().transfer_begin(&sessions, out);
     }
 
     pub fn is_exporting(&self) -> bool {
@@ -352,7 +353,7 @@ impl CommitPipeline {
 
     fn encode_transfer_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
         let start = out.len();
-        let last = self.tree.transfer_slice(bytes_max, out);
+        let last = self.tree.expect_mut().transfer_slice(bytes_max, out);
         self.snapshots.transfer_deficit_bytes -= (out.len() - start) as i64;
         last
     }
@@ -363,7 +364,7 @@ impl CommitPipeline {
         self.snapshots.running =
             if disk_busy { ActiveSnapshot::ToDisk } else { ActiveSnapshot::None };
         if self.tree.is_snapshot_running() {
-            self.tree.snapshot_abort();
+            self.tree.expect_mut().snapshot_abort();
         }
     }
 }

@@ -353,7 +353,7 @@ impl CommitPipeline {
             added_bytes: 0,
             digest: self.outstanding.digest(&self.tree),
             config: cx.config,
-            tree: &mut self.tree,
+            tree: self.tree.expect_mut(),
             outstanding: &mut self.outstanding,
             ids,
             session,

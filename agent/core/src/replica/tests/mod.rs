@@ -18,6 +18,7 @@ mod queues;
 mod quota;
 mod read_only;
 mod reconfig;
+mod released_tree;
 mod returning;
 mod rollover;
 mod session_timeouts;

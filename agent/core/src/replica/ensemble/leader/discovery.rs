@@ -533,7 +533,7 @@ impl Leader {
                 .close_held(&mut replica.cx, "this server is the leader, and leaderServes is off");
         }
         replica.clients.begin_lease(&replica.cx, true);
-        replica.clients.on_confirmed(&mut replica.cx, history_end);
+        replica.clients.on_confirmed(&mut replica.cx, replica.pipeline, history_end);
         Ok(())
     }
 }

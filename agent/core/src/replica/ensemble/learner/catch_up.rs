@@ -6,7 +6,7 @@ use zk_wire::{Op, Zxid};
 
 use super::proposal::ReceivedProposal;
 use super::{Learner, LearnerPhase};
-use crate::effect::{Effect, LogLevel};
+use crate::effect::LogLevel;
 use crate::load::StateLoader;
 use crate::log_events::FOLLOWING;
 use crate::members::EnsembleMembership;
@@ -93,12 +93,7 @@ impl Learner {
             _ if zxid > logged => {
                 return refuse(format!("received a TRUNC to {zxid}, but the log ends at {logged}"));
             }
-            _ => {
-                replica.peers.reloading = true;
-                replica.pipeline.abandon_snapshot(&mut replica.cx);
-                replica.cx.push(Effect::ReloadState { cut: Some(zxid) });
-                LearnerPhase::Truncating(zxid)
-            }
+            _ => LearnerPhase::Truncating(zxid),
         };
 
         if kind != kind::DIFF {
@@ -106,6 +101,11 @@ impl Learner {
                 &mut replica.cx,
                 "this server's data is being replaced by the leader's",
             );
+        }
+        match self.phase {
+            LearnerPhase::Receiving(..) => replica.release_tree(),
+            LearnerPhase::Truncating(cut) => replica.reload(Some(cut)),
+            _ => {}
         }
 
         let method_name = match kind {
@@ -192,7 +192,6 @@ impl Learner {
         self.catch_up.committed = zxid;
         let mut recovered = receiver.finish();
         recovered.tree.mark_applied(zxid);
-        replica.pipeline.abandon_snapshot(&mut replica.cx);
         replica.peers.provenance.on_snapshot_received(
             &mut replica.cx,
             replica.pipeline.logged(),

@@ -233,8 +233,9 @@ impl Learner {
                 replica.clients.on_sync_confirmed(server, client);
             }
             Some(None) => {
-                replica.clients.on_report_synced(replica.pipeline.committed());
-                replica.clients.on_confirmed(&mut replica.cx, replica.pipeline.committed());
+                let committed = replica.pipeline.committed();
+                replica.clients.on_report_synced(committed);
+                replica.clients.on_confirmed(&mut replica.cx, replica.pipeline, committed);
             }
             None => {}
         }
