@@ -90,12 +90,17 @@ class Member:
         self._peak_bytes = 0
         return peak_bytes
 
-    def _record_peak(self) -> None:
+    def memory_bytes(self, field: str) -> int:
+        """Returns a field of the running process's /proc status, or 0 if there is no process."""
         if self.process is None or self.process.poll() is not None:
-            return
+            return 0
         for line in Path(f"/proc/{self.process.pid}/status").read_text().splitlines():
-            if line.startswith("VmHWM:"):
-                self._peak_bytes = max(self._peak_bytes, int(line.split()[1]) << 10)
+            if line.startswith(f"{field}:"):
+                return int(line.split()[1]) << 10
+        return 0
+
+    def _record_peak(self) -> None:
+        self._peak_bytes = max(self._peak_bytes, self.memory_bytes("VmHWM"))
 
 
 def create_members(program: Path, home: Path) -> list[Member]:

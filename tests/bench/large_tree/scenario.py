@@ -19,6 +19,11 @@ FREE_BYTES_MIN = 1 << 30
 # Log messages of a new leader, and of a follower that starts to synchronize.
 ELECTION = "ensemble: leading"
 SYNCHRONIZATION = "ensemble: syncing kind="
+# A member that replaces its tree may use this many times the memory that it needs with one tree.
+CATCH_UP_PEAK_MAX = 1.2
+# In a smaller tree, buffers of a fixed size would dominate that ratio.
+CATCH_UP_ZNODES_MIN = 1_000_000
+LARGE_VALUE = bytes(1_000_000)
 FORBIDDEN_EVENTS = ("digest_mismatch", "repair: begun", "snapshot_failed")
 
 
@@ -52,6 +57,7 @@ class Scenario:
         yield self._measure("leader failure", lambda: self._restart(self._leader(), signal.SIGKILL))
         yield self._measure("rolling restart", self._restart_all)
         yield self._measure("empty member", self._replace_follower)
+        yield self._measure("lagging member", self._replace_tree)
 
     def close(self) -> None:
         """Stops the clients and servers, and removes the data but not the logs."""
@@ -124,6 +130,32 @@ class Scenario:
 
     def _replace_follower(self) -> None:
         self._restart(self._followers()[0], signal.SIGKILL, erase=True)
+
+    def _replace_tree(self) -> None:
+        """Makes a follower load its own tree and then receive the leader's, and checks its peak memory."""
+        member = self._followers()[0]
+        before_bytes = member.memory_bytes("VmRSS")
+        transfers = member.log.read_text(errors="replace").count("by=SNAP")
+        member.stop(signal.SIGKILL)
+        # The leader sends a snapshot once the missed log exceeds both 40 MiB and a third of the database.
+        missed_bytes = (64 << 20) + self.tree.znodes * (len(self.tree.value) + 200) // 2
+        with contextlib.closing(zk.Client(self._leader().port)) as client:
+            for _ in range(missed_bytes // len(LARGE_VALUE)):
+                call(client, zk.set_data("/tree", LARGE_VALUE))
+                self._check_alive()
+            call(client, zk.set_data("/tree", b""))
+            call(client, (CLOSE_SESSION, b""))
+        member.start()
+        self.expected_events[SYNCHRONIZATION] += 1
+        self._wait_until_serving()
+        if member.log.read_text(errors="replace").count("by=SNAP") == transfers:
+            raise CheckFailure(f"server {member.number} caught up without a snapshot")
+
+        one_tree_bytes = min(before_bytes, member.memory_bytes("VmRSS"))
+        ratio = member.memory_bytes("VmHWM") / one_tree_bytes
+        print(f"  the lagging member needs {one_tree_bytes >> 20} MiB, and peaked at {ratio:.2f} times that")
+        if ratio > CATCH_UP_PEAK_MAX and self.tree.znodes >= CATCH_UP_ZNODES_MIN:
+            raise CheckFailure(f"the peak of server {member.number} exceeds the limit of {CATCH_UP_PEAK_MAX} times")
 
     def _restart(self, member: Member, how: signal.Signals, erase: bool = False) -> None:
         if member is self._leader():

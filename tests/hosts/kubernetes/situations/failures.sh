@@ -87,10 +87,10 @@ memory_() {
     returns_in_the_limit "$(follower)"
 }
 
-# With the smaller share, a server that has hung takes the leader's database beside its own tree.
-two_trees_() {
+# A server whose tree fills the default budget hangs, and then replaces that tree with the leader's.
+full_catch_up_() {
     local n m
-    to_the_limit 30 --set 'config.snapshotSizeFactor=-1,config.agent\.treeMemoryPercent=40'
+    to_the_limit 60 --set config.snapshotSizeFactor=-1
     n=$(follower) m=$(leader)
     signal STOP "$n"
     flood "$m"
