@@ -93,9 +93,7 @@ log:
   storageClass: ""
 
 # The memory limit bounds the data: 1Gi holds about 620 MiB in large znodes, or 2.8 million znodes of 100 bytes, and
-# 128Mi a tenth of that. Beyond it, writes that grow the tree are refused; deletes and sessions still work. Above half of
-# that, a pod that lags far behind may be killed while it catches up; then delete its claim and the pod. To rule that
-# out, set agent.treeMemoryPercent to 40 in config.
+# 128Mi a tenth of that. Beyond it, writes that grow the tree are refused; deletes and sessions still work.
 resources:
   requests: {cpu: 100m, memory: 128Mi}
   limits: {memory: 1Gi}
