@@ -22,9 +22,8 @@ const SIZE_MIN: usize = 256 << 10;
 /// A round with at most this much work measures the base latency. It leaves space for several
 /// servers that have the smallest window.
 const UNLOADED_COST_MAX: usize = 6 * SIZE_MIN;
-/// The work per millisecond that any ensemble is assumed to manage without a queue. It corresponds
-/// to about 18,000 small writes or 20 MB per second. If several servers of a slower ensemble are
-/// flooded at once, each mistakes the others' queue for slow commits.
+/// The work per millisecond that an ensemble is assumed to manage without a queue, unless it has
+/// proved to be slower. It corresponds to about 18,000 small writes or 20 MB per second.
 const UNLOADED_COST_PER_MS: usize = 80 << 10;
 /// The target latency as a multiple of the base latency. Group commit alone doubles the latency,
 /// and slow disks also need large batches.
@@ -73,6 +72,9 @@ pub(super) struct WriteWindow {
     base_latency_ms: usize,
     /// The latency in the most recent unloaded round.
     unloaded_latency_ms: usize,
+    /// The ensemble's work per millisecond when this window last grew until it caused a queue.
+    capacity_per_ms: usize,
+    is_growing: bool,
     round: Option<WindowRound>,
 }
 
@@ -85,6 +87,8 @@ impl WriteWindow {
             is_burst: false,
             base_latency_ms: usize::MAX,
             unloaded_latency_ms: usize::MAX,
+            capacity_per_ms: usize::MAX,
+            is_growing: false,
             round: None,
         }
     }
@@ -142,9 +146,11 @@ impl WriteWindow {
         let load = self.used + round.applied_cost.min(round.applied * SIZE_MIN);
         let size_min = SIZE_MIN.max(round.applied_cost / SHARE_DIVISOR);
         // Slow rounds collect many writes that no window limits. Once this window has shrunk, they
-        // are unloaded too if their work is too little to explain their latency.
+        // are unloaded too if their work is too little to explain their latency. Without the known
+        // capacity, flooded servers would keep mistaking each other's queue for slow commits.
         let has_shrunk = self.size <= 2 * size_min;
-        let is_light = round.applied_cost <= latency_ms.saturating_mul(UNLOADED_COST_PER_MS);
+        let cost_per_ms = round.applied_cost / latency_ms.max(1);
+        let is_light = cost_per_ms <= UNLOADED_COST_PER_MS.min(self.capacity_per_ms / 2);
         if load <= UNLOADED_COST_MAX || (has_shrunk && is_light) {
             // Raising the base takes two such rounds, because one slow sync is common.
             self.base_latency_ms = std::mem::replace(&mut self.unloaded_latency_ms, latency_ms);
@@ -152,6 +158,12 @@ impl WriteWindow {
         self.base_latency_ms = self.base_latency_ms.min(latency_ms);
 
         let target_ms = TARGET_MS_MIN.max(TARGET_FACTOR * self.base_latency_ms);
+        let was_growing = std::mem::replace(&mut self.is_growing, latency_ms < target_ms);
+        let is_limiting = !has_shrunk && round.used_max >= self.size;
+        if was_growing && is_limiting && (target_ms..2 * target_ms).contains(&latency_ms) {
+            self.capacity_per_ms = cost_per_ms;
+        }
+
         let used = round.used_max.min(self.size);
         let ideal = used.saturating_mul(target_ms) / latency_ms.max(1);
         // A minimum step keeps the window moving when the base latency has risen to the target.
@@ -193,6 +205,19 @@ mod tests {
     }
 
     impl FloodedEnsemble {
+        fn new(servers: i64, write_bytes: usize, service_us: i64) -> FloodedEnsemble {
+            FloodedEnsemble {
+                windows: (0..servers).map(|_| WriteWindow::new()).collect(),
+                write_bytes,
+                service_us,
+                busy_until_us: 0,
+                now_ms: 0,
+                background_percent: 0,
+                background_due_us: 0,
+                writes: VecDeque::new(),
+            }
+        }
+
         /// Returns the latencies of the writes that were answered.
         fn run(&mut self, duration_ms: i64, delay_ms: i64) -> Vec<i64> {
             let mut latencies_ms = Vec::new();
@@ -249,16 +274,8 @@ mod tests {
             let cost = write_cost(Op::SET_DATA, write_bytes) as i64;
             let slowdown = if servers == 1 && seed % 2 == 0 { 10 } else { 1 };
             let service_us = cost * slowdown * (2 + rng.below(5) as i64) / 1000;
-            let mut ensemble = FloodedEnsemble {
-                windows: (0..servers).map(|_| WriteWindow::new()).collect(),
-                write_bytes,
-                service_us,
-                busy_until_us: 0,
-                now_ms: 0,
-                background_percent: [0, 7][rng.below(2) as usize],
-                background_due_us: 0,
-                writes: VecDeque::new(),
-            };
+            let mut ensemble = FloodedEnsemble::new(servers, write_bytes, service_us);
+            ensemble.background_percent = [0, 7][rng.below(2) as usize];
             let mut longest_delay_ms = 0;
             for _ in 0..3 {
                 let delay_ms = [1, 4, 12, 60][rng.below(4) as usize];
@@ -273,6 +290,26 @@ mod tests {
                 let limit_ms = 50 + 6 * (longest_delay_ms + servers * service_us / 1000);
                 assert!(worst_ms <= limit_ms, "seed {seed}: {worst_ms} ms exceed {limit_ms} ms");
             }
+        }
+    }
+
+    /// Goal: floods on several servers of a slow ensemble do not keep raising each other's target.
+    #[test]
+    fn competing_windows_settle_on_a_slow_disk() {
+        for (servers, write_bytes) in [(2, 100), (2, 10_000), (3, 10_000), (3, 100_000)] {
+            let service_us = write_cost(Op::SET_DATA, write_bytes) as i64 * 25 / 1000;
+            let mut ensemble = FloodedEnsemble::new(1, write_bytes, service_us);
+            for _ in 1..servers {
+                ensemble.run(5000, 4);
+                ensemble.windows.push(WriteWindow::new());
+            }
+            ensemble.run(20_000, 4);
+            let settled_ms = ensemble.run(10_000, 4).into_iter().max().unwrap();
+            let later_ms = ensemble.run(60_000, 4).into_iter().max().unwrap();
+            assert!(
+                2 * later_ms <= 3 * settled_ms,
+                "{servers} servers, {write_bytes} bytes: {settled_ms} ms grew to {later_ms} ms"
+            );
         }
     }
 
