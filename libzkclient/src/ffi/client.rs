@@ -134,6 +134,9 @@ pub unsafe extern "C" fn zkc_connect(
 /// All completions have run by the time it returns, unless you call it from a callback, in which
 /// case it does not wait.
 ///
+/// With `ZKC_OPEN_LOOP`, pending completions may never run if you close the handle from a callback
+/// or while it has no connection.
+///
 /// Returns `ZKC_CLOSING` if the handle is already closed. In a forked child, returns
 /// `ZKC_API_ERROR` and leaves the parent's session open.
 #[unsafe(no_mangle)]
@@ -147,18 +150,12 @@ pub unsafe extern "C" fn zkc_close(client: *mut zkc_client_t) -> i32 {
 fn close(entry: &ClientEntry) -> Result<()> {
     let Some(driver) = &entry.driver else { return entry.client.close() };
     entry.client.start_close(|| ())?;
-    // Inside a callback the driver is already running, and `zkc_process` finishes the close.
+    // Inside a callback the driver is already running, and finishes the close itself.
     let Ok(mut driver) = driver.try_lock() else { return Ok(()) };
-    finish_close(&mut driver)
-}
-
-/// Drives a closing client until all of its callbacks have run.
-fn finish_close(driver: &mut Driver) -> Result<()> {
-    while driver.client().state() != State::Closed {
+    while entry.client.state() != State::Closed {
         driver.process(crate::api::client::CLOSE_WAIT_MS)?;
     }
-    // A client without a connection is closed immediately, before its callbacks have run.
-    driver.process(0)
+    Ok(())
 }
 
 fn with_entry(client: *const zkc_client_t, action: impl FnOnce(&ClientEntry) -> i32) -> i32 {
@@ -400,13 +397,8 @@ pub unsafe extern "C" fn zkc_wait_ms(client: *mut zkc_client_t, wait_ms: *mut i6
 /// on the calling thread. Do not call this function from a callback.
 ///
 /// Waits up to `wait_ms` for work, so pass 0 if your event loop has already waited. Returns
-/// `ZKC_OK` even if there was nothing to do. If a callback calls `zkc_close`, this function
-/// finishes the close, which includes the pending completions, before it returns.
+/// `ZKC_OK` even if there was nothing to do.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_process(client: *mut zkc_client_t, wait_ms: u64) -> i32 {
-    with_driver(client, |driver| {
-        let processed = driver.process(wait_ms);
-        let was_closed = matches!(registry::get(client), Err(Error::Closing));
-        result_code(if was_closed { finish_close(driver) } else { processed })
-    })
+    with_driver(client, |driver| result_code(driver.process(wait_ms)))
 }

@@ -26,35 +26,6 @@ static void told(const zkc_event_t *event, void *data) {
   }
 }
 
-static void count_completion(const zkc_result_t *result, void *data) {
-  (void)result;
-  ++*(int *)data;
-}
-
-static int completed_after_close;
-
-static void close_with_pending_calls(const zkc_result_t *result, void *client) {
-  OK(zkc_result_code(result));
-  zkc_call_t call;
-  OK(zkc_call_init(&call, sizeof call));
-  call.completion = count_completion;
-  call.user_data = &completed_after_close;
-  for (int i = 0; i < 5; i++) OK(zkc_sync(client, "/", &call, NULL));
-  OK(zkc_close(client));
-}
-
-static void closing_in_a_callback_completes_every_call(const zkc_options_t *options) {
-  zkc_client_t *client = NULL;
-  OK(zkc_open(options, &client));
-  zkc_call_t call;
-  OK(zkc_call_init(&call, sizeof call));
-  call.completion = close_with_pending_calls;
-  call.user_data = client;
-  OK(zkc_sync(client, "/", &call, NULL));
-  while (zkc_state(client) != ZKC_STATE_CLOSED) OK(zkc_process(client, 1000));
-  CHECK(completed_after_close == 5);
-}
-
 static int threads(void) {
   int count = 0;
   DIR *dir = opendir("/proc/self/task");
@@ -96,7 +67,6 @@ int main(int argc, char **argv) {
   CHECK(threads() == 1);
   OK(zkc_close(client));
   CODE(ZKC_CLOSING, zkc_process(client, 0));
-  closing_in_a_callback_completes_every_call(&options);
   puts("done");
   return 0;
 }
