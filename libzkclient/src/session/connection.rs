@@ -422,7 +422,12 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     fn on_connected_timer(&mut self, now_ms: u64) {
         let silence_ms = self.read_timeout_ms();
         if now_ms >= self.silence_deadline_ms() {
-            self.log_disconnected(format_args!("the server was silent for {silence_ms} ms"));
+            let reason = if now_ms < self.last_received_ms + silence_ms {
+                format!("no reply for {silence_ms} ms, only watch events")
+            } else {
+                format!("the server was silent for {silence_ms} ms")
+            };
+            self.log_disconnected(reason);
             self.hang_up(now_ms, |maybe_executed| {
                 if maybe_executed {
                     Error::Timeout { waited_ms: silence_ms, maybe_executed }
