@@ -9,6 +9,7 @@ pub mod resolver;
 pub mod dispatch;
 pub(crate) mod listener;
 pub(crate) mod states;
+pub(crate) mod tasks;
 pub mod reactor;
 pub mod handle;
 pub mod worker;

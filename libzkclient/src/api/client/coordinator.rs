@@ -16,6 +16,7 @@ use crate::runtime::handle::Handle;
 use crate::runtime::listener::ListenerSlot;
 use crate::runtime::states::StateSubscribers;
 use crate::runtime::sync::{Condvar, Mutex};
+use crate::runtime::tasks::wake_task;
 use crate::session::{Session, SessionOutcome};
 
 pub(crate) type ClientEngine = RecipeEngine<ReplyHandler, Watcher>;
@@ -184,7 +185,7 @@ impl Coordinator {
         drop(state);
         drop(client);
         for waker in wakers {
-            waker.wake();
+            wake_task(waker);
         }
         result
     }

@@ -12,6 +12,7 @@ use crate::api::calls::AddWatchMode;
 use crate::api::client::{Client, Watcher, WeakClient};
 use crate::error::{Error, Result, UNREAD_EVENTS};
 use crate::runtime::sync::{Mutex, MutexGuard};
+use crate::runtime::tasks::wake_task;
 use crate::state::{State, WatchEvent};
 
 /// The maximum number of unread events that a stream buffers.
@@ -77,7 +78,7 @@ fn update_and_wake(inbox: &Mutex<EventInbox>, update: impl FnOnce(&mut EventInbo
     let waker = inbox.waker.take();
     drop(inbox);
     if let Some(waker) = waker {
-        waker.wake();
+        wake_task(waker);
     }
 }
 

@@ -9,6 +9,7 @@ use std::task::{Context, Poll, Waker};
 
 use crate::error::Result;
 use crate::runtime::sync::{Mutex, MutexGuard};
+use crate::runtime::tasks::wake_task;
 
 /// A future that resolves to the result of a call.
 ///
@@ -47,7 +48,7 @@ impl<T> ReplyPromise<T> {
         let waker = slot.waker.take();
         drop(slot);
         if let Some(waker) = waker {
-            waker.wake();
+            wake_task(waker);
         }
     }
 }

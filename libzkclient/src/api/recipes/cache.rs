@@ -17,6 +17,7 @@ use crate::error::{Error, Result};
 use crate::runtime::listener::ListenerSlot;
 use crate::runtime::states::States;
 use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
+use crate::runtime::tasks::wake_task;
 use crate::state::{State, WatchEvent};
 
 const WATCH_MODE: AddWatchMode = AddWatchMode::PersistentRecursive;
@@ -306,7 +307,7 @@ impl CacheShared {
     fn wake_tasks(&self) {
         let wakers = self.lock_state().subscribers.take_wakers();
         for waker in wakers {
-            waker.wake();
+            wake_task(waker);
         }
     }
 

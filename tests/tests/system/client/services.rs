@@ -1,6 +1,8 @@
 //! Contenders and registrations with real threads, as an ordinary user below a protected root.
 
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
+use std::task::{Context, Wake, Waker};
 
 use zk_tests::fixture::RawSession;
 use zk_tests::ports::free_address;
@@ -297,6 +299,30 @@ fn tasks_are_woken_when_a_lock_a_registration_and_a_cache_are_in_doubt() {
     drop(cache);
     assert_eq!(block_on(cached.recv()), Some(CacheStatus::Failed(Error::Closing)));
     assert_eq!(block_on(cached.recv()), None);
+}
+
+#[test]
+fn a_panicking_waker_does_not_stop_the_client() {
+    struct PanickingWaker;
+    impl Wake for PanickingWaker {
+        fn wake(self: Arc<Self>) {
+            panic!("this waker always panics");
+        }
+    }
+
+    let server = SecuredServer::start();
+    let client = server.connect();
+    let (contender, listened) = contend(&client, LOCK);
+    let grant = next_grant(&listened);
+    let mut states = contender.states();
+    let waker = Waker::from(Arc::new(PanickingWaker));
+    assert!(states.poll_next(&mut Context::from_waker(&waker)).is_ready());
+    assert!(states.poll_next(&mut Context::from_waker(&waker)).is_pending());
+
+    client.remove(grant.path()).unwrap();
+    next_loss(&listened);
+    contender.rejoin().unwrap();
+    assert!(next_grant(&listened).token() > grant.token());
 }
 
 #[test]
