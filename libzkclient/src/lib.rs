@@ -3,7 +3,7 @@
 //! ```
 //! # let (doc, _) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
 //! # let servers = doc.servers.as_str();
-//! use zkclient::recipes::Lock;
+//! use zkclient::recipes::{FOREVER, Lock};
 //! use zkclient::{Client, Mode};
 //!
 //! // `servers` is a list such as "zk1:2181,zk2:2181,zk3:2181".
@@ -12,7 +12,7 @@
 //! assert_eq!(client.read("/greeting")?, b"hello");
 //!
 //! // One process at a time gets past this line, until it drops `held` or dies.
-//! let held = Lock::new(&client, "/locks/greeting").hold()?;
+//! let held = Lock::new(&client, "/locks/greeting").hold(FOREVER)?;
 //! client.write("/greeting", "hello again")?;
 //! drop(held);
 //! client.close()?;

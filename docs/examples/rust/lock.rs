@@ -14,8 +14,8 @@ pub fn run(servers: &str) -> Result<()> {
     let client = Client::connect_to(servers)?;
     client.create_all("/examples/report")?;
     let lock = Lock::new(&client, "/examples/lock");
-    match lock.acquire(Some(Duration::from_secs(30)))? {
-        Some(held) => {
+    match lock.hold(Some(Duration::from_secs(30))) {
+        Ok(held) => {
             // Send the token with each request, so that the resource can reject former holders.
             println!("held, token {}", held.token());
             // The check makes the server reject the write if the lock has been lost.
@@ -23,7 +23,8 @@ pub fn run(servers: &str) -> Result<()> {
             client.commit(&[held.check(), write])?;
             held.release()?;
         }
-        None => println!("the lock is still taken after 30 s"),
+        Err(failure) if failure.timed_out => println!("the lock is still taken after 30 s"),
+        Err(failure) => return Err(failure.into()),
     }
     client.close()
 }

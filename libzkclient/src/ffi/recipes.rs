@@ -72,7 +72,10 @@ unsafe fn acquire(
             match Held::acquire_with_step(client, path, kind, name, parse_wait(wait_ms)?) {
                 Ok(held) => Ok(wrap_lock(held)),
                 Err(failure) => {
-                    failed_step = failure.step;
+                    // The message for a bad argument already names that argument.
+                    if !matches!(failure.error, Error::BadArgument { .. }) {
+                        failed_step = Some(failure.step);
+                    }
                     Err(failure.error)
                 }
             }

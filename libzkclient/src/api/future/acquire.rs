@@ -3,7 +3,8 @@
 use zk_wire::Code;
 
 use super::AsyncClient;
-use crate::api::recipes::{Contender, ContenderState, Held, LockKind, SessionCheck};
+use crate::api::recipes::{AcquireError, Contender, ContenderState, Held, LockKind, SessionCheck};
+use crate::coordination::RecipeStatus;
 use crate::error::{Error, Result};
 
 impl AsyncClient {
@@ -28,6 +29,7 @@ impl AsyncClient {
     /// # Errors
     ///
     /// Returns the errors of [`Contender::open`], or the reason in [`ContenderState::Lost`].
+    /// The operation and the path are logged as a warning.
     pub fn acquire(
         &self,
         path: &str,
@@ -38,27 +40,44 @@ impl AsyncClient {
             let session_check = SessionCheck::new(&self.0);
             Ok((Contender::open(&self.0, path, kind, data)?, session_check))
         });
+        let path = path.to_owned();
         async move {
-            let (contender, session_check) = opened?;
-            let mut states = contender.states();
-            let error = loop {
-                match states.recv().await {
-                    Some(ContenderState::Held(grant)) => return Ok(Held::new(contender, grant)),
-                    Some(ContenderState::Lost(error)) => break error,
-                    Some(_) => {}
-                    None => break Error::Closing,
+            let result = match opened {
+                Ok((contender, session_check)) => {
+                    wait_for_grant(contender, session_check, &path).await
                 }
+                Err(error) => Err(AcquireError::new(&path, error)),
             };
-            if error == Error::Server(Code::NO_NODE) {
-                let client = AsyncClient(contender.recipe.client().clone());
-                let mut reply = client.sync("/").await;
-                // A server that has ended the session closes the connection instead of replying.
-                if matches!(reply, Err(Error::ConnectionLoss { .. })) {
-                    reply = client.sync("/").await;
-                }
-                session_check.on_reply(&client.0, reply)?;
-            }
-            Err(error)
+            result.map_err(AcquireError::into_logged)
         }
+    }
+}
+
+async fn wait_for_grant(
+    contender: Contender,
+    session_check: SessionCheck,
+    path: &str,
+) -> std::result::Result<Held, AcquireError> {
+    let mut states = contender.states();
+    let error = loop {
+        match states.recv().await {
+            Some(ContenderState::Held(grant)) => return Ok(Held::new(contender, grant)),
+            Some(ContenderState::Lost(error)) => break error,
+            Some(_) => {}
+            None => break Error::Closing,
+        }
+    };
+    if error == Error::Server(Code::NO_NODE) {
+        let client = AsyncClient(contender.recipe.client().clone());
+        let mut reply = client.sync("/").await;
+        // A server that has ended the session closes the connection instead of replying.
+        if matches!(reply, Err(Error::ConnectionLoss { .. })) {
+            reply = client.sync("/").await;
+        }
+        session_check.on_reply(&client.0, reply).map_err(|error| AcquireError::new(path, error))?;
+    }
+    match contender.recipe.status_in_this_process() {
+        RecipeStatus::Failed { step, .. } => Err(AcquireError::at_step(step, error)),
+        _ => Err(AcquireError::new(path, error)),
     }
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
+use super::acquire_error::AcquireError;
 use super::holding::{Held, Holding};
 use super::lock::Lock;
 use super::waiting::RetryDeadline;
 use crate::api::client::Client;
 use crate::api::multi::Write;
-use crate::coordination::LockKind;
 use crate::coordination::lock_queue::sorted_contenders;
 use crate::error::{Error, Result};
 use crate::runtime::states::States;
@@ -22,10 +22,10 @@ use crate::runtime::states::States;
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
-/// use zkclient::recipes::Election;
+/// use zkclient::recipes::{Election, FOREVER};
 ///
 /// let election = Election::new(&client, "/scheduler");
-/// let leader = election.lead(b"host-1")?;
+/// let leader = election.lead(b"host-1", FOREVER)?;
 /// assert_eq!(election.leader()?, Some((b"host-1".to_vec(), leader.term())));
 /// leader.resign()?;
 /// # Ok::<(), zkclient::Error>(())
@@ -49,17 +49,21 @@ impl Election {
         Election { lock: Lock::new(client, path), client: client.clone(), dir: path.to_owned() }
     }
 
-    /// Joins the election as `name` and waits without a time limit to become the leader.
+    /// Joins the election as `name` and waits up to `wait` to become the leader.
     ///
     /// # Errors
     ///
-    /// See [`Lock::acquire`].
-    pub fn lead(&self, name: &[u8]) -> Result<Leader> {
-        Held::hold(&self.client, &self.dir, LockKind::Exclusive, name).map(Leader)
+    /// See [`Lock::hold`].
+    pub fn lead(
+        &self,
+        name: &[u8],
+        wait: Option<Duration>,
+    ) -> std::result::Result<Leader, AcquireError> {
+        self.lock.hold_as(name, wait).map(Leader)
     }
 
-    /// Joins the election as `name` and waits up to `wait` to become the leader. Returns `None` on
-    /// timeout.
+    /// Works like [`Election::lead`], but returns `None` on timeout. Prefer that method, because
+    /// the compiler does not warn about a discarded `Option`.
     ///
     /// # Errors
     ///

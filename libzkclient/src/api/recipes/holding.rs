@@ -1,10 +1,10 @@
 //! Defines [`Held`], and the blocking wait that turns a contender into a holder.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zk_wire::Code;
 
+use super::acquire_error::AcquireError;
 use super::contender::{Contender, ContenderState, Grant};
 use super::session_check::SessionCheck;
 use super::waiting::{CLEANUP_WAIT_MS, STEP_LIMIT, request_wait_min};
@@ -40,14 +40,6 @@ pub struct Held {
     grant: Grant,
 }
 
-/// The error of a blocking wait for a lock.
-pub(crate) struct AcquireFailure {
-    pub(crate) error: Error,
-    /// The operation that failed and its path, if the contender knows them.
-    #[cfg_attr(not(feature = "capi"), allow(dead_code, reason = "only the C API reports it"))]
-    pub(crate) step: Option<Arc<str>>,
-}
-
 impl Held {
     pub(crate) fn new(contender: Contender, grant: Grant) -> Held {
         Held { recipe: contender.recipe, grant }
@@ -61,14 +53,23 @@ impl Held {
         data: &[u8],
         wait: Option<Duration>,
     ) -> Result<Option<Held>> {
-        Held::acquire_with_step(client, path, kind, data, wait).map_err(|failure| failure.error)
+        Held::acquire_with_step(client, path, kind, data, wait).map_err(AcquireError::into_logged)
     }
 
-    /// Opens a contender and waits for it without a time limit.
-    pub(super) fn hold(client: &Client, path: &str, kind: LockKind, data: &[u8]) -> Result<Held> {
-        let held = Held::acquire(client, path, kind, data, None)?;
-        // Without a time limit, the wait ends empty only if the contender is closed.
-        held.ok_or(Error::Closing)
+    /// Works like `acquire_with_step`, but fails if the wait runs out.
+    pub(super) fn hold(
+        client: &Client,
+        path: &str,
+        kind: LockKind,
+        data: &[u8],
+        wait: Option<Duration>,
+    ) -> std::result::Result<Held, AcquireError> {
+        let held = Held::acquire_with_step(client, path, kind, data, wait)?;
+        held.ok_or_else(|| match wait {
+            Some(wait) => AcquireError::after_wait(path, wait),
+            // Without a time limit, the wait ends empty only if the contender is closed.
+            None => AcquireError::new(path, Error::Closing),
+        })
     }
 
     /// Works like `acquire`, but keeps the step at which the contender failed.
@@ -78,8 +79,8 @@ impl Held {
         kind: LockKind,
         data: &[u8],
         wait: Option<Duration>,
-    ) -> std::result::Result<Option<Held>, AcquireFailure> {
-        let without_step = |error| AcquireFailure { error, step: None };
+    ) -> std::result::Result<Option<Held>, AcquireError> {
+        let without_step = |error| AcquireError::new(path, error);
         client.check_may_block().map_err(without_step)?;
         if client.state() == State::ReadOnly {
             return Err(without_step(Error::Server(Code::NOT_READ_ONLY)));
@@ -104,7 +105,7 @@ impl Held {
             if error == Error::Server(Code::NO_NODE) {
                 session_check.run(client).map_err(without_step)?;
             }
-            return Err(AcquireFailure { error, step: Some(step) });
+            return Err(AcquireError::at_step(step, error));
         }
         if let ContenderState::Held(grant) = ContenderState::new(status, client.chroot()) {
             return Ok(Some(Held::new(contender, grant)));

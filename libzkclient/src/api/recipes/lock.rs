@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::acquire_error::AcquireError;
 use super::holding::Held;
 use crate::api::client::Client;
 use crate::coordination::LockKind;
@@ -16,12 +17,12 @@ use crate::error::Result;
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
-/// use zkclient::recipes::{Lock, NO_WAIT};
+/// use zkclient::recipes::{FOREVER, Lock, NO_WAIT};
 ///
 /// let lock = Lock::new(&client, "/locks/report");
-/// let held = lock.hold()?;
+/// let held = lock.hold(FOREVER)?;
 /// println!("the fencing token is {}", held.token());
-/// assert!(lock.acquire(NO_WAIT)?.is_none());
+/// assert!(lock.hold(NO_WAIT).unwrap_err().timed_out);
 /// held.release()?;
 /// # Ok::<(), zkclient::Error>(())
 /// ```
@@ -38,26 +39,7 @@ impl Lock {
         Lock { client: client.clone(), dir: path.to_owned() }
     }
 
-    /// Waits for the lock without a time limit.
-    ///
-    /// The lock is released when the result is dropped, so the compiler warns if you discard it:
-    ///
-    /// ```compile_fail
-    /// #[deny(unused_must_use)]
-    /// fn work(lock: &zkclient::recipes::Lock) -> zkclient::Result<()> {
-    ///     lock.hold()?;
-    ///     Ok(())
-    /// }
-    /// ```
-    ///
-    /// # Errors
-    ///
-    /// See [`Lock::acquire`].
-    pub fn hold(&self) -> Result<Held> {
-        Held::hold(&self.client, &self.dir, LockKind::Exclusive, b"")
-    }
-
-    /// Waits up to `wait` to acquire the lock, and returns `None` on timeout.
+    /// Waits up to `wait` for the lock.
     ///
     /// The limit also applies during an outage, but a very short one is extended to allow one
     /// second for a connection and three seconds for each reply of the first attempt.
@@ -65,19 +47,51 @@ impl Lock {
     /// A `wait` of `None` means no limit. Zero makes one attempt within the client's call timeout.
     /// In a callback or an event loop, use a [`Contender`](super::Contender) instead.
     ///
-    /// To wait without a limit, prefer [`Lock::hold`]. `lock.acquire(FOREVER)?;` releases the lock
-    /// immediately, and the compiler does not warn about a discarded `Option`.
+    /// The lock is released when the result is dropped, so the compiler warns if you discard it:
+    ///
+    /// ```compile_fail
+    /// #[deny(unused_must_use)]
+    /// fn work(lock: &zkclient::recipes::Lock) -> zkclient::Result<()> {
+    ///     lock.hold(zkclient::recipes::NO_WAIT)?;
+    ///     Ok(())
+    /// }
+    /// ```
     ///
     /// # Errors
     ///
-    /// Fails with `NO_NODE` if another client deletes this client's znode while it is waiting. The
-    /// [common errors](Client#errors) also apply.
+    /// Fails with [`AcquireError::timed_out`] set if `wait` runs out, and with `NO_NODE` if another
+    /// client deletes this client's znode while it is waiting. The [common errors](Client#errors)
+    /// also apply.
+    pub fn hold(&self, wait: Option<Duration>) -> std::result::Result<Held, AcquireError> {
+        self.hold_as(b"", wait)
+    }
+
+    /// Waits like [`Lock::hold`], and stores `data` in the znode to identify the holder.
+    ///
+    /// # Errors
+    ///
+    /// See [`Lock::hold`].
+    pub fn hold_as(
+        &self,
+        data: &[u8],
+        wait: Option<Duration>,
+    ) -> std::result::Result<Held, AcquireError> {
+        Held::hold(&self.client, &self.dir, LockKind::Exclusive, data, wait)
+    }
+
+    /// Works like [`Lock::hold`], but returns `None` on timeout. Prefer that method, because
+    /// `lock.acquire(wait)?;` releases the lock immediately without a compiler warning.
+    ///
+    /// # Errors
+    ///
+    /// Returns the other errors of [`Lock::hold`], and logs the operation and the path as a
+    /// warning.
     pub fn acquire(&self, wait: Option<Duration>) -> Result<Option<Held>> {
         self.acquire_as(b"", wait)
     }
 
-    /// Acquires the lock like [`Lock::acquire`], and stores `data` in the znode to identify the
-    /// holder.
+    /// Works like [`Lock::hold_as`], but returns `None` on timeout. Prefer that method, because the
+    /// compiler does not warn about a discarded `Option`.
     ///
     /// # Errors
     ///
@@ -97,9 +111,8 @@ impl Lock {
 /// use zkclient::recipes::{NO_WAIT, RwLock};
 ///
 /// let lock = RwLock::new(&client, "/locks/table");
-/// let readers = [lock.read(NO_WAIT)?, lock.read(NO_WAIT)?];
-/// assert!(readers.iter().all(Option::is_some));
-/// assert!(lock.write(NO_WAIT)?.is_none());
+/// let _readers = [lock.hold_read(NO_WAIT)?, lock.hold_read(NO_WAIT)?];
+/// assert!(lock.hold_write(NO_WAIT).unwrap_err().timed_out);
 /// # Ok::<(), zkclient::Error>(())
 /// ```
 #[derive(Clone, Debug)]
@@ -114,25 +127,26 @@ impl RwLock {
         RwLock { client: client.clone(), dir: path.to_owned() }
     }
 
-    /// Waits for shared access without a time limit.
+    /// Waits up to `wait` for shared access.
     ///
     /// # Errors
     ///
-    /// See [`Lock::acquire`].
-    pub fn hold_read(&self) -> Result<Held> {
-        Held::hold(&self.client, &self.dir, LockKind::Read, b"")
+    /// See [`Lock::hold`].
+    pub fn hold_read(&self, wait: Option<Duration>) -> std::result::Result<Held, AcquireError> {
+        Held::hold(&self.client, &self.dir, LockKind::Read, b"", wait)
     }
 
-    /// Waits for exclusive access without a time limit.
+    /// Waits up to `wait` for exclusive access.
     ///
     /// # Errors
     ///
-    /// See [`Lock::acquire`].
-    pub fn hold_write(&self) -> Result<Held> {
-        Held::hold(&self.client, &self.dir, LockKind::Write, b"")
+    /// See [`Lock::hold`].
+    pub fn hold_write(&self, wait: Option<Duration>) -> std::result::Result<Held, AcquireError> {
+        Held::hold(&self.client, &self.dir, LockKind::Write, b"", wait)
     }
 
-    /// Waits up to `wait` for shared access, and returns `None` on timeout.
+    /// Works like [`RwLock::hold_read`], but returns `None` on timeout. Prefer that method,
+    /// because the compiler does not warn about a discarded `Option`.
     ///
     /// # Errors
     ///
@@ -141,7 +155,8 @@ impl RwLock {
         Held::acquire(&self.client, &self.dir, LockKind::Read, b"", wait)
     }
 
-    /// Waits up to `wait` for exclusive access, and returns `None` on timeout.
+    /// Works like [`RwLock::hold_write`], but returns `None` on timeout. Prefer that method,
+    /// because the compiler does not warn about a discarded `Option`.
     ///
     /// # Errors
     ///
@@ -161,9 +176,8 @@ impl RwLock {
 /// use zkclient::recipes::{NO_WAIT, Semaphore};
 ///
 /// let uploads = Semaphore::new(&client, "/uploads", 2)?;
-/// let permits = [uploads.acquire(NO_WAIT)?, uploads.acquire(NO_WAIT)?];
-/// assert!(permits.iter().all(Option::is_some));
-/// assert!(uploads.acquire(NO_WAIT)?.is_none());
+/// let _permits = [uploads.hold(NO_WAIT)?, uploads.hold(NO_WAIT)?];
+/// assert!(uploads.hold(NO_WAIT).unwrap_err().timed_out);
 /// # Ok::<(), zkclient::Error>(())
 /// ```
 #[derive(Clone, Debug)]
@@ -184,16 +198,17 @@ impl Semaphore {
         Ok(Semaphore { client: client.clone(), dir: path.to_owned(), permits })
     }
 
-    /// Waits for a permit without a time limit.
+    /// Waits up to `wait` for a permit.
     ///
     /// # Errors
     ///
-    /// See [`Lock::acquire`].
-    pub fn hold(&self) -> Result<Held> {
-        Held::hold(&self.client, &self.dir, LockKind::Semaphore(self.permits), b"")
+    /// See [`Lock::hold`].
+    pub fn hold(&self, wait: Option<Duration>) -> std::result::Result<Held, AcquireError> {
+        Held::hold(&self.client, &self.dir, LockKind::Semaphore(self.permits), b"", wait)
     }
 
-    /// Waits up to `wait` for a permit, and returns `None` on timeout.
+    /// Works like [`Semaphore::hold`], but returns `None` on timeout. Prefer that method,
+    /// because the compiler does not warn about a discarded `Option`.
     ///
     /// # Errors
     ///

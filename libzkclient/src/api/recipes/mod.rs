@@ -12,6 +12,7 @@
 
 mod waiting;
 mod session_check;
+mod acquire_error;
 mod contender;
 mod holding;
 mod lock;
@@ -29,6 +30,7 @@ use std::time::Duration;
 pub use crate::coordination::LockKind;
 #[doc(inline)]
 pub use crate::runtime::states::States;
+pub use acquire_error::AcquireError;
 pub use barrier::{Barrier, DoubleBarrier};
 pub use cache::Cache;
 pub use cache_state::{CacheEvent, CacheStatus, Cached};

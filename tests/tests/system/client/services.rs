@@ -329,7 +329,7 @@ fn a_panicking_waker_does_not_stop_the_client() {
 fn a_commit_fails_once_the_lock_is_lost() {
     let server = SecuredServer::start();
     let client = server.connect();
-    let held = Lock::new(&client, LOCK).hold().unwrap();
+    let held = Lock::new(&client, LOCK).hold(FOREVER).unwrap();
     let write = |data: &'static [u8]| [held.check(), Write::Set("/app", Some(data), -1)];
     client.commit(&write(b"first")).unwrap();
     let rejected = client.commit(&[held.check(), Write::Check("/app", 7)]).unwrap_err();
@@ -345,21 +345,37 @@ fn a_commit_fails_once_the_lock_is_lost() {
 }
 
 #[test]
-fn each_wait_without_a_limit_takes_its_own_kind_of_lock() {
+fn a_failed_wait_names_the_operation_and_the_path() {
+    let server = SecuredServer::start();
+    let client = server.connect();
+    let lock = Lock::new(&client, LOCK);
+    let _held = lock.hold(NO_WAIT).unwrap();
+    let taken = lock.hold(NO_WAIT).unwrap_err();
+    assert!(taken.timed_out);
+    assert_eq!(taken.to_string(), format!("lock {LOCK}: not acquired within 0 ms"));
+
+    let denied = Lock::new(&client, "/forbidden").hold(FOREVER).unwrap_err();
+    assert!(!denied.timed_out);
+    assert!(denied.to_string().starts_with("create /forbidden"), "{denied}");
+    assert_eq!(Error::from(denied), Error::Server(Code::NO_AUTH));
+}
+
+#[test]
+fn each_wait_takes_its_own_kind_of_lock() {
     let server = SecuredServer::start();
     let client = server.connect();
     let shared = RwLock::new(&client, "/app/shared");
-    let readers = [shared.hold_read().unwrap(), shared.hold_read().unwrap()];
+    let readers = [shared.hold_read(FOREVER).unwrap(), shared.hold_read(FOREVER).unwrap()];
     assert!(shared.write(NO_WAIT).unwrap().is_none());
     drop(readers);
-    let _writer = shared.hold_write().unwrap();
+    let _writer = shared.hold_write(FOREVER).unwrap();
     assert!(shared.read(NO_WAIT).unwrap().is_none());
 
     let semaphore = Semaphore::new(&client, "/app/permits", 2).unwrap();
-    let _permits = [semaphore.hold().unwrap(), semaphore.hold().unwrap()];
+    let _permits = [semaphore.hold(FOREVER).unwrap(), semaphore.hold(FOREVER).unwrap()];
     assert!(semaphore.acquire(NO_WAIT).unwrap().is_none());
 
     let election = Election::new(&client, "/app/election");
-    let leader = election.lead(b"ann").unwrap();
+    let leader = election.lead(b"ann", FOREVER).unwrap();
     assert_eq!(election.leader().unwrap(), Some((b"ann".to_vec(), leader.term())));
 }
