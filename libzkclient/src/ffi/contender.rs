@@ -3,7 +3,9 @@
 use std::ffi::{c_char, c_void};
 
 use super::boundary::{UserData, bytes_arg, ffi_guard, str_arg};
-use super::objects::{close_named_object, free_object, return_object, with_object};
+use super::objects::{
+    close_named_object, free_object, return_object, with_named_object, with_object,
+};
 use super::registry::zkc_client_t;
 use super::status::{
     StatusReport, ZKC_LOST, ZKC_SUSPECT, ZKC_WAITING, free_status, return_status, state_name,
@@ -132,7 +134,13 @@ pub extern "C" fn zkc_recipe_state_name(state: i32) -> *const c_char {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_contender_rejoin(contender: *const zkc_contender_t) -> i32 {
     // SAFETY: the C API requires the pointer to be NULL or to refer to a live object.
-    unsafe { with_object(contender, |contender| contender.0.rejoin()) }
+    unsafe {
+        with_named_object(
+            contender,
+            |zkc_contender_t(_, path)| format!("rejoin {path}"),
+            |contender| contender.0.rejoin(),
+        )
+    }
 }
 
 /// Frees the contender like `zkc_contender_free`, but blocks until the server has confirmed the

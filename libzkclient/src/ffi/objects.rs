@@ -104,6 +104,23 @@ pub(super) unsafe fn with_object<T>(object: *const T, call: impl FnOnce(&T) -> R
     })
 }
 
+/// Runs `call` like `with_object`, and adds `step` to the message of a failure.
+///
+/// # Safety
+/// See `with_object`.
+pub(super) unsafe fn with_named_object<T>(
+    object: *const T,
+    step: impl FnOnce(&T) -> String,
+    call: impl FnOnce(&T) -> Result<()>,
+) -> i32 {
+    let mut failed_step = None;
+    // SAFETY: both functions have the same requirements.
+    let code = unsafe {
+        with_object(object, |object| call(object).inspect_err(|_| failed_step = Some(step(object))))
+    };
+    failed_step.map_or(code, |step| record_failed_step(code, &step))
+}
+
 /// Runs `close` on an object and then frees it. The object stays in place until `close` has
 /// stopped its listener, which may still be using the pointer.
 ///

@@ -3,7 +3,9 @@
 use std::ffi::{c_char, c_void};
 
 use super::boundary::{UserData, bytes_arg, ffi_guard, str_arg};
-use super::objects::{close_named_object, free_object, return_object, with_object};
+use super::objects::{
+    close_named_object, free_object, return_object, with_named_object, with_object,
+};
 use super::registry::zkc_client_t;
 use super::status::{
     StatusReport, ZKC_CONFLICT, ZKC_FAILED, ZKC_REGISTERED, ZKC_SUSPECT, return_status,
@@ -98,9 +100,13 @@ pub unsafe extern "C" fn zkc_registration_set_data(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        with_object(registration, |registration| {
-            registration.0.set_data(bytes_arg("data", data, length)?.unwrap_or_default())
-        })
+        with_named_object(
+            registration,
+            |zkc_registration_t(_, path)| format!("set {path}"),
+            |registration| {
+                registration.0.set_data(bytes_arg("data", data, length)?.unwrap_or_default())
+            },
+        )
     }
 }
 
