@@ -82,6 +82,18 @@ async fn stop(worker: Option<Worker>) -> Result<()> {
     Ok(())
 }
 
+/// Waits until the worker ends without being told to, and returns the reason.
+async fn worker_failure(worker: &mut Option<Worker>) -> String {
+    let Some(running) = worker.as_mut() else { return std::future::pending().await };
+    let result = (&mut running.task).await;
+    // A finished task must not be awaited again.
+    *worker = None;
+    match result {
+        Ok(()) => "the worker ended unexpectedly".to_owned(),
+        Err(error) => format!("the worker failed: {error}"),
+    }
+}
+
 fn describe_peers(cache: &Cache) -> String {
     let leader = match cache.leader("/election") {
         Some((name, _term)) => String::from_utf8_lossy(&name).into_owned(),
@@ -90,7 +102,7 @@ fn describe_peers(cache: &Cache) -> String {
     format!("leader: {leader}, peers: {}", cache.children("/peers").join(" "))
 }
 
-/// Runs until a signal arrives or a recipe fails. The caller must then stop the worker.
+/// Runs until a signal arrives or something fails. The caller must then stop the worker.
 async fn serve(
     client: &AsyncClient,
     contender: &Contender,
@@ -122,6 +134,7 @@ async fn serve(
                     _ => {}
                 }
             }
+            reason = worker_failure(worker) => return Err(reason.into()),
             Some(state) = registration_states.recv() => {
                 if let RegistrationState::Failed(error) = state {
                     return Err(registration.reason().unwrap_or(error.to_string()).into());
