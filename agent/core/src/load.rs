@@ -74,6 +74,9 @@ pub struct LoadedState {
     pub txns_replayed: u64,
     /// The zxid of the first tree digest mismatch during replay, and the number of mismatches.
     pub mismatches: Option<(Zxid, u64)>,
+    /// Whether this is an empty state that stands for files which a reload has just rejected. The
+    /// member must then repair itself, because nothing can be logged until they are replaced.
+    pub needs_repair: bool,
 }
 
 /// Builds a tree from a zk-agent or ZooKeeper snapshot, then replays transactions on it.
@@ -304,6 +307,7 @@ impl StateLoader {
         let last = self.tree.last_zxid();
         let is_cache_current = self.in_ensemble && self.recent.last() == last;
         LoadedState {
+            needs_repair: false,
             txn_cache: if is_cache_current { self.recent } else { self.recent.emptied(last) },
             tree: self.tree,
             sessions: self.sessions,

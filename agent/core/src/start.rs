@@ -174,10 +174,7 @@ impl StoredMetadata {
             return Err("it has already done so in the last 24 hours");
         }
 
-        let phase = match provenance.repair {
-            None | Some(RepairPhase::Waiting) => RepairPhase::Waiting,
-            Some(RepairPhase::Fetching | RepairPhase::CatchingUp) => RepairPhase::Fetching,
-        };
+        let phase = RepairPhase::after_damage(provenance.repair);
         provenance.begin_repair(phase, wall_ms);
         Ok(())
     }

@@ -106,6 +106,11 @@ impl DiskError {
         }
     }
 
+    /// Returns whether the files are damaged, incomplete or contradictory.
+    pub fn is_unusable_data(&self) -> bool {
+        self.is_damage() || matches!(self, DiskError::Inconsistent { .. })
+    }
+
     /// Describes the problem without suggesting a fix. The exception is
     /// [`DiskError::InvalidMetadata`], whose advice applies to any server.
     pub fn cause(&self) -> String {

@@ -141,7 +141,11 @@ fn verify(
     } else {
         load(dir, config)
     };
+    // Missing files are usually an operator's mistake, unless a repair is already replacing them.
+    let is_repairing = config.ensemble.is_some()
+        && stored.provenance.as_ref().is_some_and(|provenance| provenance.repair.is_some());
     let cause = match loaded {
+        Err(error) if error.is_unusable_data() && is_repairing => error.cause(),
         Err(error) if error.is_damage() && config.ensemble.is_some() => error.cause(),
         Err(error) if error.is_damage() => {
             let message = format!(

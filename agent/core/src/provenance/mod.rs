@@ -48,6 +48,16 @@ pub enum RepairPhase {
     CatchingUp,
 }
 
+impl RepairPhase {
+    /// Returns the phase that follows `current` when the files fail to load.
+    pub(crate) fn after_damage(current: Option<RepairPhase>) -> RepairPhase {
+        match current {
+            None | Some(RepairPhase::Waiting) => RepairPhase::Waiting,
+            Some(RepairPhase::Fetching | RepairPhase::CatchingUp) => RepairPhase::Fetching,
+        }
+    }
+}
+
 impl Provenance {
     /// Replaces the lineage, remembering the old lineage's last epoch if that was newer.
     pub fn set_lineage(&mut self, lineage: Lineage) {

@@ -181,8 +181,19 @@ impl DiskService {
         {
             RewriteIntent::Truncate(cut).save(&self.dir)?;
         }
-        let (recovered, position, _) = load(&mut self.dir, &self.config)?;
-        self.open_log(position)?;
-        Ok(recovered)
+        match load(&mut self.dir, &self.config) {
+            Ok((recovered, position, _)) => {
+                self.open_log(position)?;
+                Ok(recovered)
+            }
+            // The leader was already replacing this data, so the next transfer can finish the job.
+            Err(error) if cut.is_none() && error.is_unusable_data() => {
+                log::error!("disk: not_reloaded cause={:?}", error.cause());
+                let empty = without_data(&self.dir, &self.config)?;
+                self.log = LogState::Damaged;
+                Ok(LoadedState { needs_repair: true, ..empty })
+            }
+            Err(error) => Err(error),
+        }
     }
 }

@@ -288,7 +288,8 @@ pub const ENSEMBLE: &[SettingKey] = &[
          differs from the leader's. The member keeps its old files and fetches a new copy of the \
          data from the leader. A repair also starts if `dataLogDir` is empty, as it is \
          after you replace its disk. A member repairs itself at most once in 24 \
-         hours"),
+         hours. Neither this limit nor the setting stops a running member from replacing data \
+         that the leader was already replacing"),
     flag("agent.create2InMulti").always_printed().extension().help(
         "Applies only when a zk-agent server leads an ensemble that includes ZooKeeper servers. A \
          client can create a znode in a `multi` request and ask for the new znode's metadata (the \

@@ -86,16 +86,22 @@ impl RoleContext<'_> {
         let reason = "the transfer of the leader's snapshot was interrupted";
         self.cx.log(LogLevel::Info, format!("ensemble: reloading reason={reason:?}"));
         // The first zxid of an epoch has no transaction, so it is not in the log.
-        let logged = self.pipeline.logged();
-        self.peers.attempts.released_txn = (logged.counter() != 0).then_some(logged);
+        let last_txn = self.peers.provenance.lineage().txn_through(self.pipeline.logged());
+        self.peers.attempts.released_txn = (last_txn.counter() != 0).then_some(last_txn);
         self.reload(None);
     }
 
-    /// Starts a repair if the reloaded state ends before the released one did. The server may have
-    /// acknowledged the missing transactions, so it must not vote.
-    pub fn repair_if_shortened(&mut self) {
+    /// Installs the reloaded state, and starts a repair if the files were unusable or end before
+    /// the released tree did. The server must not vote without what it has acknowledged.
+    pub fn on_reloaded(&mut self, state: LoadedState) {
+        let needs_repair = state.needs_repair;
+        self.peers.reloading = false;
+        self.install(state);
+
         let expected = self.peers.attempts.released_txn.take();
-        if expected.is_some_and(|zxid| self.pipeline.logged() < zxid) {
+        if needs_repair {
+            self.peers.provenance.repair_files(&mut self.cx);
+        } else if expected.is_some_and(|zxid| self.pipeline.logged() < zxid) {
             let cause = "transactions have disappeared from this server's files";
             self.peers.provenance.begin_repair(&mut self.cx, cause);
         }

@@ -265,9 +265,19 @@ impl ProvenanceState {
         self.begin_repair(cx, "this server's tree differs from that of a quorum");
     }
 
+    /// Starts a repair of files that failed to load. As at startup, restoring them also ends it.
+    pub fn repair_files(&mut self, cx: &mut StepContext) {
+        let phase = RepairPhase::after_damage(self.repair());
+        self.begin_repair_in(cx, phase, "this server's files are damaged or incomplete");
+    }
+
     pub fn begin_repair(&mut self, cx: &mut StepContext, cause: &str) {
+        self.begin_repair_in(cx, RepairPhase::Fetching, cause);
+    }
+
+    fn begin_repair_in(&mut self, cx: &mut StepContext, phase: RepairPhase, cause: &str) {
         cx.log(LogLevel::Error, format!("{REPAIR_BEGUN} cause=\"{cause}\""));
-        self.provenance.begin_repair(RepairPhase::Fetching, cx.now.wall_ms);
+        self.provenance.begin_repair(phase, cx.now.wall_ms);
         self.save(cx, false);
     }
 

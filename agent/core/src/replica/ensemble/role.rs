@@ -163,10 +163,8 @@ impl MemberRole {
                 replica.peers.epochs.saving = false;
             }
             Event::StateReloaded { recovered } => {
-                replica.peers.reloading = false;
-                replica
-                    .install(*recovered.take().expect("a reload event contains the loaded state"));
-                replica.repair_if_shortened();
+                let state = recovered.take().expect("a reload event contains the loaded state");
+                replica.on_reloaded(*state);
             }
             Event::SnapshotTaken { .. } => replica.on_snapshot_written(),
             Event::Tick => self.process_notifications(replica, Vec::new()),

@@ -147,3 +147,19 @@ fn a_member_whose_log_has_shrunk_during_the_transfer_does_not_vote() {
     bed.start(LEADER);
     assert_catches_up(&mut bed);
 }
+
+#[test]
+fn a_member_whose_files_fail_to_reload_repairs_itself_without_voting() {
+    let mut bed = during_transfer();
+    let node = bed.nodes.get_mut(&RECEIVER).unwrap();
+    node.log.clear();
+    node.fails_next_reload = true;
+    bed.crash(LEADER);
+    bed.advance_time(3_000);
+    assert_eq!(bed.peers(RECEIVER).provenance.repair(), Some(RepairPhase::Waiting));
+    assert_eq!(bed.leader(), None, "{}", bed.logs());
+
+    bed.start(LEADER);
+    assert_catches_up(&mut bed);
+    assert_eq!(bed.peers(RECEIVER).provenance.repair(), None);
+}

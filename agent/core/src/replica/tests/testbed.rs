@@ -54,6 +54,8 @@ pub(super) struct TestServer {
     writing: Option<(Zxid, bool, Vec<Vec<u8>>)>,
     /// Reads of the log fail beyond this zxid.
     pub log_damaged_after: Zxid,
+    /// Whether the next reload reports that the files are unusable.
+    pub fails_next_reload: bool,
     pub serves: bool,
     opened: bool,
     /// Whether the default client's handshake has been answered.
@@ -246,6 +248,7 @@ impl TestEnsemble {
             base: None,
             writing: None,
             log_damaged_after: Zxid(i64::MAX),
+            fails_next_reload: false,
             serves: false,
             opened: false,
             connected: false,
@@ -336,7 +339,10 @@ impl TestEnsemble {
                 }
                 EffectCompletion::Closed(conn) => self.step(sid, Event::ClientClosed { conn }),
                 EffectCompletion::Reloaded => {
-                    let mut recovered = Some(Box::new(self.nodes[&sid].recover()));
+                    let node = self.nodes.get_mut(&sid).unwrap();
+                    let needs_repair = std::mem::take(&mut node.fails_next_reload);
+                    let mut recovered =
+                        Some(Box::new(LoadedState { needs_repair, ..node.recover() }));
                     self.step(sid, Event::StateReloaded { recovered: &mut recovered });
                 }
             }
