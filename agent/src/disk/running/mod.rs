@@ -464,6 +464,8 @@ impl DiskService {
         let log = LogWriter::start(position, self.force_sync, Arc::clone(&self.wake))?;
         self.last_stats = log.stats();
         self.log = LogState::Open(log);
+        // A writer reports only changes, and its predecessor may have reported a full disk.
+        self.reports.push(LogWriterEvent::Space(true));
         self.snapshots.request_purge(self.options.housekeeping.retention.history);
         self.expects_snapshot = false;
         Ok(())
