@@ -12,7 +12,7 @@ use super::clients::ConnectedClient;
 use super::lists::{self, ITEMS_PER_BATCH};
 use super::login::admits_sasl_user;
 use super::shared::{AdminState, HandlerResult};
-use super::tree::limit_param;
+use super::tree::{check_loaded, limit_param, loaded_tree};
 use crate::admin::http::{HttpRequest, HttpResponse};
 use crate::admin::queries::take_batch;
 use crate::admin::view::ServerView;
@@ -94,6 +94,7 @@ pub fn sessions(
             });
         }
     })?;
+    check_loaded(shared)?;
     Ok(object! { "total": total, "matched": matched, "sessions": Json::List(rows) })
 }
 
@@ -138,6 +139,7 @@ pub fn session(
         };
         Some((ephemeral_count, ephemerals, watch_count, watches))
     })?;
+    check_loaded(shared)?;
     let (ephemeral_count, mut ephemerals, watch_count, mut watches) = details.ok_or_else(|| {
         HttpResponse::error(404, format!("{NO_SESSION} {id:#x}; it may have ended"))
     })?;
@@ -160,24 +162,25 @@ pub fn session(
 /// Returns the caller's identities, and whether its login is known to the server.
 ///
 /// Every password yields a digest identity, so the only sign of a wrong password is that no ACL
-/// mentions the identity.
+/// mentions the identity. That cannot be checked while the server has no tree.
 pub fn whoami(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     let ids = caller.rights.ids();
     let login = ids.iter().find(|id| id.scheme() == "digest").cloned();
     let is_verified = caller.rights.is_super() || caller.sasl_user().is_some();
     let mut is_known = caller.login.as_ref().map(|_| is_verified);
-    if let (Some(login), Some(is_known @ false)) = (login, &mut is_known) {
+    if let (Some(login), Some(false)) = (login, is_known) {
         let next_batch = move |first: usize, view: &mut ServerView<'_>| {
-            let acls = &view.core.tree().acls;
+            let Ok(tree) = loaded_tree(view) else { return (None, None) };
+            let acls = &tree.acls;
             let next = first + ITEMS_PER_BATCH;
             let is_named = (first..next)
                 .map_while(|number| acls.in_use(number))
                 .flatten()
                 .any(|acl| acl.id == login);
             let has_more = !is_named && acls.in_use(next).is_some();
-            (is_named, has_more.then_some(next))
+            (Some(is_named), has_more.then_some(next))
         };
-        shared.queries.ask_in_batches(0, next_batch, |is_named| *is_known |= is_named)?;
+        shared.queries.ask_in_batches(0, next_batch, |is_named| is_known = is_named)?;
     }
 
     let is_restricted = shared.config.sasl.is_some() && !admits_sasl_user(shared, ids);

@@ -62,7 +62,7 @@ pub fn loaded_tree<'a>(view: &'a ServerView<'_>) -> HandlerResult<&'a DataTree> 
 }
 
 /// Fails if a list that was just collected may be incomplete because the tree is missing.
-fn check_loaded(shared: &AdminState) -> HandlerResult<()> {
+pub fn check_loaded(shared: &AdminState) -> HandlerResult<()> {
     shared.queries.ask(|view| loaded_tree(view).map(|_| ()))?
 }
 
