@@ -152,6 +152,7 @@ impl RunningServer {
         self.release_closed_clients();
         self.report_unread_clients();
 
+        self.report_reply_room();
         self.run_timers();
         self.stop_if_due();
         self.begin_snapshot_if_due();
@@ -194,6 +195,7 @@ impl RunningServer {
     }
 
     fn poll(&mut self, events: &mut Events) -> io::Result<()> {
+        self.report_reply_room();
         let timeout_ms = self.wait_ms();
         let wait_ms = if timeout_ms > 0 && self.may_sleep() { timeout_ms } else { 0 };
         let due_ms = self.now.mono_ms + wait_ms;
@@ -285,6 +287,12 @@ impl RunningServer {
             && self.peers.as_ref().is_none_or(|peers| peers.links.bytes_for_leader() < bytes_max)
             && !self.clients.table.is_budget_exhausted()
             && !self.lifecycle.is_stopping()
+    }
+
+    /// Keeps the core from answering postponed reads while clients have too many unread replies.
+    /// That state cannot last, because the budget disconnects the clients that do not read.
+    fn report_reply_room(&mut self) {
+        self.core.replica.set_reply_room(!self.clients.table.is_budget_exhausted());
     }
 
     fn has_due_writer(&self) -> bool {

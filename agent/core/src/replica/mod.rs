@@ -270,6 +270,13 @@ impl Replica {
         self.clients.admit_read(&self.pipeline, conn, frame)
     }
 
+    /// Tells the core whether the shell has memory for more replies. While it has none, postponed
+    /// linearizable reads keep waiting, and so do the syncs and handshakes behind them.
+    #[inline]
+    pub fn set_reply_room(&mut self, has_room: bool) {
+        self.clients.set_reply_room(has_room);
+    }
+
     /// Releases unused memory after a peak in connections or writes. Clients notice no difference.
     pub fn shrink(&mut self) {
         self.pipeline.shrink();

@@ -49,6 +49,17 @@ impl ClientManager {
         estimator.reply_bytes(header.op, body) <= LARGE_REPLY_BYTES || self.admit_large_read(id)
     }
 
+    /// Returns false if no further request should be read until this queued read is answered.
+    pub(super) fn admit_unconfirmed_read(
+        &mut self,
+        id: ConnId,
+        op: Op,
+        reply_bytes: usize,
+    ) -> bool {
+        op != Op::GET_ALL_CHILDREN_NUMBER
+            && (reply_bytes <= LARGE_REPLY_BYTES || self.admit_large_read(id))
+    }
+
     fn admit_large_read(&mut self, id: ConnId) -> bool {
         let queued_bytes = |id: &ConnId| self.conns.get(*id).map_or(0, |conn| conn.waiting_bytes);
         self.large_readers.retain(|reader| queued_bytes(reader) > LARGE_REPLY_BYTES);

@@ -21,7 +21,7 @@ use crate::request::cost::result_cost;
 /// limit keeps pings and acknowledgments from queuing behind a flood of syncs.
 const UNANSWERED_SYNCS_MAX: usize = 16_384;
 /// Once answers have cost this much, the remaining confirmed reads wait for the next tick, which is
-/// due immediately.
+/// due as soon as the shell has room for replies.
 const ANSWER_COST_MAX: usize = 1 << 20;
 /// The cost of answering a read, excluding its result.
 const ANSWER_COST: usize = 256;
@@ -45,7 +45,9 @@ impl ClientManager {
 
         // The connection resumes with its next reply, so it is paused before the sync can finish.
         let unanswered = server.upstream.unconfirmed_syncs() + self.confirmed_syncs.len();
-        if unanswered >= UNANSWERED_SYNCS_MAX {
+        // A later write would confirm a costly read regardless of the limit on answers.
+        let is_admitted = self.admit_unconfirmed_read(id, frame.header.op, reply_bytes);
+        if unanswered >= UNANSWERED_SYNCS_MAX || !is_admitted {
             self.pause(server.cx, id);
         }
         self.pause_if_needed(server.cx, server.pipeline, id);
@@ -82,8 +84,15 @@ impl ClientManager {
         self.answer_cost >= ANSWER_COST_MAX
     }
 
+    pub fn set_reply_room(&mut self, has_room: bool) {
+        self.has_reply_room = has_room;
+    }
+
     /// Restarts the cost limit, and answers the reads that it has postponed.
     pub fn continue_reads(&mut self, server: &mut ClientEventContext) {
+        if !self.has_reply_room {
+            return;
+        }
         let were_postponed = self.are_reads_postponed();
         self.answer_cost = 0;
         if were_postponed {

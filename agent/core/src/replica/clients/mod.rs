@@ -98,6 +98,8 @@ pub struct ClientManager {
     confirmed_syncs: VecDeque<(Zxid, ClientHandle)>,
     /// The cost of the linearizable reads that have been answered since the last tick.
     answer_cost: usize,
+    /// Whether the shell has memory for the replies to postponed reads.
+    has_reply_room: bool,
     /// The cache of encoded child lists. It must be cleared when the tree is replaced.
     cache: ChildrenCache,
     /// The pending reads of long lists, oldest first. Only the first is being encoded.
@@ -125,6 +127,7 @@ impl ClientManager {
             large_readers: Vec::new(),
             confirmed_syncs: VecDeque::new(),
             answer_cost: 0,
+            has_reply_room: true,
             cache: ChildrenCache::default(),
             listings: VecDeque::new(),
             stats: ServerStats::new(now.mono_ms),
@@ -228,7 +231,7 @@ impl ClientManager {
     }
 
     pub fn deadline_ms(&self, now: Now) -> i64 {
-        if !self.listings.is_empty() || self.are_reads_postponed() {
+        if !self.listings.is_empty() || self.are_reads_postponed() && self.has_reply_room {
             return now.mono_ms;
         }
         let locals = &self.locals.table;

@@ -126,11 +126,7 @@ fn an_unanswered_read_is_handed_to_the_next_process() {
 /// several steps.
 #[test]
 fn large_replies_pause_the_client_and_are_spread_over_ticks() {
-    let mut bed = ensemble();
-    let data = vec![0; 600 << 10];
-    bed.request(OTHER, Op::CREATE, |out| {
-        encode_create(out, "/a", Some(&data[..]), &Acl::open(), 0, None)
-    });
+    let mut bed = ensemble_with_large_znode();
     bed.delayed.insert(FOLLOWER);
     let first = read(&mut bed, FOLLOWER, Op::GET_DATA);
     assert!(!bed.nodes[&FOLLOWER].paused.contains(&CONN));
@@ -143,6 +139,54 @@ fn large_replies_pause_the_client_and_are_spread_over_ticks() {
     bed.advance_time(5);
     assert_eq!(xids.map(|xid| bed.answer(FOLLOWER, xid)), [FOUND; 3]);
     assert!(!bed.nodes[&FOLLOWER].paused.contains(&CONN));
+}
+
+fn ensemble_with_large_znode() -> TestEnsemble {
+    let mut bed = ensemble();
+    let data = vec![0; 600 << 10];
+    bed.request(OTHER, Op::CREATE, |out| {
+        encode_create(out, "/a", Some(&data[..]), &Acl::open(), 0, None)
+    });
+    bed
+}
+
+#[test]
+fn postponed_reads_wait_until_the_shell_has_room_for_replies() {
+    let mut bed = ensemble_with_large_znode();
+    bed.replica(FOLLOWER).set_reply_room(false);
+    let xids = [(); 3].map(|()| read(&mut bed, FOLLOWER, Op::GET_DATA));
+    bed.advance_time(20);
+    assert_eq!(xids.map(|xid| bed.answer(FOLLOWER, xid)), [FOUND, FOUND, None]);
+    let now = bed.now;
+    assert!(bed.replica(FOLLOWER).deadline(now) > now.mono_ms);
+
+    bed.replica(FOLLOWER).set_reply_room(true);
+    bed.advance_time(5);
+    assert_eq!(xids.map(|xid| bed.answer(FOLLOWER, xid)), [FOUND; 3]);
+}
+
+/// Goal: no write can follow a costly read and confirm it ahead of its turn.
+#[test]
+fn a_costly_first_read_pauses_its_connection() {
+    let mut bed = ensemble_with_large_znode();
+    let conns = Vec::from_iter((1..=15).map(ConnId));
+    for conn in &conns {
+        bed.connect_client(FOLLOWER, *conn, &NEW_SESSION);
+    }
+    bed.deliver();
+
+    let mut body = Vec::new();
+    encode_path_watch(&mut body, "/a", false);
+    bed.send(FOLLOWER, CONN, 100, Op::GET_ALL_CHILDREN_NUMBER, &body);
+    for conn in &conns {
+        bed.send(FOLLOWER, *conn, 1, Op::GET_DATA, &body);
+    }
+    // The first 14 replies fill the limit for large reads.
+    let paused = &bed.nodes[&FOLLOWER].paused;
+    assert!(paused.len() == 2 && paused.contains(&CONN) && paused.contains(&ConnId(15)));
+
+    bed.advance_time(200);
+    assert!(bed.nodes[&FOLLOWER].paused.is_empty());
 }
 
 /// Goal: the number of unanswered syncs is limited, even if no connection reaches its own limit.
