@@ -4,6 +4,9 @@
 //! Method: more is written than is kept in memory while it is away. The leader's own lines say how
 //! it was brought up; the trees, zxids and digests of all are compared.
 
+use std::fs;
+use std::os::unix::fs::FileExt;
+
 use zk_tests::ensemble::{TestEnsemble, compare};
 use zk_tests::fixture::RawSession;
 use zk_tests::record;
@@ -77,6 +80,46 @@ fn a_short_log_is_sent_also_for_a_small_database() {
 fn a_long_log_is_not_sent_for_a_small_database() {
     let said = away_and_back([ServerKind::Ours; 3], &[], DATA_BYTES);
     assert!(said.contains("by=SNAP") && !said.contains("log=disk"), "{said}");
+}
+
+/// Goal: a member that has released its only good tree returns with all data, without a restart.
+/// Method: its log is damaged after startup, and a directory blocks the received snapshot.
+#[test]
+fn a_member_that_cannot_reload_its_files_after_a_failed_transfer_repairs_itself() {
+    let voters = [(ServerKind::Ours, "participant"); 3];
+    let lines = ["snapshotSizeFactor=-1", "initLimit=30", "syncLimit=30"];
+    let mut ensemble = TestEnsemble::start(&voters, &lines);
+    ensemble.wait_serving(3);
+    RawSession::open(ensemble.address(2)).create("/before", 0);
+    ensemble.servers[2].kill();
+    let leader = ensemble.wait_serving(2);
+    write_much(&mut RawSession::open(ensemble.address(leader)), DATA_BYTES / 4);
+
+    ensemble.servers[..2].iter().for_each(|server| server.signal("STOP"));
+    let from = ensemble.servers[2].output().len();
+    ensemble.respawn(2);
+    ensemble.wait_until("reading the log", |ensemble| {
+        ensemble.output_since(2, from).contains("start: serving")
+    });
+    let data = ensemble.data_dir(2).join("zk-agent");
+    let paths_starting_with = |prefix: &str| -> Vec<_> {
+        let entries = fs::read_dir(&data).unwrap().map(Result::unwrap);
+        let matching =
+            entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix));
+        matching.map(|entry| entry.path()).collect()
+    };
+    for segment in paths_starting_with("log-") {
+        let file = fs::File::options().write(true).open(segment).unwrap();
+        file.write_all_at(b"damaged", 20).unwrap();
+    }
+    fs::create_dir(data.join("received")).unwrap();
+    ensemble.servers[..2].iter().for_each(|server| server.signal("CONT"));
+
+    ensemble.servers[2].wait_line("disk: not_reloaded");
+    fs::remove_dir(data.join("received")).unwrap();
+    ensemble.wait_serving(3);
+    compare::assert_equal(&[0, 1, 2].map(|at| ensemble.address(at)));
+    assert_eq!(paths_starting_with("damaged-").len(), 1);
 }
 
 #[test]
