@@ -62,7 +62,8 @@ struct SharedRegister {
     is_ending: AtomicBool,
 }
 
-/// Runs every round at least once, and repeats the rounds until the duration has passed.
+/// Runs every round at least once, and repeats the rounds until the duration has passed. The
+/// control ends with its first rejected round.
 ///
 /// # Panics
 /// Panics if Porcupine rejects a round with the setting on, or accepts all with the setting off.
@@ -79,7 +80,6 @@ pub fn run(options: &ChaosOptions, is_setting_on: bool) {
     cluster.wait_serving();
 
     let end = Instant::now() + options.duration;
-    let mut rejected = 0;
     for (round, (fault, mode)) in ROUNDS.into_iter().cycle().enumerate() {
         if round >= ROUNDS.len() && Instant::now() >= end {
             break;
@@ -91,10 +91,12 @@ pub fn run(options: &ChaosOptions, is_setting_on: bool) {
             "plain reads: {fault:?} of the {mode}, {} calls, linearizable: {is_linearizable}",
             calls.len()
         );
-        assert!(is_linearizable || !is_setting_on, "{}", cluster.output());
-        rejected += usize::from(!is_linearizable);
+        if !is_linearizable {
+            assert!(!is_setting_on, "{}", cluster.output());
+            return;
+        }
     }
-    assert!(is_setting_on || rejected > 0, "the control was accepted, so the check is too weak");
+    assert!(is_setting_on, "the control was accepted, so the check is too weak");
 }
 
 fn run_round(
