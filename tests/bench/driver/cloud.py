@@ -6,13 +6,13 @@ from . import delays, host, jobs
 from .samples import Sample
 from .settings import Settings
 from .turn import Results
-from .workloads import COMPARED_WORKLOADS
+from .workloads import COMPARED_WORKLOADS, LINEARIZABLE_WORKLOADS
 
 CONDITIONS_TABLE = f"cloud: conditions, with {delays.IOPS:,} IOPS and {delays.MEGABYTES_PER_S} MB/s"
 
 
 def cloud(settings: Settings, results: Results) -> None:
-    workloads = settings.selected(COMPARED_WORKLOADS)
+    workloads = settings.selected(LINEARIZABLE_WORKLOADS if settings.linearizable_reads else COMPARED_WORKLOADS)
     with contextlib.ExitStack() as stack:
         devices = delays.DelayedDevices(stack)
         ensembles = [jobs.start(stack, config, devices=devices) for config in jobs.systems("cloud", settings)]

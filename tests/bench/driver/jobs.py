@@ -68,6 +68,7 @@ class WorkloadRunner:
         options = {
             "servers": ",".join(servers.addresses()),
             "etcd": isinstance(servers, Etcd),
+            "linearizable": servers.config.has_linearizable_reads,
             "null": servers.config.is_null,
             "time": f"{turn.settings.time_s(seconds):f}s",
             "services": turn.settings.count(SERVICES),
@@ -116,7 +117,11 @@ def client_command(options: Mapping[str, object]) -> list[str]:
 
 def systems(suite: str, settings: Settings) -> list[Config]:
     supported = SYSTEMS_BY_SUITE[suite]
-    configs = [Config(server, 3, is_pinned=True) for server in supported.split() if server in settings.systems]
+    configs = [
+        Config(server, 3, is_pinned=True, has_linearizable_reads=settings.linearizable_reads)
+        for server in supported.split()
+        if server in settings.systems
+    ]
     if not configs:
         raise host.BenchError(f"--suites {suite}: add some of '{supported}' to --systems")
     return settings.with_previous(configs)

@@ -148,6 +148,8 @@ class Servers:
         (data / "myid").write_text(f"{number}\n")
         if self.certificates:
             setting = TLS_CFG.format(port=self.client_ports[number - 1], folder=self.certificates) + setting
+        if self.config.is_agent and self.config.has_linearizable_reads:
+            setting = f"agent.linearizableReads=true\n{setting}"
         zoo_cfg.write_text(f"{self.zoo_cfg}dataDir={data}\nclientPort={port}\n{setting}\n")
         if self.config.is_agent:
             return [self.config.agent, "--config", zoo_cfg]

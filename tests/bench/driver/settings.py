@@ -37,6 +37,7 @@ class Config:
     size: int
     is_pinned: bool
     agent: Path = host.AGENT
+    has_linearizable_reads: bool = False
 
     @property
     def is_agent(self) -> bool:
@@ -73,6 +74,7 @@ class Settings:
     workloads: list[str]
     floods: list[str]
     setups: list[str]
+    linearizable_reads: bool
     previous: list[Path]
     configs: list[Config]
     rows: list[Row]
@@ -199,6 +201,7 @@ def parse() -> Settings:
     )
     add("--floods", type=partial(parse_names, FLOODS), default="", help="floods of neighbors, as in 'small|multis'")
     add("--setups", type=partial(parse_names, SETUPS), default="cloud", help=f"some of '{'|'.join(SETUPS)}'")
+    add("--linearizable-reads", action="store_true", help="make the plain reads of zk-agent and etcd linearizable")
     add("--previous", type=Path, action="append", default=[], metavar="BINARY", help="another zk-agent; repeatable")
     add("--configs", type=parse_configs, default=CONFIGS, help="servers of the other suites; '' means all")
     add("--rows", type=parse_rows, default=ROWS, help="workloads of the matrix; '' means all")
@@ -213,6 +216,7 @@ def parse() -> Settings:
     for option, suites in (
         ("--systems", "cloud jobs tls kafka neighbors sweep trace burst slowdisk"),
         ("--workloads", "cloud jobs tls"),
+        ("--linearizable-reads", "cloud jobs tls kafka neighbors sweep"),
         ("--floods", "neighbors"),
         ("--setups", "neighbors"),
         ("--seeds", "sweep"),

@@ -14,7 +14,8 @@ COMPARED_WORKLOADS = (
     "write of 500 KB",
     "read of 500 KB",
 )
-ALL_WORKLOADS = (*COMPARED_WORKLOADS, "services watch each other")
+LINEARIZABLE_WORKLOADS = (*COMPARED_WORKLOADS, "100 reads in flight")
+ALL_WORKLOADS = (*LINEARIZABLE_WORKLOADS, "services watch each other")
 TLS_WORKLOADS = ("single read", "single write", "30 writers", "read of 500 KB")
 KAFKA_WARMUP_WORKLOADS = ("single read", "single write", "Kafka controller pattern")
 # The null servers cannot run these workloads.

@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-// Plain reads and lists are serializable, which is what ZooKeeper promises.
+// Plain reads and lists are serializable, which is what ZooKeeper promises, unless -linearizable is given.
 type etcdClient struct {
 	*etcd.Client
 	session *concurrency.Session
@@ -28,7 +28,7 @@ func (c etcdClient) putIf(guard string, version int, path string, data []byte) b
 func (c etcdClient) create(path string, data []byte) bool { return c.putIf(path, 0, path, data) }
 
 func (c etcdClient) get(path string, isCurrent bool) []byte {
-	if isCurrent {
+	if isCurrent || *linearizable {
 		return must(c.Get(ctx, path)).Kvs[0].Value
 	}
 	return must(c.Get(ctx, path, etcd.WithSerializable())).Kvs[0].Value
@@ -41,7 +41,11 @@ func (c etcdClient) guardedSet(guard, path string, data []byte) {
 }
 
 func (c etcdClient) keys(path string) *etcd.GetResponse {
-	return must(c.Get(ctx, path+"/", etcd.WithPrefix(), etcd.WithKeysOnly(), etcd.WithSerializable()))
+	options := []etcd.OpOption{etcd.WithPrefix(), etcd.WithKeysOnly()}
+	if !*linearizable {
+		options = append(options, etcd.WithSerializable())
+	}
+	return must(c.Get(ctx, path+"/", options...))
 }
 
 func (c etcdClient) list(path string) int { return len(c.keys(path).Kvs) }

@@ -74,6 +74,10 @@ func largeValues(c client) {
 	}
 }
 
+func concurrentReads(c client) {
+	measure("100 reads in flight", 100, unlimited, func(int) { read(c, "/a", false, small) })
+}
+
 // All services register at once. An operation ends when its service has seen all others.
 func services(c client) {
 	const name = "services watch each other"

@@ -26,6 +26,7 @@ const runTimeMax = time.Hour
 var (
 	isEtcd       = flag.Bool("etcd", false, "the servers are etcd's")
 	isNull       = flag.Bool("null", false, "the servers keep no state, so no znodes are created")
+	linearizable = flag.Bool("linearizable", false, "plain reads use etcd's default, which is linearizable")
 	addresses    = flag.String("servers", "", "HOST:PORT,...; a lone client uses the first")
 	length       = flag.Duration("time", 2*time.Second, "time for each job")
 	only         = flag.String("only", "", "a regular expression for the names of the jobs")
@@ -144,5 +145,6 @@ func main() {
 	oneSession(lone)
 	manySessions()
 	largeValues(lone)
+	concurrentReads(lone)
 	services(lone)
 }
