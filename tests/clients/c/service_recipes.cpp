@@ -131,7 +131,12 @@ void failures_name_the_operation_and_the_path(zkc::Options options) {
     if (status.state == ZKC_LOST) message.set_value(status.message);
   });
   CHECK(contains(reported.get(), "create /absent/leader"));
+  auto registration = client.registration("/instance", "");
   client.close();
+  CHECK(!registration.set_data("new"));
+  CHECK(contains(zkc_last_error(), "set /instance: "));
+  CHECK(!contender.rejoin());
+  CHECK(contains(zkc_last_error(), "rejoin /leader: "));
   CHECK(error_code([&] { contender.release(); }) == ZKC_CLOSING);
   CHECK(contains(zkc_last_error(), "release /leader: "));
 }

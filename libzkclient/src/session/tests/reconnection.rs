@@ -244,3 +244,21 @@ fn only_a_reply_keeps_the_connection_of_a_lock_holder_alive() {
         assert_eq!(session.state().is_connected(), stays_connected, "{holds_lock} {bytes:?}");
     }
 }
+
+#[test]
+fn the_log_tells_a_backlog_of_events_from_silence() {
+    let event = notify(event::DELETED, "/a");
+    for (gets_event, reason) in
+        [(true, "no reply for 4000 ms, only watch events"), (false, "was silent for 4000 ms")]
+    {
+        let mut session = connected(SessionConfig::default());
+        session.enable_log();
+        session.set_holds_lock(true);
+        if gets_event {
+            session.on_bytes(3000, &event);
+        }
+        session.on_timer(4000);
+        let messages = log_messages(&mut session);
+        assert!(messages.iter().any(|message| message.contains(reason)), "{messages:?}");
+    }
+}
