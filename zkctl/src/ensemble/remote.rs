@@ -214,7 +214,10 @@ impl RemoteHost {
         if parts.is_empty() && !status.success() {
             parts.push(status.to_string());
         }
-        if self.transport.is_some() && status.code() == Some(SSH_FAILED) {
+        let has_ssh_failed = self.transport.is_some() && status.code() == Some(SSH_FAILED);
+        if has_ssh_failed && self.sudo {
+            parts.push("check that the host is up and that ssh logs in with a key".to_owned());
+        } else if has_ssh_failed {
             parts.push(format!(
                 "check that the host is up and that ssh {} logs in as root with an ssh key, or \
                  specify --ssh 'ssh -l USER' --sudo",

@@ -357,6 +357,7 @@ reset_jobs() {
     has_members "$three" '1 2 3'
     on admin 'zkctl ls / > listed && ! grep later listed'
     job 'Add a second administrator'
+    on admin 'zkctl context use default'
     on admin 'rm -r zk-tls'
     job 'Replace a lost directory'
     has_members "$three" '1 2 3'

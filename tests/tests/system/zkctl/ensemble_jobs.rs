@@ -156,6 +156,7 @@ fn an_outdated_copy_of_the_ca_revokes_what_another_copy_has_issued() {
     let lifetimes =
         hosts.ok("awk '$2 == \"billing\" { print ($5 - $4) / 86400 }' @1/etc/issued-certificates");
     assert_eq!(lifetimes, "801\n801\n", "a certificate is backdated by a day");
+    has(&hosts.job(0, "renew --dir second --dry-run"), "orders");
 
     for arguments in ["billing --superseded", "admin --superseded", "second/admin.pem"] {
         let output = hosts.job(10, &format!("revoke {arguments} --dir second"));

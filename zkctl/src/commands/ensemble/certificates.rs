@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use super::args::RenewEverywhereArgs;
 use super::checks;
-use super::issued_record::IssuedRecord;
+use super::issued_record::{IssuedCertificate, IssuedRecord};
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember};
 use super::stores::{self, InstalledCertificate};
 use crate::base::failure::Result;
 use crate::base::host;
-use crate::commands::tls::authority::{self, CertificateAuthority, CertificateSubject};
+use crate::commands::tls::authority::{self, CertificateAuthority, CertificateSubject, now_s};
 use crate::commands::tls::crl::CrlFile;
 
 /// The setting that names the subject of the administrator's certificate.
@@ -52,6 +52,19 @@ pub fn unrevoked_subjects(
     Ok(subjects)
 }
 
+/// Returns the clients whose newest recorded certificate is valid, whichever copy of `dir` issued it.
+pub fn recorded_clients(
+    dir: &Path,
+    record: &IssuedRecord,
+    members: &[ManagedMember],
+) -> Result<Vec<CertificateSubject>> {
+    let revoked = with_installed_revocations(CrlFile::unverified(dir)?, members)?;
+    let valid = record
+        .newest_of_clients()
+        .filter(|client| client.not_after_s > now_s() && !revoked.has_serial(&client.serial));
+    Ok(valid.map(IssuedCertificate::subject).collect())
+}
+
 /// Replaces one of a member's certificates with the CA's current certificate for the same name.
 pub fn install(
     member: &ManagedMember,
@@ -77,9 +90,14 @@ pub fn renew(job: &mut EnsembleJob<'_, '_>, args: &RenewEverywhereArgs) -> Resul
         authority::issued(dir)?.into_iter().map(|(subject, _)| subject).collect()
     };
     // Another copy of the directory may have issued a client's certificate.
-    for client in record.newest_of_clients().filter(|client| args.names.contains(&client.name)) {
+    let recorded = if args.names.is_empty() {
+        recorded_clients(dir, &record, members)?
+    } else {
+        record.newest_of_clients().map(IssuedCertificate::subject).collect()
+    };
+    for client in recorded {
         if !subjects.iter().any(|known| known.name == client.name) {
-            subjects.push(client.subject());
+            subjects.push(client);
         }
     }
     let mut installations = Vec::new();

@@ -245,8 +245,8 @@ fn newer_ca(authority: &CertificateAuthority, members: &[ManagedMember]) -> Opti
                     && ca.not_before >= own.not_before
             }) {
                 return Some(format!(
-                    "{} trusts a newer CA ({}), whose certificates {} cannot revoke, so finish the \
-                     rotation where it was started and repeat this job there",
+                    "{} trusts a newer CA ({}), whose certificates {} cannot revoke, so repeat \
+                     this job in the copy that rotated the CA once the rotation is finished",
                     member.name(),
                     newer.subject,
                     authority.dir().display()

@@ -10,9 +10,9 @@ use std::path::Path;
 use zk_secure::certificate;
 
 use super::args::{IssuerArgs, RotateCaArgs, RotationPhase};
-use super::certificates::{self, next_ca_dir, unrevoked_subjects, with_installed_revocations};
+use super::certificates::{self, next_ca_dir, unrevoked_subjects};
 use super::checks;
-use super::issued_record::{IssuedCertificate, IssuedRecord};
+use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember};
 use super::revocation::administrator;
@@ -21,7 +21,7 @@ use crate::base::durable_file::create_dirs;
 use crate::base::failure::Result;
 use crate::base::host;
 use crate::commands::tls::authority::{
-    self, CertificateAuthority, CertificateSubject, file_failure, now_s,
+    self, CertificateAuthority, CertificateSubject, file_failure,
 };
 use crate::commands::tls::crl::CrlFile;
 use crate::commands::tls::validate_name;
@@ -174,11 +174,7 @@ fn clients_of_other_copies(
     record: &IssuedRecord,
     members: &[ManagedMember],
 ) -> Result<Vec<CertificateSubject>> {
-    let revoked = with_installed_revocations(CrlFile::unverified(dir)?, members)?;
-    let valid = record
-        .newest_of_clients()
-        .filter(|client| client.not_after_s > now_s() && !revoked.has_serial(&client.serial));
-    let mut subjects: Vec<_> = valid.map(IssuedCertificate::subject).collect();
+    let mut subjects = certificates::recorded_clients(dir, record, members)?;
     // An ensemble that an earlier release has created may have no record.
     if let Some(Ok(name)) = administrator(&members[0]).map(validate_name) {
         subjects.push(CertificateSubject { name, hosts: Vec::new(), is_server: false });

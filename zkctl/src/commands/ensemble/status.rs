@@ -119,8 +119,9 @@ impl EnsembleStatus {
         }
         if newest_backup_s < Some(now_s() - BACKUP_AGE_DAYS_MAX * DAY.as_secs() as i64) {
             self.warnings.push(format!(
-                "no member has a backup from the last {BACKUP_AGE_DAYS_MAX} days; on a member, run \
-                 systemctl enable --now zk-agent-backup.timer, and systemctl start zk-agent-backup"
+                "no member has a backup from the last {BACKUP_AGE_DAYS_MAX} days; to take one \
+                 now, run systemctl start zk-agent-backup on a member, and check that \
+                 zk-agent-backup.timer is enabled"
             ));
         }
         Ok(())

@@ -76,7 +76,7 @@ pub fn certificates(
     if installed.is_empty() {
         return refuse(format!(
             "the configuration of {} names no PEM certificate from this CA; select the ensemble's \
-             CA with --dir",
+             CA with --dir, or copy the directory again if the CA was rotated",
             member.name()
         ));
     }

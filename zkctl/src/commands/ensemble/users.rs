@@ -123,6 +123,9 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &EnsembleUserArgs) -> Result<
     for host in available.missed_hosts() {
         job.leave(format!("{host} {consequence}"));
     }
+    if restart.is_none() && !holders.is_empty() {
+        print_notice("after this change, the next restart of each server disconnects its clients");
+    }
     complete(job, members, restart)?;
     job.finish(&format!("{name} is not in any member's users file."))
 }
