@@ -95,6 +95,18 @@
  * You can call any function from any thread. Callbacks run on a library thread, or inside
  * zkc_process if the handle uses ZKC_OPEN_LOOP. A handle's callbacks run one at a time, in order.
  * A callback may only make non-blocking calls. Blocking calls return ZKC_API_ERROR.
+ *
+ * Two rules for callbacks are easy to miss:
+ *
+ *   - Library threads block signals, so that you can use sigwait or signalfd at any time. A process
+ *     that you start from a callback inherits that mask, and ignores SIGTERM. Reset the mask, for
+ *     example with posix_spawnattr_setsigmask.
+ *   - Outside a callback, freeing a lock, contender, registration or cache waits for its running
+ *     callback. Do not free the object while you hold a mutex that its callback needs.
+ *
+ * If the options of a handle come from the header of 0.1.1 or earlier, its callbacks run with the
+ * signal mask of the thread that opened it, and zkc_cache_free does not wait. Check both rules
+ * when you recompile such a program.
  */
 
 #ifndef ZKCLIENT_H
@@ -711,14 +723,15 @@ typedef struct zkc_op_t {
 // the same thread as watchers.
 typedef void (*zkc_held_fn)(int32_t state, void *user_data);
 
-// The state of a contender, registration or cache. The struct and its strings are valid only
-// during the callback, and the strings are never NULL.
+// The state of a contender, registration or cache. In a callback, the struct and its strings are
+// valid only until the callback returns. The strings are never NULL.
 typedef struct zkc_status_t {
   // The state, such as `ZKC_HELD`.
   int32_t state;
   // The reason for `ZKC_LOST` or `ZKC_FAILED` as a result code, and otherwise `ZKC_OK`.
   int32_t code;
-  // A description of that reason, or an empty string.
+  // A description of that reason with the operation and its path, or an empty string. Outside a
+  // callback, it also explains why the handle is not connected.
   const char *message;
   // The fencing token for `ZKC_HELD`, and otherwise 0.
   int64_t token;
@@ -847,6 +860,9 @@ int32_t zkc_connect(const struct zkc_options_t *options,
 // All completions have run by the time it returns, unless you call it from a callback, in which
 // case it does not wait.
 //
+// With `ZKC_OPEN_LOOP`, pending completions may never run if you close the handle from a callback
+// or while it has no connection.
+//
 // Returns `ZKC_CLOSING` if the handle is already closed. In a forked child, returns
 // `ZKC_API_ERROR` and leaves the parent's session open.
 int32_t zkc_close(struct zkc_client_t *client);
@@ -854,6 +870,10 @@ int32_t zkc_close(struct zkc_client_t *client);
 // Returns the session state as a `ZKC_STATE_*` value. A closed or NULL handle is reported as
 // `ZKC_STATE_CLOSED`.
 int32_t zkc_state(const struct zkc_client_t *client);
+
+// Returns the name of a `ZKC_STATE_*` value, such as "connected", or "unknown". The string is
+// static.
+const char *zkc_session_state_name(int32_t state);
 
 // Waits up to `wait_ms` for the session to be established, or indefinitely if `wait_ms` is 0.
 // Returns `ZKC_OPERATION_TIMEOUT` on timeout, after which the handle keeps trying to connect.
@@ -1331,6 +1351,21 @@ int32_t zkc_contender_on_change(const struct zkc_contender_t *contender,
 // Returns `ZKC_WAITING`, `ZKC_HELD`, `ZKC_SUSPECT` or `ZKC_LOST`. NULL is reported as `ZKC_LOST`.
 int32_t zkc_contender_state(const struct zkc_contender_t *contender);
 
+// Writes the contender's current status to `out`, including its token and path if it is
+// `ZKC_HELD`. Free the status with `zkc_status_free`. This function does not block.
+//
+// While the handle has no connection, the message gives the reason for each server.
+int32_t zkc_contender_status(const struct zkc_contender_t *contender,
+                             struct zkc_status_t **out);
+
+// Frees a status from `zkc_contender_status`, `zkc_registration_status` or `zkc_cache_status`.
+// Does nothing if `status` is NULL. Never free the status that a callback receives.
+void zkc_status_free(struct zkc_status_t *status);
+
+// Returns the name of the state of a lock, contender, registration or cache, such as "held" for
+// `ZKC_HELD`, or "unknown". The string is static.
+const char *zkc_recipe_state_name(int32_t state);
+
 // Joins the end of the queue with a new znode and token, if the state is `ZKC_LOST`. Call it once
 // your previous work has stopped. Repeated attempts slow down to one every two seconds.
 //
@@ -1370,6 +1405,10 @@ int32_t zkc_registration_on_change(const struct zkc_registration_t *registration
 // Returns `ZKC_REGISTERED`, `ZKC_SUSPECT`, `ZKC_CONFLICT` or `ZKC_FAILED`. NULL is reported as
 // `ZKC_FAILED`.
 int32_t zkc_registration_state(const struct zkc_registration_t *registration);
+
+// Writes the registration's current status to `out`, like `zkc_contender_status`.
+int32_t zkc_registration_status(const struct zkc_registration_t *registration,
+                                struct zkc_status_t **out);
 
 // Changes the znode's data in the background. After an outage, only the latest value is written.
 // If the registration has failed, this returns the reason.
@@ -1413,6 +1452,10 @@ int32_t zkc_cache_start(struct zkc_client_t *client,
 // Waits until the cache has loaded the entire subtree over the current connection.
 // Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 int32_t zkc_cache_wait(const struct zkc_cache_t *cache, int64_t wait_ms);
+
+// Writes the cache's current status to `out`, like `zkc_contender_status`. Its state is
+// `ZKC_CURRENT`, `ZKC_STALE` or `ZKC_FAILED`.
+int32_t zkc_cache_status(const struct zkc_cache_t *cache, struct zkc_status_t **out);
 
 // Reads a znode's data, stat and sorted child names from the cache, without contacting the server.
 // Returns `ZKC_NO_NODE` if the znode is not in the cache.
