@@ -207,7 +207,8 @@ secure_the_ensemble() {
     steps 'Restart without SSH'
     verify 'Require authentication' "$ACCESS_DENIED"
     prints zk1 'ss -Hltn sport = 2181' ''
-    on zk1 'zkctl health 2>&1 | grep "accepts only TLS"'
+    on zk1 'zkctl health'
+    on zk1 'zkctl ls / 2>&1 | grep "accepts only TLS"'
 
     # The package's own check before a restart needs neither a login nor the plain port.
     on zk1 'apt install --reinstall ./*.deb && test ! -e /run/zk-agent-restart-required'
