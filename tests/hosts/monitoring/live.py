@@ -49,8 +49,9 @@ class Site:
     """Three servers and a Prometheus."""
 
     def __init__(self, home):
-        self.home, self.running, self.ports = home, {}, iter(free_ports(13))
+        self.home, self.running, self.ports = home, {}, iter(free_ports(16))
         self.clients, self.targets = ({sid: f"127.0.0.1:{next(self.ports)}" for sid in (1, 2, 3)} for _ in range(2))
+        self.secure_ports = {sid: next(self.ports) for sid in self.clients}
         self.prometheus = f"127.0.0.1:{next(self.ports)}"
 
     def spawn(self, name, *command):
@@ -77,6 +78,8 @@ class Site:
         shared += ["tickTime=2000", "initLimit=10", "syncLimit=5", "snapCount=100", "sslQuorum=true",
                    f"ssl.quorum.keyStore.location={self.home}/tls/127.0.0.1.pem",
                    f"ssl.quorum.trustStore.location={self.home}/tls/ca.pem",
+                   f"ssl.keyStore.location={self.home}/tls/127.0.0.1.pem",
+                   f"ssl.trustStore.location={self.home}/tls/ca.pem", "secureClientPortAddress=127.0.0.1",
                    f"java.security.auth.login.config={self.home}/jaas.conf",
                    "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
                    "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
@@ -86,6 +89,7 @@ class Site:
             data.mkdir()
             (data / "myid").write_text(f"{sid}\n")
             own = [f"dataDir={data}", f"metricsProvider.httpPort={target.split(':')[1]}",
+                   f"secureClientPort={self.secure_ports[sid]}",
                    f"metricsProvider.naming={'3.10' if sid == 3 else '3.9'}"]
             (self.home / f"{sid}.cfg").write_text("\n".join(shared + own) + "\n")
 
@@ -138,7 +142,7 @@ def tiles(site, dashboard):
 
 def selectors(query):
     """The series that a query reads, each as a name with its label matchers."""
-    query = re.sub(r"\b(by|on|without) \([^)]*\)|\[[^\]]*\]", "", query)
+    query = re.sub(r"\b(by|on|without|ignoring) \([^)]*\)|\[[^\]]*\]", "", query)
     found = re.findall(r'"[^"]*"|\b([a-zA-Z_][\w:]*\b(?:\{[^}]*\})?)(\s*\()?', query)
     return {name for name, call in found if name and not call and name not in ("and", "or", "unless", "offset")}
 
@@ -207,6 +211,8 @@ def scenario(site):
     site.zkctl("wait", "--synced")
     site.zkctl("bench", "mixed", "--rate", "200", "--reads", "50", "-t", "2", "-z", "200", "-n", "3")
     site.zkctl("--user", "bob", "--password-file", "password", "ls", "/")
+    site.spawn("client", ZKCTL, "-s", f"127.0.0.1:{site.secure_ports[1]}", "--ca", site.home / "tls/ca.pem",
+               "--cert", site.home / "tls/client.pem", "watch", "/")
     check_format(site)
     check_queries(site, dashboard)
 
