@@ -203,17 +203,14 @@ class ServiceGroup:
         """Checks that the leader has written since the previous call, and that all instances see each other."""
         assert self.instances[self.leader].expect_number("leading in term") == self.term
         self.instances[self.leader].expect("write: committed")
-        for instance in self.instances.values():
-            instance.expect(self.view(self.queue))
         self.zkctl("wait", f"{SERVICE_ROOT}/election", "--children", str(len(self.queue)))
         assert self.zkctl("get", SERVICE_ROOT) == self.leader
         for follower in self.queue[1:]:
             assert not self.instances[follower].matches("leading .*|write: committed")
-        for instance in self.instances.values():
-            instance.skip_output()
+        self.check_discovery()
 
     def check_discovery(self) -> None:
-        """Adds and removes a peer, because a service prints nothing if its server keeps the connection open."""
+        """Adds and removes a peer, because a service prints its view only when it notices a change."""
         for command, peers in ("create", [*self.queue, "probe"]), ("rm", self.queue):
             self.zkctl(command, f"{SERVICE_ROOT}/peers/probe")
             for instance in self.instances.values():
