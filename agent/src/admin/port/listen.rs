@@ -20,7 +20,7 @@ use super::route::{self, REQUEST_COST, RouteSet};
 use super::shared::{AdminState, CONNECTIONS_MAX, ClientCertificateRules, ResourceReservation};
 use crate::admin::http::body::RequestBody;
 use crate::admin::http::{HttpConnection, HttpResponse};
-use crate::admin::queries::{self, QueryQueue, lock};
+use crate::admin::queries::{self, QueryError, QueryQueue, lock};
 use crate::metrics::table::Metric;
 use crate::metrics::tls::TlsMetrics;
 use crate::net::PortListener;
@@ -377,22 +377,28 @@ impl AdminConnection {
         Some(lock(self.certificates.as_ref()?).in_use().server.clone())
     }
 
-    /// Returns the client port's TLS endpoint, if there is one and the event loop responds.
-    fn client_port_tls(&self) -> Option<TlsServer> {
-        self.shared.queries.ask_unpaced(|view| view.clients.tls_server()).ok()?
+    /// Returns the client port's TLS endpoint, if it has a say in the caller's certificate.
+    fn client_port_tls(&self) -> Result<Option<TlsServer>, QueryError> {
+        // The metrics port has its own stores, and gives its callers no rights as clients.
+        if self.http.stream.chain().is_empty() || self.routes == RouteSet::Metrics {
+            return Ok(None);
+        }
+        self.shared.queries.ask_unpaced(|view| view.clients.tls_server())
     }
 
     /// Returns whether this port or the client port now considers the caller's certificate revoked,
     /// and logs it. The two ports may have different revocation lists.
-    fn is_revoked(&self, refusals: &Mutex<RepeatedLogLimiter>) -> bool {
+    fn is_revoked(
+        &self,
+        client_port: Option<&TlsServer>,
+        refusals: &Mutex<RepeatedLogLimiter>,
+    ) -> bool {
         let chain = self.http.stream.chain();
         if chain.is_empty() {
             return false;
         }
-        // The metrics port has its own stores, and gives its callers no rights as clients.
-        let client_port =
-            if self.routes == RouteSet::Metrics { None } else { self.client_port_tls() };
-        let mut endpoints = self.current_tls().into_iter().chain(client_port);
+        let own = self.current_tls();
+        let mut endpoints = own.iter().chain(client_port);
         let Some(reason) = endpoints.find_map(|tls| tls.check_revocation(chain).err()) else {
             return false;
         };
@@ -447,16 +453,15 @@ impl AdminConnection {
         self.shared.probe_pacer.wait(REQUEST_COST);
         self.http.handshake(tls)?;
         self.origin.has_tls = true;
-        self.origin.certificate = self.identify();
         Ok(())
     }
 
     /// Returns the `x509` identity of the caller's certificate, if it has one.
-    fn identify(&self) -> Option<String> {
+    fn identify(&self, client_port: Option<&TlsServer>) -> Option<String> {
         let leaf = self.http.stream.certificate()?;
         let asks_client_port = lock(&self.shared.clients).asks_client_port;
         if asks_client_port {
-            self.client_port_tls()?.admit(self.http.stream.chain().into()).ok()?;
+            client_port?.admit(self.http.stream.chain().into()).ok()?;
         }
         lock(&self.shared.clients).ids.extract_id(leaf).ok()
     }
@@ -466,8 +471,18 @@ impl AdminConnection {
         let (name, mut response, has_body, keep_alive) = match self.http.read_request() {
             Ok(None) => return false,
             Err((status, reason)) => ("other", HttpResponse::error(status, reason), true, false),
-            Ok(Some(_)) if self.is_revoked(refusals) => return false,
             Ok(Some(request)) => {
+                let answer = self.client_port_tls();
+                let client_port = answer.as_ref().ok().and_then(Option::as_ref);
+                if self.is_revoked(client_port, refusals) {
+                    return false;
+                }
+                // While the server is loading or stalled, the certificate cannot be checked.
+                let known = self.origin.certificate.take();
+                if answer.is_ok() {
+                    self.origin.certificate = known.or_else(|| self.identify(client_port));
+                }
+
                 let mut body = RequestBody::new(&request, &mut self.http);
                 let (name, mut response) = route::handle_request(
                     &self.shared,
@@ -476,6 +491,9 @@ impl AdminConnection {
                     &request,
                     &mut body,
                 );
+                if let (Err(error), 401 | 403) = (answer, response.status) {
+                    response = error.into();
+                }
                 if self.origin.has_tls && request.header("host").is_some_and(is_host_name) {
                     response = response.with_header(
                         "Strict-Transport-Security",
