@@ -226,6 +226,13 @@ impl Replica {
         self.pipeline.has_tree()
     }
 
+    /// Returns false while a member repairs itself from an empty tree, whose root is open although
+    /// the ensemble's may not be.
+    pub fn knows_root_acl(&self) -> bool {
+        self.tree().last_zxid() != Zxid::ZERO
+            || !matches!(self.data_problem(), Some((DataProblem::Repairing, _)))
+    }
+
     /// Returns the number of znodes that clients have created, even if the tree is not in memory.
     pub fn client_znodes(&self) -> usize {
         self.pipeline.tree_size().client_znodes

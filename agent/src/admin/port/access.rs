@@ -224,14 +224,16 @@ impl AdminCaller {
         let verified = AccessRights::new(shared, verified_ids.cloned().collect());
         let claimed = AccessRights::new(shared, ids);
         let anonymous = AccessRights::new(shared, Vec::new());
-        let is_trusted =
-            claimed.is_super() || self.is_trusted() || shared.settings.trusts_open_root;
+        let is_privileged = claimed.is_super() || self.is_trusted();
         let has_full_access = |tree: &DataTree, rights: AccessRights| {
             PERMISSIONS.iter().all(|permission| rights.permits(tree, ROOT, *permission))
         };
-        let [allows_anyone, allows_claimed, allows_verified] = shared.queries.ask(move |view| {
-            [anonymous, claimed, verified].map(|rights| has_full_access(view.core.tree(), rights))
+        let (allowed, knows_root_acl) = shared.queries.ask(move |view| {
+            let allows = |rights| has_full_access(view.core.tree(), rights);
+            ([anonymous, claimed, verified].map(allows), view.core.knows_root_acl())
         })?;
+        let [allows_anyone, allows_claimed, allows_verified] = allowed;
+        let is_trusted = is_privileged || (shared.settings.trusts_open_root && knows_root_acl);
 
         let distrust_reason =
             self.distrust_reason.as_deref().unwrap_or("the caller is not on the server's host");
@@ -258,8 +260,11 @@ impl AdminCaller {
         let ids = self.rights.ids().iter();
         let own_ids = ids.filter(|id| id.scheme() != "ip" || !self.has_proxy_address);
         let rights = AccessRights::new(shared, own_ids.cloned().collect());
-        let may_read =
-            shared.queries.ask(move |view| rights.permits(view.core.tree(), ROOT, perms::READ))?;
+        let is_privileged = rights.is_super() || self.is_trusted();
+        let may_read = shared.queries.ask(move |view| {
+            rights.permits(view.core.tree(), ROOT, perms::READ)
+                && (is_privileged || view.core.knows_root_acl())
+        })?;
         if may_read {
             return Ok(None);
         }
