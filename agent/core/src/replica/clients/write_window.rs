@@ -159,7 +159,9 @@ impl WriteWindow {
 
         let target_ms = TARGET_MS_MIN.max(TARGET_FACTOR * self.base_latency_ms);
         let was_growing = std::mem::replace(&mut self.is_growing, latency_ms < target_ms);
-        let is_limiting = !has_shrunk && round.used_max >= self.size;
+        // The first round of a burst applies too little to show the capacity.
+        let is_limiting =
+            !has_shrunk && round.used_max >= self.size && round.applied_cost >= self.size / 2;
         if was_growing && is_limiting && (target_ms..2 * target_ms).contains(&latency_ms) {
             self.capacity_per_ms = cost_per_ms;
         }
