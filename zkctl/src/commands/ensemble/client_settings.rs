@@ -31,12 +31,15 @@ pub fn has_unrooted_clickhouse(session: &ClientSession, path: &str) -> Result<bo
 
 /// Returns whether two versions of a generated file differ in more than their lists of servers.
 pub fn differ_beyond_servers(one: &str, other: &str) -> bool {
-    let is_setting = |line: &&str| {
-        !["<node>", "and connect to ", "hosts=", "options.servers"]
-            .iter()
-            .any(|mark| line.contains(*mark))
-    };
-    one.lines().filter(is_setting).ne(other.lines().filter(is_setting))
+    one.lines().filter_map(without_servers).ne(other.lines().filter_map(without_servers))
+}
+
+/// Reduces a line with a connection string to its chroot, and drops a line for a single server.
+fn without_servers(line: &str) -> Option<&str> {
+    if ["and connect to ", "hosts=", "options.servers"].iter().any(|mark| line.contains(*mark)) {
+        return line.find('/').map(|start| &line[start..]);
+    }
+    (!line.contains("<node>")).then_some(line)
 }
 
 impl ClientSettings<'_> {

@@ -161,11 +161,8 @@ impl<'a> Revocation<'a> {
         for host in self.available.missed_hosts() {
             job.leave(format!("{host} {consequence}"));
         }
-        // The CA may also be that of another ensemble, whose clients this one admits.
-        match newer_ca(self.authority, &self.available.members) {
-            Some(work) if job.args.yes => checks::warn("the revocation may be incomplete", &work),
-            Some(work) => job.leave(format!("{work}, or add --yes if that CA is unrelated")),
-            None => {}
+        if let Some(work) = newer_ca(self.authority, &self.available.members) {
+            job.leave(work);
         }
         let timeout = CLOSE_TIMEOUT.min(Duration::from_secs(job.args.wait.into()));
         for member in updated.into_iter().filter(|member| member.listed.is_serving) {
