@@ -178,7 +178,10 @@ fn inject(cluster: &mut ChaosCluster, fault: RoundFault, mode: &str) {
         RoundFault::Restart => cluster.restart(target),
         RoundFault::SwapRoles => {
             let observer = server_with_mode(cluster, "observer");
-            let lines = [server_line(observer, "participant"), server_line(target, "observer")];
+            // An incremental reconfig needs each server's client address.
+            let lines = [(observer, "participant"), (target, "observer")].map(|(number, role)| {
+                format!("{};{}", server_line(number, role), cluster.node(number).address())
+            });
             let joining = Some(lines.join(",").into());
             let request = ReconfigRequest { joining, leaving: None, members: None, config_id: -1 };
             let session = connect(cluster, target);
