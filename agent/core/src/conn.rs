@@ -301,6 +301,12 @@ impl ClientConn {
         self.waiting.push_back(QueuedRequest::Frame(frame.into(), reply_bytes));
     }
 
+    /// Queues a frame that also has to wait until the leader confirms a sync.
+    pub fn park_until_confirmed(&mut self, frame: &[u8], reply_bytes: usize) {
+        self.waiting_bytes += frame.len() + reply_bytes;
+        self.waiting.push_back(QueuedRequest::Sync(frame.into(), reply_bytes));
+    }
+
     /// Returns an estimator for this connection's reads, which assumes that `tree` does not change.
     #[inline]
     pub fn reply_estimator<'a>(&self, tree: &'a DataTree) -> ReplySizeEstimator<'a> {

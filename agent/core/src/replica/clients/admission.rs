@@ -37,25 +37,19 @@ impl ClientManager {
         let Some(RequestFrame { header, body, .. }) = RequestFrame::decode(frame) else {
             return true;
         };
-        if header.op == Op::GET_ALL_CHILDREN_NUMBER {
-            // Its reply is tiny, so no limit on bytes would bound the znodes that a step scans.
-            return false;
+        let mut reply_bytes = 0;
+        if ReplySizeEstimator::has_variable_size(header.op) {
+            let mut estimator = self.conns[id].reply_estimator(pipeline.tree());
+            estimator.bytes_max = LARGE_REPLY_BYTES;
+            reply_bytes = estimator.reply_bytes(header.op, body);
         }
-        if !ReplySizeEstimator::has_variable_size(header.op) {
-            return true;
-        }
-        let mut estimator = self.conns[id].reply_estimator(pipeline.tree());
-        estimator.bytes_max = LARGE_REPLY_BYTES;
-        estimator.reply_bytes(header.op, body) <= LARGE_REPLY_BYTES || self.admit_large_read(id)
+        self.admit_estimated_read(id, header.op, reply_bytes)
     }
 
-    /// Returns false if no further request should be read until this queued read is answered.
-    pub(super) fn admit_unconfirmed_read(
-        &mut self,
-        id: ConnId,
-        op: Op,
-        reply_bytes: usize,
-    ) -> bool {
+    /// Returns false if a queued read with this expected reply is too costly to have further
+    /// requests queued with it.
+    pub(super) fn admit_estimated_read(&mut self, id: ConnId, op: Op, reply_bytes: usize) -> bool {
+        // A count has a tiny reply, so no limit on bytes would bound the znodes that a step scans.
         op != Op::GET_ALL_CHILDREN_NUMBER
             && (reply_bytes <= LARGE_REPLY_BYTES || self.admit_large_read(id))
     }

@@ -40,13 +40,12 @@ impl ClientManager {
         conn.note_write(0);
         let reply_bytes = estimate_reply_bytes(conn, server.pipeline, frame);
         conn.outstanding += u32::from(frame.header.xid > 0);
-        conn.waiting_bytes += frame.bytes.len() + reply_bytes;
-        conn.waiting.push_back(QueuedRequest::Sync(frame.bytes.into(), reply_bytes));
+        conn.park_until_confirmed(frame.bytes, reply_bytes);
 
         // The connection resumes with its next reply, so it is paused before the sync can finish.
         let unanswered = server.upstream.unconfirmed_syncs() + self.confirmed_syncs.len();
         // A later write would confirm a costly read regardless of the limit on answers.
-        let is_admitted = self.admit_unconfirmed_read(id, frame.header.op, reply_bytes);
+        let is_admitted = self.admit_estimated_read(id, frame.header.op, reply_bytes);
         if unanswered >= UNANSWERED_SYNCS_MAX || !is_admitted {
             self.pause(server.cx, id);
         }

@@ -28,7 +28,8 @@ const STEP_BYTES_MAX: usize = 32 << 20;
 /// A reply is unexpectedly large if it exceeds its estimate by more than this.
 const UNEXPECTED_BYTES_MIN: usize = 16 << 10;
 
-fn is_read(op: Op) -> bool {
+/// Returns whether `op` is one of ZooKeeper's reads whose result comes from the tree.
+fn reads_tree(op: Op) -> bool {
     matches!(
         op,
         Op::EXISTS
@@ -36,18 +37,25 @@ fn is_read(op: Op) -> bool {
             | Op::GET_ACL
             | Op::GET_CHILDREN
             | Op::GET_CHILDREN2
-            | Op::SYNC
-            | Op::PING
-            | Op::CHECK_WATCHES
-            | Op::REMOVE_WATCHES
             | Op::MULTI_READ
-            | Op::SET_WATCHES
-            | Op::SET_WATCHES2
             | Op::GET_EPHEMERALS
             | Op::GET_ALL_CHILDREN_NUMBER
-            | Op::ADD_WATCH
-            | Op::WHO_AM_I
     )
+}
+
+fn is_read(op: Op) -> bool {
+    reads_tree(op)
+        || matches!(
+            op,
+            Op::SYNC
+                | Op::PING
+                | Op::CHECK_WATCHES
+                | Op::REMOVE_WATCHES
+                | Op::SET_WATCHES
+                | Op::SET_WATCHES2
+                | Op::ADD_WATCH
+                | Op::WHO_AM_I
+        )
 }
 
 /// Returns whether `op` is a write that clients may request.
@@ -81,20 +89,8 @@ fn needs_quorum(op: Op, upstream: &dyn UpstreamRole) -> bool {
 /// flags. A read-only server has no quorum to ask, and its clients have accepted stale data.
 #[inline(never)]
 fn read_needs_quorum(server: &ClientEventContext, op: Op, body: &[u8]) -> bool {
-    let reads_tree = keeper::is_list(op)
-        || matches!(
-            op,
-            Op::EXISTS
-                | Op::GET_DATA
-                | Op::GET_ACL
-                | Op::GET_CHILDREN
-                | Op::GET_CHILDREN2
-                | Op::MULTI_READ
-                | Op::GET_EPHEMERALS
-                | Op::GET_ALL_CHILDREN_NUMBER
-        );
     let reads_flags = server.cx.config.keeper_features && keeper::reads_feature_flags(op, body);
-    reads_tree
+    (reads_tree(op) || keeper::is_list(op))
         && !reads_flags
         && matches!(server.upstream.txn_role(), TxnRole::Leading | TxnRole::Following)
         && !bugs::on(PlantedBug::ReadTrustsLease)

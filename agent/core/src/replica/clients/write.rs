@@ -163,8 +163,7 @@ impl ClientManager {
         frame: &RequestFrame<'_>,
     ) {
         let conn = &mut self.conns[id];
-        conn.waiting_bytes += frame.bytes.len();
-        conn.waiting.push_back(QueuedRequest::Sync(frame.bytes.into(), 0));
+        conn.park_until_confirmed(frame.bytes, 0);
         if server.upstream.txn_role().forwards() {
             let request = UnappliedWrite::new(Some(conn.client), frame.header, server.cx.now);
             server.upstream.forward(server.cx, request, conn.session, &conn.ids, frame.body.rest());
