@@ -74,8 +74,8 @@ pub struct LoadedState {
     pub txns_replayed: u64,
     /// The zxid of the first tree digest mismatch during replay, and the number of mismatches.
     pub mismatches: Option<(Zxid, u64)>,
-    /// Whether this is an empty state that stands for files which a reload has just rejected. The
-    /// member must then repair itself, because nothing can be logged until they are replaced.
+    /// Whether this state is empty because a reload has rejected the member's files. The member
+    /// must then repair itself, because it cannot log anything until the files are replaced.
     pub needs_repair: bool,
 }
 

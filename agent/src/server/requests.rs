@@ -154,7 +154,8 @@ impl RunningServer {
                     && let Some(waited_ms) =
                         self.clients.table.take_waited_ms(slot, self.now.mono_ms)
                 {
-                    let (core, table) = (&self.core.replica, &self.clients.table);
+                    let core = &self.core.replica;
+                    let table = &self.clients.table;
                     self.admin.observe_wait(conn, request.1, waited_ms, core, table, self.now);
                 }
                 if is_write(request.0) && !has_waited {

@@ -488,8 +488,8 @@ fn a_waiting_writer_that_hangs_up_is_read_to_the_end() {
     }
 }
 
-/// Goal: a large read does not delay its connection's later writes, unless so many are queued that
-/// the commit that answers them all would delay other clients.
+/// Goal: a large read does not delay its connection's later writes, unless the queued replies of all
+/// connections have reached their limit.
 /// Method: the log is held, and one client after another sends a write, a read and a write.
 #[test]
 fn large_reads_are_queued_behind_writes_only_up_to_a_total_size() {

@@ -16,8 +16,8 @@ use crate::net::ClientTable;
 const REQUESTS_MAX: usize = 128;
 /// The minimum time between two log messages.
 const LOG_INTERVAL_MS: i64 = 1000;
-/// The minimum time between two entries for requests that were left unread. A flood has so many of
-/// them that they would displace all other entries.
+/// The minimum time between two entries for requests that were left unread. Without this limit, the
+/// requests of a flood would displace all other entries.
 const WAIT_INTERVAL_MS: i64 = 250;
 
 /// A request that took at least `agent.slowRequestMs`.

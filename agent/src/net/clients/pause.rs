@@ -33,9 +33,8 @@ pub struct ReadPauseReasons {
     penalty_checks: u8,
     /// The number of liveness checks for which the next request has been waiting.
     waited_checks: u8,
-    /// The lower bits of the time at which the next request began to wait, if `is_waiting` is set.
-    waiting_since_ms: u16,
-    is_waiting: bool,
+    /// The lower bits of the time at which the next request began to wait, if it is waiting.
+    waiting_since_ms: Option<u16>,
 }
 
 impl ReadPauseReasons {
@@ -75,16 +74,14 @@ impl ReadPauseReasons {
 
     /// Records that the next request waits for the sake of other clients.
     pub fn begin_wait(&mut self, now_ms: i64) {
-        if !std::mem::replace(&mut self.is_waiting, true) {
-            self.waiting_since_ms = now_ms as u16;
-        }
+        self.waiting_since_ms.get_or_insert(now_ms as u16);
     }
 
     /// Returns how long the next request has waited, if it has. The result wraps after a minute.
     #[inline]
     pub fn take_waited_ms(&mut self, now_ms: i64) -> Option<i64> {
-        let waited_ms = (now_ms as u16).wrapping_sub(self.waiting_since_ms);
-        std::mem::take(&mut self.is_waiting).then_some(waited_ms.into())
+        let since_ms = self.waiting_since_ms.take()?;
+        Some((now_ms as u16).wrapping_sub(since_ms).into())
     }
 
     /// Returns whether the next request has waited too long, and resets the waiting time.

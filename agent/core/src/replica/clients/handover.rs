@@ -54,16 +54,17 @@ impl ClientManager {
         until_ms: i64,
         out: &mut Vec<u8>,
     ) -> Result<i64, &'static str> {
+        const IN_PROGRESS: &str = "a request is still in progress";
         let held = self.hold.as_ref().and_then(|hold| Some((hold.contact, hold.conns.get(&id)?)));
         let (contact, held) = held.ok_or("the client has no global session")?;
         let conn = &self.conns[id];
         // An unanswered read has had no effect yet, so the next process can execute it instead.
-        let may_repeat_reads = config.linearizable_reads || conn.waiting.is_empty();
+        if conn.sasl_xid.is_some() || (!config.linearizable_reads && !conn.waiting.is_empty()) {
+            return Err(IN_PROGRESS);
+        }
         let frames: Option<Vec<&[u8]>> =
             conn.waiting.iter().chain(&held.parked).map(QueuedRequest::frame).collect();
-        let frames = frames
-            .filter(|_| may_repeat_reads && conn.sasl_xid.is_none())
-            .ok_or("a request is still in progress")?;
+        let frames = frames.ok_or(IN_PROGRESS)?;
         let due_ms = hold_deadline_ms(contact, config.hold_ms, conn);
         if due_ms < until_ms {
             return Err("the restart would take longer than the client can be held");
