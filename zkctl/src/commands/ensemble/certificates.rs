@@ -38,11 +38,7 @@ pub fn with_installed_revocations(mut list: CrlFile, members: &[ManagedMember]) 
 }
 
 /// Returns the subjects in `dir` whose current certificates are not revoked.
-pub fn unrevoked_subjects(
-    dir: &Path,
-    members: &[ManagedMember],
-) -> Result<Vec<CertificateSubject>> {
-    let revoked = with_installed_revocations(CrlFile::unverified(dir)?, members)?;
+pub fn unrevoked_subjects(dir: &Path, revoked: &CrlFile) -> Result<Vec<CertificateSubject>> {
     let mut subjects = Vec::new();
     for (subject, _) in authority::issued(dir)? {
         if !revoked.contains(&authority::read(&dir.join(format!("{}.pem", subject.name)))?) {
@@ -52,17 +48,13 @@ pub fn unrevoked_subjects(
     Ok(subjects)
 }
 
-/// Returns the clients whose newest recorded certificate is valid, whichever copy of `dir` issued it.
-pub fn recorded_clients(
-    dir: &Path,
-    record: &IssuedRecord,
-    members: &[ManagedMember],
-) -> Result<Vec<CertificateSubject>> {
-    let revoked = with_installed_revocations(CrlFile::unverified(dir)?, members)?;
+/// Returns the clients whose newest recorded certificate is valid. Another copy of the CA's
+/// directory may have issued it.
+pub fn recorded_clients(record: &IssuedRecord, revoked: &CrlFile) -> Vec<CertificateSubject> {
     let valid = record
         .newest_of_clients()
         .filter(|client| client.not_after_s > now_s() && !revoked.has_serial(&client.serial));
-    Ok(valid.map(IssuedCertificate::subject).collect())
+    valid.map(IssuedCertificate::subject).collect()
 }
 
 /// Replaces one of a member's certificates with the CA's current certificate for the same name.
@@ -84,17 +76,17 @@ pub fn renew(job: &mut EnsembleJob<'_, '_>, args: &RenewEverywhereArgs) -> Resul
     let members = &available.members;
     let mut record = IssuedRecord::merged(dir, members)?;
     let is_selected = |name: &String| args.names.is_empty() || args.names.contains(name);
-    let mut subjects = if args.names.is_empty() {
-        unrevoked_subjects(dir, members)?
+    let mut subjects;
+    let recorded;
+    if args.names.is_empty() {
+        let revoked = with_installed_revocations(CrlFile::unverified(dir)?, members)?;
+        subjects = unrevoked_subjects(dir, &revoked)?;
+        recorded = recorded_clients(&record, &revoked);
     } else {
-        authority::issued(dir)?.into_iter().map(|(subject, _)| subject).collect()
-    };
+        subjects = authority::issued(dir)?.into_iter().map(|(subject, _)| subject).collect();
+        recorded = record.newest_of_clients().map(IssuedCertificate::subject).collect();
+    }
     // Another copy of the directory may have issued a client's certificate.
-    let recorded = if args.names.is_empty() {
-        recorded_clients(dir, &record, members)?
-    } else {
-        record.newest_of_clients().map(IssuedCertificate::subject).collect()
-    };
     for client in recorded {
         if !subjects.iter().any(|known| known.name == client.name) {
             subjects.push(client);

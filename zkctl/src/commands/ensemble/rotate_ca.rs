@@ -10,7 +10,7 @@ use std::path::Path;
 use zk_secure::certificate;
 
 use super::args::{IssuerArgs, RotateCaArgs, RotationPhase};
-use super::certificates::{self, next_ca_dir, unrevoked_subjects};
+use super::certificates::{self, next_ca_dir, unrevoked_subjects, with_installed_revocations};
 use super::checks;
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
@@ -89,8 +89,9 @@ fn start(
     }
     let old_info = authority::read(&bundle)?;
     let mut record = IssuedRecord::merged(&issuer.dir, members)?;
-    let mut subjects = unrevoked_subjects(&issuer.dir, members)?;
-    let mut elsewhere = clients_of_other_copies(&issuer.dir, &record, members)?;
+    let revoked = with_installed_revocations(CrlFile::unverified(&issuer.dir)?, members)?;
+    let mut subjects = unrevoked_subjects(&issuer.dir, &revoked)?;
+    let mut elsewhere = clients_of_other_copies(&record, &revoked, members);
     for member in members {
         for installed in stores::certificates(member, &[&old_info])? {
             record.add(&installed.info);
@@ -168,18 +169,19 @@ fn fetch_lost_ca(job: &mut EnsembleJob<'_, '_>, dir: &Path, member: &ManagedMemb
     )
 }
 
-/// Returns the clients that have access, although `dir` may have no current certificate for them.
+/// Returns the clients that have access, although this copy of the CA's directory may have no
+/// current certificate for them.
 fn clients_of_other_copies(
-    dir: &Path,
     record: &IssuedRecord,
+    revoked: &CrlFile,
     members: &[ManagedMember],
-) -> Result<Vec<CertificateSubject>> {
-    let mut subjects = certificates::recorded_clients(dir, record, members)?;
+) -> Vec<CertificateSubject> {
+    let mut subjects = certificates::recorded_clients(record, revoked);
     // An ensemble that an earlier release has created may have no record.
     if let Some(Ok(name)) = administrator(&members[0]).map(validate_name) {
         subjects.push(CertificateSubject { name, hosts: Vec::new(), is_server: false });
     }
-    Ok(subjects)
+    subjects
 }
 
 fn finish(
