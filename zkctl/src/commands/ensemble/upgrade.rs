@@ -91,7 +91,8 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
     }
     if !has_new_version && args.files.is_empty() && args.to.is_none() {
         return job.finish(&format!(
-            "All members already ran version {versions}, and their repositories offer no newer one."
+            "All members still run version {versions}, and have the newest packages that their \
+             repositories offer."
         ));
     }
     job.finish(&format!("All members run version {versions} and are in sync."))
