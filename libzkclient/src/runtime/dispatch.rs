@@ -18,7 +18,7 @@ use std::thread::JoinHandle;
 use nix::sys::signal::SigSet;
 
 use crate::runtime::clock::now_ms;
-use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
+use crate::runtime::sync::{Condvar, Mutex, locked};
 use crate::runtime::threads;
 
 // Earlier releases used these names.
@@ -100,11 +100,6 @@ struct JobQueue {
     queue: VecDeque<LaneJob>,
     /// Whether the lane is in `ready` or is being run.
     scheduled: bool,
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Callbacks run without these locks, and the dispatcher does not panic while holding them.
-    mutex.lock().expect("the dispatcher lock should not be poisoned")
 }
 
 impl CallbackDispatcher {

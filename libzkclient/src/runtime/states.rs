@@ -9,7 +9,7 @@ use std::mem::discriminant;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
-use crate::runtime::sync::{Mutex, MutexGuard};
+use crate::runtime::sync::{Mutex, locked};
 
 /// The states of a contender, a lock, a registration or a cache, for `async` code.
 ///
@@ -161,10 +161,6 @@ impl<R, S: AwaitedState, F: Fn(&R) -> S + Send> StateSubscriber<R> for StateSend
         unread.has_ended = true;
         unread.waker.take()
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no user code runs while the states are locked")
 }
 
 #[cfg(test)]

@@ -14,6 +14,12 @@ pub use std::sync::RwLock;
 #[cfg(not(tsan))]
 pub use std::sync::{Condvar, Mutex, MutexGuard};
 
+/// Locks a mutex that cannot be poisoned, because no application code runs while it is locked.
+#[track_caller]
+pub fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("the lock should not be poisoned")
+}
+
 #[cfg(tsan)]
 mod instrumented {
     use std::sync::{LockResult, TryLockError, TryLockResult};

@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::Waker;
 
-use super::delivery::{ClientKind, ReplyHandler, ReplyWaiter, locked};
+use super::delivery::{ClientKind, ReplyHandler, ReplyWaiter};
 use super::{Client, Watcher};
 use crate::coordination::{RecipeCommand, RecipeEngine, RecipeId, RecipeStatus};
 use crate::error::Result;
 use crate::runtime::handle::Handle;
 use crate::runtime::listener::ListenerSlot;
 use crate::runtime::states::StateSubscribers;
-use crate::runtime::sync::{Condvar, Mutex};
+use crate::runtime::sync::{Condvar, Mutex, locked};
 use crate::runtime::tasks::wake_task;
 use crate::session::{Session, SessionOutcome};
 

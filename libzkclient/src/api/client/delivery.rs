@@ -15,7 +15,7 @@ use crate::api::call::strip;
 use crate::error::{Error, Result};
 use crate::runtime::dispatch::{self, CallbackLane};
 use crate::runtime::handle::{ApiFrontend, Handle};
-use crate::runtime::sync::{Condvar, Mutex, MutexGuard};
+use crate::runtime::sync::{Condvar, Mutex, MutexGuard, locked};
 use crate::runtime::worker::WorkerLease;
 use crate::session::SessionOutcome;
 use crate::state::{State, WatchEvent};
@@ -91,10 +91,6 @@ pub(super) fn wait<'a, T>(
             Some(condition.wait_timeout(guard, remaining).expect(NOT_POISONED).0)
         }
     }
-}
-
-pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("the client lock should not be poisoned")
 }
 
 /// The state of a handle that is specific to the Rust API.

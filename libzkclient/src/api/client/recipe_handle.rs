@@ -7,11 +7,11 @@ use zk_wire::Code;
 
 use super::Client;
 use super::coordinator::{ClientEngine, ClientSession, Coordinator, PublishedStatus};
-use super::delivery::{locked, wait};
+use super::delivery::wait;
 use crate::coordination::{RecipeCommand, RecipeId, RecipeStatus};
 use crate::error::{Error, Result};
 use crate::runtime::states::{AwaitedState, States};
-use crate::runtime::sync::Mutex;
+use crate::runtime::sync::{Mutex, locked};
 use crate::state::State;
 
 /// How long an explicit close waits for a slow server, even if the call timeout is shorter.

@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Waker};
 use crate::api::calls::AddWatchMode;
 use crate::api::client::{Client, Watcher, WeakClient};
 use crate::error::{Error, Result, UNREAD_EVENTS};
-use crate::runtime::sync::{Mutex, MutexGuard};
+use crate::runtime::sync::{Mutex, locked};
 use crate::runtime::tasks::wake_task;
 use crate::state::{State, WatchEvent};
 
@@ -66,10 +66,6 @@ impl EventInbox {
             None => self.end.clone().map(Err),
         }
     }
-}
-
-fn locked(inbox: &Mutex<EventInbox>) -> MutexGuard<'_, EventInbox> {
-    inbox.lock().expect("the inbox lock should not be poisoned")
 }
 
 fn update_and_wake(inbox: &Mutex<EventInbox>, update: impl FnOnce(&mut EventInbox)) {

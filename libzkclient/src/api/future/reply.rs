@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use crate::error::Result;
-use crate::runtime::sync::{Mutex, MutexGuard};
+use crate::runtime::sync::{Mutex, locked};
 use crate::runtime::tasks::wake_task;
 
 /// A future that resolves to the result of a call.
@@ -21,10 +21,6 @@ pub struct Reply<T>(Arc<Mutex<ReplySlot<T>>>);
 struct ReplySlot<T> {
     result: Option<Result<T>>,
     waker: Option<Waker>,
-}
-
-fn locked<T>(slot: &Mutex<T>) -> MutexGuard<'_, T> {
-    slot.lock().expect("the reply lock should not be poisoned")
 }
 
 /// The sending side of a [`Reply`].
