@@ -171,6 +171,8 @@ fn an_outdated_copy_of_the_ca_revokes_what_another_copy_has_issued() {
     assert!(
         !hosts.admits(1, "--cert second/admin.pem") && hosts.admits(1, "--cert zk-tls/admin.pem")
     );
+    let status = hosts.job(10, "status --cert second/admin.pem");
+    has(&status, "second/admin.pem is revoked; run zkctl ensemble renew admin");
 
     assert!(!hosts.job(0, "revoke billing orders --dir second").contains("restart"));
     has(&hosts.ok("zkctl ensemble renew @2 && zkctl ensemble revoke @2 --superseded"), "restart");
@@ -258,6 +260,7 @@ fn a_lost_ca_directory_is_replaced() {
     assert!(
         hosts.admits(2, "--cert zk-tls/billing.pem") && !hosts.admits(2, "--cert lost/admin.pem")
     );
+    has(&hosts.job(10, "status --cert lost/admin.pem"), "lost/admin.pem is from a CA that");
     hosts.ok("echo new | zkctl ensemble add-user admin");
     assert!(hosts.admits(2, "--user admin --password-file zk-tls/admin.pw"));
     assert!(!hosts.admits(2, "--user admin --password-file lost/admin.pw"));

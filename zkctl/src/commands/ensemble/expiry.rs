@@ -28,11 +28,7 @@ pub struct CertificateInUse {
 
 impl CertificateInUse {
     fn new(holder: &str, info: &CertificateInfo, job_arguments: &str) -> CertificateInUse {
-        let remedy = if authority::is_zkctl_ca(&info.issuer) {
-            format!("run zkctl ensemble {job_arguments}")
-        } else {
-            "get a new one from your CA".to_owned()
-        };
+        let remedy = remedy(info, job_arguments);
         let CertificateInfo { not_before, not_after, .. } = *info;
         CertificateInUse {
             holder: holder.to_owned(),
@@ -51,6 +47,15 @@ impl CertificateInUse {
         let verb = if self.not_after_s < now_s() { "expired" } else { "expires" };
         let date = certificate::format_date(self.not_after_s);
         format!("its certificate {verb} on {date}; {}", self.remedy)
+    }
+}
+
+/// Describes how to replace a certificate. The job applies only to a CA that zkctl has created.
+pub fn remedy(info: &CertificateInfo, job_arguments: &str) -> String {
+    if authority::is_zkctl_ca(&info.issuer) {
+        format!("run zkctl ensemble {job_arguments}")
+    } else {
+        "get a new one from your CA".to_owned()
     }
 }
 

@@ -3,20 +3,22 @@
 //! A problem makes the command fail. A warning does not, because it may describe a deliberate setup.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use serde_json::{Value, json};
-use zk_secure::certificate::format_date;
+use zk_secure::certificate::{CertificateInfo, format_date};
+use zkclient::Source;
 
 use super::args::{EnsembleStatusArgs, JobArgs};
 use super::expiry::{self, CertificateInUse};
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, AvailableMembers, ListedMember, ManagedMember};
-use super::stores::{self, KEY_STORE};
+use super::stores::{self, KEY_STORE, TRUST_STORE};
 use super::upgrade::InstalledVersion;
 use super::{certificates, checks, revocation, users};
 use crate::base::failure::Result;
-use crate::commands::tls::authority::{DAY, now_s};
+use crate::commands::tls::authority::{self, DAY, now_s};
 use crate::commands::tls::crl::CrlFile;
 use crate::output::printer::{date_as, printable};
 use crate::session::context::CommandContext;
@@ -49,6 +51,10 @@ pub fn status(ctx: &mut CommandContext<'_>, args: &EnsembleStatusArgs) -> Result
     status.add_members(&available, &listed)?;
     status.problems.extend(users::differences(&available.members)?);
     status.add_missed_revocations(&available.members)?;
+    if let Some(Source::File(path)) = job.ctx.target.tls().and_then(|tls| tls.certificate.as_ref())
+    {
+        status.problems.extend(own_certificate_problem(path, &available.members)?);
+    }
     let in_use = expiry::certificates_in_use(&job.reached)?;
     for certificate in in_use.iter().filter(|certificate| certificate.is_due()) {
         status.problems.push(format!("{}: {}", certificate.holder, certificate.describe()));
@@ -58,6 +64,43 @@ pub fn status(ctx: &mut CommandContext<'_>, args: &EnsembleStatusArgs) -> Result
 
     status.print(job.ctx)?;
     if status.problems.is_empty() { Ok(()) } else { refuse("the ensemble needs attention") }
+}
+
+/// Explains why the members reject the caller's certificate. The other checks cannot notice this,
+/// because they use SSH.
+fn own_certificate_problem(path: &Path, members: &[ManagedMember]) -> Result<Option<String>> {
+    // A store with a password is not checked.
+    let Ok(own) = authority::read(path) else { return Ok(None) };
+    let revoked =
+        certificates::with_installed_revocations(CrlFile::empty(&own.issuer_der), members)?;
+    let renew = expiry::remedy(&own, &format!("renew {}", own.subject.trim_start_matches("CN=")));
+    let problem = if is_from_retired_ca(&own, members) {
+        "is from a CA that the members do not trust; if the CA was rotated, get the directory from \
+         the administrator who rotated it"
+            .to_owned()
+    } else if revoked.contains(&own) {
+        format!("is revoked; {renew}")
+    } else if own.not_after < now_s() {
+        format!("expired on {}; {renew}", format_date(own.not_after))
+    } else {
+        return Ok(None);
+    };
+    Ok(Some(format!("your certificate {} {problem}", path.display())))
+}
+
+/// Returns whether a certificate is from a CA of zkctl that no member trusts. Another CA may be
+/// trusted through a chain, and a store that a job cannot read may contain any CA.
+fn is_from_retired_ca(own: &CertificateInfo, members: &[ManagedMember]) -> bool {
+    let admits = |ca: &CertificateInfo| ca.subject_der == own.issuer_der || ca.key == own.key;
+    let rejects = |member: &ManagedMember| {
+        let paths = stores::paths(&member.conf, TRUST_STORE);
+        !paths.is_empty()
+            && paths.iter().all(|path| {
+                let trusted = stores::read_certificates(member.remote(), path).unwrap_or_default();
+                !trusted.is_empty() && !trusted.iter().any(admits)
+            })
+    };
+    authority::is_zkctl_ca(&own.issuer) && members.iter().all(rejects)
 }
 
 fn row(member: &ListedMember, version: Option<&str>, backup_s: Option<i64>) -> Vec<Value> {
