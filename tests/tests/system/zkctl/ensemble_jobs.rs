@@ -106,7 +106,7 @@ fn both_phases_of_a_ca_rotation_can_be_repeated() {
             assert_eq!(admissions("zk-tls/next/admin.pem"), [true; 2]);
             hosts.ok("rm -rf second && cp -r zk-tls second && rm -r second/next");
             hosts.ok("zkctl tls client spare --dir second");
-            has(&hosts.job(1, "revoke spare --dir second"), "trusts a newer CA");
+            has(&hosts.job(1, "revoke spare --dir second --yes"), "trusts a newer CA");
             assert_eq!(admissions("second/spare.pem"), [false; 2]);
             hosts.job(0, "rotate-ca finish --yes");
         },

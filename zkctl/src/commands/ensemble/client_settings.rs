@@ -213,5 +213,8 @@ mod tests {
             assert!(!differ_beyond_servers(one, other), "{one}");
         }
         assert!(differ_beyond_servers(&clickhouse("zk1", false), &clickhouse("zk1", true)));
+        for file in &files("zk1")[1..] {
+            assert!(differ_beyond_servers(file, &file.replace(":1/a", ":1/edited")), "{file}");
+        }
     }
 }
