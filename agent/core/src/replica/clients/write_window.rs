@@ -316,6 +316,31 @@ mod tests {
     }
 
     #[test]
+    fn a_slow_round_shows_the_capacity_only_if_it_applied_much_of_the_window() {
+        let size = 4 << 20;
+        for (applied_cost, capacity_per_ms) in [(4096, usize::MAX), (size, size / TARGET_MS_MIN)] {
+            let round = WindowRound {
+                is_complete: true,
+                used_max: size,
+                answered: 1,
+                total_latency_ms: TARGET_MS_MIN,
+                applied: 1,
+                applied_cost,
+                ..WindowRound::default()
+            };
+            let mut window = WriteWindow {
+                size,
+                unloaded_latency_ms: 1,
+                is_growing: true,
+                round: Some(round),
+                ..WriteWindow::new()
+            };
+            window.adjust();
+            assert_eq!(window.capacity_per_ms, capacity_per_ms, "after applying {applied_cost}");
+        }
+    }
+
+    #[test]
     fn only_an_idle_window_accepts_a_burst() {
         let header = RequestHeader { xid: 1, op: Op::SET_DATA };
         let mut write = UnappliedWrite::new(None, header, Now::default());
