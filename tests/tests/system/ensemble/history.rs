@@ -8,6 +8,7 @@ use zk_tests::ensemble::{TestEnsemble, TestMember, compare};
 use zk_tests::fixture::RawSession;
 use zk_tests::four_letter;
 use zk_tests::server::ServerKind;
+use zk_tests::wait;
 
 use crate::admin::http::{self, Admin};
 
@@ -237,13 +238,24 @@ fn a_damaged_last_write_does_not_vote() {
     ensemble.servers[damaged].kill();
     lazy_files.iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
     ensemble.falsify(damaged, "/precious", false);
+    ensemble.servers[damaged].configure("admin.authRequired=true\nadmin.openRootAcl=allow");
     ensemble.servers[damaged].respawn();
     ensemble.servers[behind].respawn();
     ensemble.servers[damaged].wait_line("repair: begun");
     assert_eq!(ensemble.mode(behind), None);
+
+    // The open root of the empty tree gives a remote caller no rights, unlike the ensemble's root.
+    let admin = Admin::of(&ensemble.servers[damaged]);
+    let remote_statuses = || {
+        let headers = [http::BY_ADDRESS, "X-Forwarded-For: 10.1.2.3"];
+        ["GET /metrics", "GET /api/log"].map(|line| admin.call(line, &headers, b"").status)
+    };
+    wait::until("the event loop runs", || !remote_statuses().contains(&503));
+    assert_eq!(remote_statuses(), [403; 2]);
     ensemble.servers[leader].respawn();
     ensemble.wait_serving(3);
     write(&ensemble, &[0, 1, 2], "/precious/child");
+    assert_eq!(remote_statuses(), [200; 2]);
 }
 
 /// Goal: a member with a new log disk repairs itself, also across a restart. A changed path and a second
