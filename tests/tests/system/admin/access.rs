@@ -2,6 +2,8 @@
 
 use std::os::unix::fs::PermissionsExt;
 
+use nix::sys::stat::Mode;
+use nix::unistd::mkfifo;
 use zk_tests::credentials::TestCredentials;
 use zk_tests::fixture::RawSession;
 use zk_tests::record;
@@ -351,6 +353,32 @@ fn https_takes_certificates_as_identities() {
     assert_eq!(Admin::of(&only_tls).get("/commands/ruok").status, 400);
     let refusal = TestServer::expect_startup_failure(options(&["admin.forceHttps=true"]));
     assert!(refusal.contains("keyStore.location: not set, but HTTPS"), "{refusal}");
+}
+
+/// Goal: a certificate has no rights while the client port's revocation list cannot be consulted.
+/// Method: a data file becomes a pipe without a writer, so the server never finishes loading.
+#[test]
+fn a_certificate_is_no_identity_while_the_server_is_loading() {
+    let files = TestCredentials::new();
+    let lines = ["admin.forceHttps=true", "admin.needClientAuth=true"];
+    let mut server = TestServer::start(files.enable_tls(options(&lines)).0);
+    let settings = tunnel::settings(&files.ca, Some(&files.client));
+    let identity_and_log_status = |server: &TestServer| {
+        let tunnel = TlsTunnel::new(Admin::of(server).0, &settings);
+        let admin = Admin(tunnel.address());
+        let is_identified = admin.json("/api/whoami")["ids"].to_string().contains("x509");
+        (is_identified, admin.get("/api/log").status)
+    };
+    wait::until("the event loop runs", || identity_and_log_status(&server).0);
+
+    server.kill();
+    let pipe = server.home().join("pipe");
+    mkfifo(&pipe, Mode::S_IRUSR).unwrap();
+    std::fs::rename(pipe, server.home().join("data/zk-agent/provenance")).unwrap();
+    let from = server.output().len();
+    server.respawn();
+    wait::until("the admin port", || server.output()[from..].contains("/console/"));
+    assert_eq!(identity_and_log_status(&server), (false, 503));
 }
 
 #[test]
