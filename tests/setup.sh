@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
 # setup.sh [PART] - installs what the tests need: Debian's packages, and the rest below $ZKPEER (/opt/zkpeer).
-#   apache      Java, Maven, and the jars of pom.xml in zk39/
+#   apache      Java, Maven, and the jars of pom.xml in zookeeper/
 #   kafka       that, and Kafka
+#   older       apache, the older ZooKeeper releases in zk-older/, and ZooKeeper 3.9 with all its jars in zk39/
 #   gate        apache, and what the gate needs
 #   comparison  what faults/chaos/compare.sh needs
 #   release     what building and testing a release for x86-64 and arm64 needs
 #   none        everything but `release` and the cluster, which `setup.sh kubernetes` installs
-# It installs only what is missing or has changed. Needs root; the first two do not, given java, mvn and a writable ZKPEER.
+# It installs only what is missing or has changed.
+# It needs root, except for the first three parts if java and mvn are installed and ZKPEER is writable.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/lib/common.sh
@@ -81,7 +83,7 @@ jars() { # jars POM
     printf '%s\n' "dataDir=$work" tickTime=500 initLimit=10 syncLimit=5 standaloneEnabled=false \
         "server.1=127.0.0.1:$((port + 1)):$((port + 2));127.0.0.1:$port" > "$work/zoo.cfg"
     echo 1 > "$work/myid"
-    java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:ArchiveClassesAtExit="$work/zk39.jsa" \
+    java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:ArchiveClassesAtExit="$work/classes.jsa" \
         -Dzookeeper.admin.enableServer=false -cp "$PWD/*" \
         org.apache.zookeeper.server.quorum.QuorumPeerMain "$work/zoo.cfg" > "$work/log" 2>&1 &
     local serves=true
@@ -89,7 +91,7 @@ jars() { # jars POM
     kill $! || true
     wait $! || true
     $serves || fail "Apache's server does not start: $(tail "$work/log")"
-    mv -f "$work/zk39.jsa" "$PWD.jsa"
+    mv -f "$work/classes.jsa" "$PWD.jsa"
 }
 
 go_program() { # go_program FILE..: the sources, go.mod and go.sum
@@ -103,7 +105,7 @@ application() { # application POM
         org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies
 }
 
-# Apache's older servers, a folder for each. They run with the libraries of zk39/.
+# Apache's older servers, a folder for each. They run with the libraries of zookeeper/.
 older_jars() { # older_jars RELEASE..
     local release name names
     for release in "$@"; do
@@ -114,6 +116,13 @@ older_jars() { # older_jars RELEASE..
                 -Dartifact="org.apache.zookeeper:$name:$release" org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy
         done
     done
+}
+
+# An older server and its libraries in one directory, for scripts that take a directory as the class path.
+with_libraries() { # with_libraries RELEASE POM: the POM is an argument so that a change to it refreshes the copy
+    cp "$ZKPEER"/zookeeper/*.jar .
+    rm zookeeper-*.jar
+    cp "$ZKPEER/zk-older/$1"/*.jar .
 }
 
 # Apache's C client and zkpython, from Debian's source package.
@@ -180,12 +189,19 @@ host_debs() { # host_debs SUITE PACKAGE..
 
 apache() {
     packages java=default-jdk-headless mvn=maven
-    folder zk39 jars "$here/pom.xml"
+    folder zookeeper jars "$here/pom.xml"
 }
 
 kafka() {
     apache
     folder kafka application "$here/clients/applications/kafka.xml"
+}
+
+older() {
+    apache
+    local latest_39=3.9.7
+    folder zk-older older_jars 3.4.14 3.5.10 3.6.4 3.7.1 3.8.0 3.8.6 $latest_39
+    folder zk39 with_libraries $latest_39 "$here/pom.xml"
 }
 
 helm3() { folder helm3 conda_forge kubernetes-helm=3.19.0; }
@@ -248,7 +264,7 @@ everything() {
     local console=(chromium chromium-driver libnss3-tools fontconfig fonts-noto-cjk)
     packages "${clients[@]}" "${faults[@]}" "${packaging[@]}" "${hosts[@]}" "${console[@]}"
     comparison
-    folder zk-older older_jars 3.4.14 3.5.10 3.6.4 3.7.1 3.8.0 3.8.6
+    older
     for name in kafka solr hbase; do folder $name application "$here/clients/applications/$name.xml"; done
     folder clickhouse-venv venv "$here/clients/applications/clickhouse-requirements.txt"
     folder clickhouse-engine-venv venv "$here/clients/applications/clickhouse-engine-requirements.txt"
@@ -267,7 +283,7 @@ everything() {
 }
 
 case $* in
-apache | kafka | gate | comparison | release | kubernetes) "$1" ;;
+apache | kafka | older | gate | comparison | release | kubernetes) "$1" ;;
 '') everything ;;
-*) fail "usage: tests/setup.sh [apache|kafka|gate|comparison|release|kubernetes]" ;;
+*) fail "usage: tests/setup.sh [apache|kafka|older|gate|comparison|release|kubernetes]" ;;
 esac

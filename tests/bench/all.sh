@@ -34,7 +34,7 @@ suites neighbors --suites neighbors --job-rounds 3
 suites sweep --suites sweep
 suites trace --suites trace
 part clickhouse tests/bench/clickhouse/run.py --rounds 3
-suites full-load --rounds 3 --configs 'ours zk39 nullsync' \
+suites full-load --rounds 3 --configs 'ours zookeeper nullsync' \
     --rows 'get 100 1|get 1 100|get 100 10|set 100 10|multi 10 10|create 100 10'
 suites resources --suites 'disk memory sessions library'
 suites background --suites 'snapshots history burst' --configs ours --systems ours

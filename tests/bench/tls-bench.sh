@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # tls-bench.sh [ROUNDS [SECONDS]] - reads over TLS from our server and from Apache's with Netty, with the same
 # certificates, in turns; and from ours without TLS. Servers run on processor 0, the generator on 1. Prints medians.
-#   ZK_AGENT_BIN  our server, with zkctl beside it        ZKPEER  directory above zk39/, /opt/zkpeer
+#   ZK_AGENT_BIN  our server, with zkctl beside it        ZKPEER  directory above zookeeper/, /opt/zkpeer
 set -euo pipefail
 with=$(dirname "$0")/../clients/with-tls.sh
 export SERVER_LINES=maxClientCnxns=0 SERVER_FLAGS=

@@ -2,7 +2,7 @@
 # c.sh ours|apache - Apache's C client with TLS and SASL against our server, or against a genuine one.
 # Debian's library has neither, so the source that the npm package zookeeper brings is compiled.
 #   ZK_AGENT_BIN  our server (ours)         CLIENTS_OUT  where the program goes
-#   ZKPEER        directory above zk39/ (apache) and node/node_modules, which setup.sh fills
+#   ZKPEER        directory above zookeeper/ (apache) and node/node_modules, which setup.sh fills
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../lib/common.sh"

@@ -2,7 +2,7 @@
 # examples.sh ours|apache [LANGUAGE..] - builds the programs of docs/examples/python, java, go and node, and runs
 # examples.py with them against one server. Needs what tests/setup.sh installs.
 #   ZK_AGENT_BIN  our server (ours)          ZKCTL_BIN  zkctl (beside ZK_AGENT_BIN)
-#   CLIENTS_OUT   where the programs go      ZKPEER     directory above zk39/ and node/, /opt/zkpeer
+#   CLIENTS_OUT   where the programs go      ZKPEER     directory above zookeeper/ and node/, /opt/zkpeer
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../lib/common.sh"
@@ -24,7 +24,7 @@ for language in "$@"; do
     python) ;;
     java)
         # Without log4j, which would take most of the time of each start.
-        for jar in "$peer"/zk39/{curator,zookeeper,slf4j-api,netty,audience}-*.jar; do CLASSPATH+=:$jar; done
+        for jar in "$peer"/zookeeper/{curator,zookeeper,slf4j-api,netty,audience}-*.jar; do CLASSPATH+=:$jar; done
         javac -J-XX:TieredStopAtLevel=1 -Xlint:all,-classfile,-path,-try -Werror -d "$out/java" "$examples"/java/*.java
         ;;
     go)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # go.sh ours|apache - the Go client that Debian packages (samuel/go-zookeeper) against our server, or
 # against a genuine one.
-#   ZK_AGENT_BIN  our server (ours)         ZKPEER  directory above zk39/ (apache), /opt/zkpeer
+#   ZK_AGENT_BIN  our server (ours)         ZKPEER  directory above zookeeper/ (apache), /opt/zkpeer
 #   CLIENTS_OUT   where the program goes
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)

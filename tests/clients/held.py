@@ -108,7 +108,7 @@ class Clients:
         ]
 
     def curator(self) -> None:
-        for line in java(self.stack, "zk39", ["java/Latch.java"], "Latch", *self.addresses).stdout or []:
+        for line in java(self.stack, "zookeeper", ["java/Latch.java"], "Latch", *self.addresses).stdout or []:
             address, _, what = line.strip().partition(" ")
             if what == "wrote":
                 self.written[address, "Curator"] += 1

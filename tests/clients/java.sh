@@ -2,16 +2,16 @@
 # java.sh ours|apache [PROGRAM..] - Apache's Java client and Curator against our server, or against a
 # genuine one, which tells whether a failure is ours. Programs are the classes in java/ with a main:
 # PlainClient, SecureClient and Curator, which is all of them.
-#   ZK_AGENT_BIN  our server (ours)       ZKPEER  directory above zk39/, whose jars are the clients too
+#   ZK_AGENT_BIN  our server (ours)       ZKPEER  directory above zookeeper/, whose jars are the clients too
 #   CLIENTS_OUT   where the classes go    ONLY    runs the steps with this in their name
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../lib/common.sh"
-need javac "$ZKPEER/zk39"
+need javac "$ZKPEER/zookeeper"
 target=${1:?ours or apache}
 shift
 [ $# -gt 0 ] || set -- PlainClient SecureClient Curator
-export JARS="${ZKPEER:-/opt/zkpeer}/zk39/*"
+export JARS="${ZKPEER:-/opt/zkpeer}/zookeeper/*"
 CLASSES=$(realpath -m "${CLIENTS_OUT:-$here/../../target/clients}")/java
 export CLASSES
 mkdir -p "$CLASSES"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # kazoo.sh ours|apache [pytest arguments] - kazoo's own test suite against our server, or against a
 # genuine one, which tells whether a failure is ours.
-#   ZK_AGENT_BIN  our server (ours)         ZKPEER  directory above zk39/ (apache), /opt/zkpeer
+#   ZK_AGENT_BIN  our server (ours)         ZKPEER  directory above zookeeper/ (apache), /opt/zkpeer
 #   KAZOO_SERVERS 1 (default) or 3: the ensemble that the suite is written for
 #   LINEARIZABLE_READS  if not empty, our servers set agent.linearizableReads
 # Tests that need an ensemble are listed in kazoo-left-out.txt; with three servers none is left out.
@@ -17,7 +17,7 @@ ours)
     ZK_AGENT_BIN=$(realpath "${ZK_AGENT_BIN:?the server to test}")
     export ZK_AGENT_BIN PATH="$here/shim:$PATH" ZOOKEEPER_CLASSPATH=unused
     ;;
-apache) export ZOOKEEPER_CLASSPATH="${ZKPEER:-/opt/zkpeer}/zk39/*" JDK_JAVA_OPTIONS=-Dzookeeper.fips-mode=false ;;
+apache) export ZOOKEEPER_CLASSPATH="${ZKPEER:-/opt/zkpeer}/zookeeper/*" JDK_JAVA_OPTIONS=-Dzookeeper.fips-mode=false ;;
 *) echo "kazoo.sh: $target is neither ours nor apache" >&2; exit 2 ;;
 esac
 servers=${KAZOO_SERVERS:-1}
@@ -25,7 +25,7 @@ list=$here/kazoo-left-out.txt
 [ "$servers" = 1 ] || list=/dev/null
 # The harness counts its ports up from one; it takes ten for each server.
 take_ports
-export ZOOKEEPER_VERSION=3.9.6 ZOOKEEPER_CLUSTER_SIZE=$servers ZOOKEEPER_PORT_OFFSET=$port
+export ZOOKEEPER_VERSION=3.10.0 ZOOKEEPER_CLUSTER_SIZE=$servers ZOOKEEPER_PORT_OFFSET=$port
 left_out=()
 while read -r test _; do
     case $test in '' | '#'*) ;; *) left_out+=(--deselect "kazoo/tests/$test") ;; esac

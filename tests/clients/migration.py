@@ -6,7 +6,9 @@ and forth again. Meanwhile clients (kazoo here, Apache's Java client in tests/cl
 sessions, ephemerals and chains of one-shot watches, and write. At the end no session, no ephemeral,
 no acknowledged write and no watch event may be missing, and all members must have the same tree.
 
-VENDOR is zk39 or zk38. ZK_AGENT_BIN and ZKCTL_BIN are our programs, ZKPEER the directory above zk39/,
+VENDOR is zookeeper (the current release), zk39 or zk38.
+
+ZK_AGENT_BIN and ZKCTL_BIN are our programs, ZKPEER the directory above zookeeper/,
 CLASSES the directory of Holder.class. Run it in a pid namespace, so that all its processes end with it.
 """
 import os
@@ -40,7 +42,7 @@ def is_mismatch(line):
 
 def class_path(vendor):
     debian = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
-    return debian if vendor == "zk38" else f"{PEER}/zk39/*"
+    return debian if vendor == "zk38" else f"{PEER}/{vendor}/*"
 
 
 class Member:
@@ -181,7 +183,7 @@ class JavaHolder:
 
     def __init__(self, hosts, name):
         self.name = name
-        jars = f"{os.environ['CLASSES']}:{class_path('zk39')}"
+        jars = f"{os.environ['CLASSES']}:{class_path('zookeeper')}"
         self.process = subprocess.Popen(
             ["java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF", "-cp", jars, "Holder", name],
             env={**os.environ, "ZK_ADDRESS": hosts},

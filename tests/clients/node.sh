@@ -2,7 +2,7 @@
 # node.sh ours|apache - the Node clients node-zookeeper-client (JavaScript) and zookeeper (Apache's C
 # client) against our server, or against a genuine one.
 #   ZK_AGENT_BIN  our server (ours)
-#   ZKPEER        directory above zk39/ (apache) and node/node_modules, which setup.sh fills
+#   ZKPEER        directory above zookeeper/ (apache) and node/node_modules, which setup.sh fills
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../lib/common.sh"

@@ -2,7 +2,7 @@
 # with-server.sh ours|apache COMMAND.. - starts an empty server on loopback, runs the command with
 # its address in ZK_ADDRESS, its process in ZK_PID and its file of settings in ZK_CONFIG, and stops the
 # server. The exit code is that of the command.
-#   ZK_AGENT_BIN  our server (ours)         ZKPEER  directory above zk39/ (apache), /opt/zkpeer
+#   ZK_AGENT_BIN  our server (ours)         ZKPEER  directory above zookeeper/ (apache), /opt/zkpeer
 #   SERVER_LINES  more lines of settings    SERVER_FLAGS  JVM properties, as -Dname=value
 set -euo pipefail
 . "$(dirname "$0")/../lib/common.sh"
@@ -33,7 +33,7 @@ case $target in
 ours) JVMFLAGS=${SERVER_FLAGS-} "${ZK_AGENT_BIN:?the server to test}" --config "$work/zoo.cfg" > "$work/out" 2>&1 & ;;
 apache)
     # shellcheck disable=SC2086  # one word for each property
-    java -Xmx512m ${SERVER_FLAGS-} -cp "${ZKPEER:-/opt/zkpeer}/zk39/*" \
+    java -Xmx512m ${SERVER_FLAGS-} -cp "${ZKPEER:-/opt/zkpeer}/zookeeper/*" \
         org.apache.zookeeper.server.quorum.QuorumPeerMain "$work/zoo.cfg" > "$work/out" 2>&1 &
     ;;
 *) echo "with-server.sh: $target is neither ours nor apache" >&2; exit 2 ;;

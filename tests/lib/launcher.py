@@ -11,7 +11,7 @@ from pathlib import Path
 import zk
 from namespace import DIES_WITH_PARENT
 
-JARS = f"{os.environ.get('ZKPEER', '/opt/zkpeer')}/zk39"
+JARS = f"{os.environ.get('ZKPEER', '/opt/zkpeer')}/zookeeper"
 # These options of the JVM give up throughput for a faster startup.
 QUICK_JVM = ("-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-XX:SharedArchiveFile={JARS}.jsa")
 DEFAULT_SETTINGS = (

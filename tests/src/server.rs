@@ -30,10 +30,11 @@ pub enum ServerKind {
 
 impl ServerKind {
     /// Returns the implementation under test, which is zk-agent by default. Set `ZK_TEST_TARGET` to
-    /// `apache` or `apache38` to validate the tests themselves against ZooKeeper.
+    /// `apache`, `apache39` or `apache38` to validate the tests themselves against ZooKeeper.
     pub fn from_env() -> ServerKind {
         match std::env::var("ZK_TEST_TARGET").as_deref() {
-            Ok("apache") => ServerKind::Apache(ZooKeeperRelease::Apache39),
+            Ok("apache") => ServerKind::Apache(ZooKeeperRelease::Current),
+            Ok("apache39") => ServerKind::Apache(ZooKeeperRelease::LATEST_39),
             Ok("apache38") => ServerKind::Apache(ZooKeeperRelease::LATEST_38),
             _ => ServerKind::Ours,
         }

@@ -16,8 +16,8 @@ const DEBIAN_LOG_JAR: &str = "/usr/share/java/slf4j-simple.jar";
 pub enum ZooKeeperRelease {
     /// ZooKeeper 3.8 from the Debian package.
     Debian38,
-    /// ZooKeeper 3.9 from `$ZKPEER/zk39`.
-    Apache39,
+    /// The release that `tests/pom.xml` names, from `$ZKPEER/zookeeper`.
+    Current,
     /// A release under `$ZKPEER/zk-older`, such as "3.5.10".
     Older(&'static str),
 }
@@ -25,11 +25,18 @@ pub enum ZooKeeperRelease {
 impl ZooKeeperRelease {
     /// The reference release for the 3.8 series. Debian only packages 3.8.0.
     pub const LATEST_38: ZooKeeperRelease = ZooKeeperRelease::Older("3.8.6");
+    /// The reference release for the 3.9 series.
+    pub const LATEST_39: ZooKeeperRelease = ZooKeeperRelease::Older("3.9.7");
 }
 
 /// Returns the directory in which `tests/setup.sh` installs third-party software.
 pub fn peer_root() -> PathBuf {
     std::env::var_os("ZKPEER").map_or_else(|| PathBuf::from("/opt/zkpeer"), PathBuf::from)
+}
+
+/// Returns the directory with the jars of [`ZooKeeperRelease::Current`] and its libraries.
+pub fn current_jars() -> PathBuf {
+    installed(peer_root().join("zookeeper"))
 }
 
 /// Returns the Java class path of a release.
@@ -38,14 +45,11 @@ pub fn class_path(release: ZooKeeperRelease) -> String {
         ZooKeeperRelease::Debian38 => {
             format!("{}:{DEBIAN_LOG_JAR}", installed(DEBIAN_JAR).display())
         }
-        ZooKeeperRelease::Apache39 => {
-            format!("{}/*", installed(peer_root().join("zk39")).display())
-        }
+        ZooKeeperRelease::Current => format!("{}/*", current_jars().display()),
         ZooKeeperRelease::Older(name) => {
             let release_dir = installed(peer_root().join("zk-older").join(name));
-            let jars = std::fs::read_dir(installed(peer_root().join("zk39")))
-                .expect("cannot list the directory")
-                .flatten();
+            let jars =
+                std::fs::read_dir(current_jars()).expect("cannot list the directory").flatten();
             let libraries =
                 jars.filter(|jar| !jar.file_name().to_string_lossy().starts_with("zookeeper"));
             libraries.fold(format!("{}/*", release_dir.display()), |class_path, jar| {
@@ -58,8 +62,8 @@ pub fn class_path(release: ZooKeeperRelease) -> String {
 /// Returns the JVM option that speeds up startup with a class data sharing archive, if
 /// `tests/setup.sh` has created one for `release`.
 pub fn class_archive(release: ZooKeeperRelease) -> Option<String> {
-    let archive = peer_root().join("zk39.jsa");
-    let is_available = release == ZooKeeperRelease::Apache39 && archive.exists();
+    let archive = peer_root().join("zookeeper.jsa");
+    let is_available = release == ZooKeeperRelease::Current && archive.exists();
     is_available.then(|| format!("-XX:SharedArchiveFile={}", archive.display()))
 }
 

@@ -72,6 +72,8 @@ def install(settings: Settings, plan: Plan) -> None:
         programs.append("delays")
     if "trace" in settings.suites:
         programs.append("trace")
+    if "zk39" in servers and not host.ZK39_JARS.is_dir():
+        raise host.BenchError(f"{host.ZK39_JARS} is missing; run tests/setup.sh older, or take zk39 out of --configs")
     if "zk38" in servers:
         require(host.ZK38_JAR, "install Debian's libzookeeper-java, or take zk38 out of --configs")
     if "library" in settings.suites:
@@ -81,7 +83,7 @@ def install(settings: Settings, plan: Plan) -> None:
         programs.append("zkload")
     if (JOBS_BY_NAME.keys() & settings.suites) - {"neighbors", "trace"}:
         jobs.build()
-    if "zk39" in servers or "kafka" in settings.suites:
+    if "zookeeper" in servers or "kafka" in settings.suites:
         environment, part = (
             os.environ | {"ZKPEER": str(host.ZKPEER)},
             "kafka" if "kafka" in settings.suites else "apache",

@@ -8,7 +8,7 @@ from .samples import Sample
 from .workloads import COMPARED_WORKLOADS
 
 TITLE = "Throughput relative to the faster of ZooKeeper and etcd (higher is better)"
-BAR_COLORS = {"ours": "#0b62c4", "zk39": "#e69f00", "etcd": "#8c959f"}
+BAR_COLORS = {"ours": "#0b62c4", "zookeeper": "#e69f00", "etcd": "#8c959f"}
 # All lengths are in pixels.
 WIDTH = 840
 MARGIN = 20

@@ -8,11 +8,11 @@ from .workloads import COMPARED_WORKLOADS
 
 RATE = "ops/s"
 P99 = "p99, µs"
-PEERS = ("zk39", "etcd")
+PEERS = ("zookeeper", "etcd")
 SYSTEM_NAMES = {
     "ours": "zk-agent",
     "previous": "previous",
-    "zk39": "ZooKeeper",
+    "zookeeper": "ZooKeeper",
     "etcd": "etcd",
     "nullsync": "null servers",
 }
@@ -36,6 +36,12 @@ class WorkloadResult:
         return [peer for peer in PEERS if peer in self.p99_us and self.p99_us[peer] < self.p99_us.get("ours", 0)]
 
 
+def system_of(column: str) -> str:
+    """Returns the system of a column in the raw results, where ZooKeeper has labels such as zk39 and zk3.10.0."""
+    label = column.partition("-")[0]
+    return "zookeeper" if label.startswith("zk") else label
+
+
 def workload_results(suite: str, samples: list[Sample]) -> list[WorkloadResult]:
     rates = medians(f"{suite}: {RATE}", samples)
     p99_us = medians(f"{suite}: {P99}", samples)
@@ -50,6 +56,6 @@ def mean_ratio(system: str, results: list[WorkloadResult]) -> float | None:
 def medians(table: str, samples: list[Sample]) -> dict[str, dict[str, float]]:
     rows = by_row_and_column([sample for sample in samples if sample.table == table])
     return {
-        row: {column.partition("-")[0]: summarize(cell)[0] for column, cell in cells.items()}
+        row: {system_of(column): summarize(cell)[0] for column, cell in cells.items()}
         for row, cells in rows.items()
     }

@@ -7,6 +7,7 @@ import subprocess
 import tempfile
 import time
 from pathlib import Path
+from xml.etree import ElementTree
 
 ROOT = Path(__file__).resolve().parents[3]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
@@ -17,7 +18,10 @@ AGENT = Path(os.environ.get("ZK_AGENT_BIN") or TARGET / "dist/zk-agent").absolut
 ZKCLIENT = Path(os.environ.get("ZKCLIENT") or TARGET / "capi").absolute()
 DROPIN = Path(os.environ.get("DROPIN") or TARGET / "dropin").absolute()
 ZKPEER = Path(os.environ.get("ZKPEER") or ("/opt/zkpeer" if os.access("/opt/zkpeer", os.W_OK) else WORK))
+ZK39_JARS = ZKPEER / "zk39"
 ZK38_JAR = Path("/usr/share/java/zookeeper.jar")
+# Before each run, tests/setup.sh installs this version in ZKPEER/zookeeper.
+ZOOKEEPER_VERSION = ElementTree.parse(ROOT / "tests/pom.xml").findtext(".//*[{*}artifactId='zookeeper']/{*}version")
 
 ALL_CORES = sorted(os.sched_getaffinity(0))
 SERVER_CORE, GENERATOR_CORE = ALL_CORES[:1], ALL_CORES[1:2] or ALL_CORES

@@ -25,13 +25,13 @@ SOURCES = host.ROOT / "tests/bench/jobs"
 SYSTEMS_BY_SUITE = {
     "cloud": SYSTEMS,
     "jobs": SYSTEMS,
-    "tls": "ours zk39 etcd",
-    "kafka": "ours zk39",
-    "neighbors": "ours zk39",
-    "sweep": "ours zk39",
+    "tls": "ours zookeeper etcd",
+    "kafka": "ours zookeeper",
+    "neighbors": "ours zookeeper",
+    "sweep": "ours zookeeper",
     "trace": "ours nullsync",
-    "burst": "ours zk39",
-    "slowdisk": "ours zk39",
+    "burst": "ours zookeeper",
+    "slowdisk": "ours zookeeper",
 }
 # The clients print these figures for each workload.
 CLIENT_FIGURES = (RATE, "p50, µs", P99, "load of the clients' core")
@@ -54,7 +54,7 @@ class WorkloadRunner:
     def run(self, turn: Turn) -> None:
         if turn.round > 0:
             self._run_clients(turn, turn.settings.cloud_seconds if self.suite == "cloud" else turn.settings.seconds)
-        elif turn.servers.config.server == "zk39":
+        elif turn.servers.config.server == "zookeeper":
             # The JVM's compiler threads would not keep up on one core.
             turn.servers.pin(host.ALL_CORES)
             self._run_clients(turn, max(JVM_WARMUP_S, JVM_WARMUP_ROUND_S_MIN / len(self.workloads)))

@@ -38,6 +38,7 @@ JAVA_FLAGS = (
     "-XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:+ParallelRefProcEnabled -XX:+ExitOnOutOfMemoryError -Dlog4j2.level=INFO"
 )
 JAVA_MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+CLASS_PATHS = {"zookeeper": host.ZKPEER / "zookeeper/*", "zk39": host.ZK39_JARS / "*", "zk38": host.ZK38_JAR}
 PortSource = Callable[[int], list[int]]
 
 
@@ -154,5 +155,5 @@ class Servers:
         if self.config.is_agent:
             return [self.config.agent, "--config", zoo_cfg]
         heap = "4g" if self.config.size == 1 else "2g"
-        jars = host.ZKPEER / "zk39/*" if self.config.server == "zk39" else host.ZK38_JAR
+        jars = CLASS_PATHS[self.config.server]
         return ["java", f"-Xms{heap}", f"-Xmx{heap}", *JAVA_FLAGS.split(), "-cp", jars, JAVA_MAIN, zoo_cfg]

@@ -16,10 +16,10 @@ from .workloads import ALL_WORKLOADS
 SUITES = (
     "cloud jobs tls kafka neighbors sweep trace matrix disk memory burst slowdisk snapshots sessions library history"
 )
-SYSTEMS = "ours zk39 etcd nullsync"
+SYSTEMS = "ours zookeeper etcd nullsync"
 MODES = "get exists children wide set mixed multi create createseq eph churn fanout watchmany sessions"
-CONFIGS = "ours-1-pin zk39-1-pin null-1-pin"
-ALL_CONFIGS = f"{CONFIGS} nullsync-1-pin zk38-1-pin ours-3-pin zk39-3-pin zk39-1-free zk39-3-free"
+CONFIGS = "ours-1-pin zookeeper-1-pin null-1-pin"
+ALL_CONFIGS = f"{CONFIGS} nullsync-1-pin zk38-1-pin ours-3-pin zookeeper-3-pin zookeeper-1-free zookeeper-3-free"
 ROWS = "get 1 1|get 100 1|get 1 100|get 100 10|set 1 1|set 100 1|set 100 10|create 100 10|mixed 100 10"
 ALL_ROWS = (
     "get 1 1|get 100 1|get 1 100|get 100 10|set 1 1|set 10 1|set 100 1|set 100 10|create 1 1|create 100 10|"
@@ -47,8 +47,13 @@ class Config:
     def is_null(self) -> bool:
         return self.server.startswith("null")
 
+    @property
+    def label(self) -> str:
+        """The server's name in the results, which must still identify ZooKeeper's version after the next release."""
+        return f"zk{host.ZOOKEEPER_VERSION}" if self.server == "zookeeper" else self.server
+
     def __str__(self) -> str:
-        return f"{self.server}-{self.size}-{'pin' if self.is_pinned else 'free'}"
+        return f"{self.label}-{self.size}-{'pin' if self.is_pinned else 'free'}"
 
 
 @dataclass(frozen=True)
@@ -139,8 +144,8 @@ def parse_seeds(text: str) -> list[int]:
 def parse_configs(text: str) -> list[Config]:
     configs = []
     for word in text.split() or ALL_CONFIGS.split():
-        remedy = "ours, zk39, zk38, null or nullsync, then 1 to 9 servers, then pin or free, as in ours-3-pin"
-        server, size, cores = match("(ours|zk39|zk38|null|nullsync)(?:-([1-9])-(pin|free))?", word, remedy)
+        remedy = "ours, zookeeper, zk39, zk38, null or nullsync, 1 to 9 servers, and pin or free, as in ours-3-pin"
+        server, size, cores = match("(ours|zookeeper|zk39|zk38|null|nullsync)(?:-([1-9])-(pin|free))?", word, remedy)
         if server.startswith("null") and size not in ("", "1") and (server, size) != ("nullsync", "3"):
             raise argparse.ArgumentTypeError(f"{word!r}: give 1 null server, or 1 or 3 of nullsync")
         configs.append(Config(server, int(size or 1), cores != "free"))

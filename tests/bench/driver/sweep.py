@@ -124,7 +124,7 @@ class Search:
         others = host.OtherLoad([*servers.processes, *self.devices.processes])
         lead_in, length = (BEFORE_CHANGE, AFTER_CHANGE) if later else (LEAD_IN, 1)
         rate, sync_share = self._run_clients(servers, workload.seed, lead_in * seconds, length * seconds, *later)
-        cell = str(workload), servers.config.server
+        cell = str(workload), servers.config.label
         return Sample(RATES, *cell, rate, others.cores()), Sample(SYNC_SHARES, *cell, sync_share)
 
     def _run_clients(

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from statistics import geometric_mean
 
-from .comparison import SYSTEM_NAMES
+from .comparison import SYSTEM_NAMES, system_of
 from .samples import Sample, by_row_and_column, number, summarize
 
 RATES = "sweep: requests/s"
@@ -21,7 +21,7 @@ def goal(system: str) -> float:
 
 
 def name_of(system: str) -> str:
-    return SYSTEM_NAMES.get(system, system)
+    return SYSTEM_NAMES.get(system_of(system), system)
 
 
 @dataclass(frozen=True)

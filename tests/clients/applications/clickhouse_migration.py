@@ -17,7 +17,8 @@ from clickhouse_workloads import ContinuousInserts, RefreshingView
 from trial import EARLIER_SERVERS, HERE, KEEPER_FEATURES, PAGES, PATIENCE_S, ZKPEER, Trial
 
 ZOOKEEPER = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
-JAVA_OPTIONS = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-XX:SharedArchiveFile={ZKPEER}/zk39.jsa"]
+JARS = f"{ZKPEER}/zookeeper"
+JAVA_OPTIONS = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-XX:SharedArchiveFile={JARS}.jsa"]
 # The commit of 0.1.1, which is the last release without Keeper's features.
 RELEASE_WITHOUT_FEATURES = "ea414aaa"
 
@@ -33,7 +34,7 @@ class MigrationTrial(Trial):
 
     def server_command(self) -> list[str]:
         if self.program == ZOOKEEPER:
-            return ["java", *JAVA_OPTIONS, "-cp", f"{ZKPEER}/zk39/*", ZOOKEEPER]
+            return ["java", *JAVA_OPTIONS, "-cp", f"{JARS}/*", ZOOKEEPER]
         return super().server_command()
 
     def run(self) -> None:

@@ -69,7 +69,7 @@ class SecuredTrial(Trial):
         for name, language in ("jaas.conf", "text"), ("zk.options", "properties"), ("WhoAmI.java", "java"):
             (self.home / name).write_text(self.blocks(language))
         [verification] = re.findall(r"To verify,.*`(java .*?)`", self.section())
-        identities = self.shell(f"CLASSPATH='{ZKPEER}/zk39/*' {verification}").splitlines()
+        identities = self.shell(f"CLASSPATH='{ZKPEER}/zookeeper/*' {verification}").splitlines()
         assert {"x509 CN=alice", "sasl alice"} <= set(identities), identities
         print(f"applications: ok: {self.name} with TLS and a login")
 

@@ -84,7 +84,7 @@ def build_writers() -> dict[str, list[str]]:
     library = next(Path.cwd().glob("usr/lib/*/libzkclient.so"))
     compiler = ["c++", "-std=c++17", "-Iusr/include", f"-Wl,-rpath,{library.parent}"]
     subprocess.run([*compiler, str(HERE / "writer.cpp"), str(library), "-o", "cpp-writer"], check=True)
-    java = jvm.compiled([HERE / "Writer.java"], "zk39", Path.cwd())
+    java = jvm.compiled([HERE / "Writer.java"], "zookeeper", Path.cwd())
     # The certificates name addresses. An empty hosts file keeps Java from looking up their host names.
     java += ["-Djdk.net.hosts.file=/dev/null", "-XX:+UseSerialGC", "-Dlog4j2.level=OFF"]
     java.append(f"-Dzookeeper.ssl.ciphersuites={JAVA_SUITES}")

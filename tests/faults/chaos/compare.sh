@@ -9,7 +9,7 @@ here=$(realpath "$(dirname "$0")")
 # shellcheck source=tests/lib/common.sh
 . "$here/../../lib/common.sh"
 target=${CARGO_TARGET_DIR:-$here/../../../target}
-need javac gcc "$ZKPEER/zk39" "$ZKPEER/porcupine/linearizable"
+need javac gcc "$ZKPEER/zookeeper" "$ZKPEER/porcupine/linearizable"
 temp_dir
 
 # The copies keep a rebuild from changing the programs in the middle of a comparison.
@@ -17,7 +17,7 @@ cp "${ZK_AGENT_BIN:?the server to test}" "$work/zk-agent"
 cp "${ZK_TEST_BIN:-$target/debug/zk-test}" "$work/zk-test"
 cp "${ZK_PREVIOUS_BIN:-$target/earlier/$(tail -n 1 "$here/../../releases.txt")}" "$work/previous"
 gcc -O2 -Wall -Werror -shared -fPIC -o "$work/slow_disk.so" "$here/slow_disk.c"
-javac -proc:none -cp "$ZKPEER/zk39/*" -d "$work" "$here/CuratorAdapter.java"
+javac -proc:none -cp "$ZKPEER/zookeeper/*" -d "$work" "$here/CuratorAdapter.java"
 
 export ZKPEER ZK_AGENT_BIN=$work/zk-agent ZK_TEST_BIN=$work/zk-test CHAOS_SCRIPTS=$here CHAOS_PROGRAMS=$work
 # The disk images are kept in memory, so that only the schedule makes a disk slow. The mount is private, so the

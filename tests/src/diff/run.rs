@@ -45,9 +45,9 @@ pub struct DiffSetup {
 }
 
 impl DiffSetup {
-    /// Returns the default setup, which compares zk-agent with ZooKeeper 3.9.
+    /// Returns the default setup, which compares zk-agent with the current ZooKeeper release.
     pub fn new(seed: u64, requests: u64) -> DiffSetup {
-        let reference = ServerKind::Apache(crate::tools::ZooKeeperRelease::Apache39);
+        let reference = ServerKind::Apache(crate::tools::ZooKeeperRelease::Current);
         let subject = ServerKind::Ours;
         DiffSetup {
             seed,

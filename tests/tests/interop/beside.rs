@@ -25,7 +25,7 @@ pub fn java(folder: &Path, source: &str, cases: &[String]) -> Vec<String> {
     std::fs::write(folder.join("cases"), cases.join("\n")).unwrap();
     let mut java = Command::new(tool("java"));
     java.args(["-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8", "-cp"]);
-    java.arg(class_path(ZooKeeperRelease::Apache39)).arg("Main.java").current_dir(folder);
+    java.arg(class_path(ZooKeeperRelease::Current)).arg("Main.java").current_dir(folder);
     let lines: Vec<String> = program::run(&mut java).lines().map(str::to_owned).collect();
     assert_eq!(lines.len(), cases.len(), "{:?}", lines.first());
     lines

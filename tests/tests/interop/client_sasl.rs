@@ -10,7 +10,7 @@ use zkclient::{Client, Error, Sasl, Settings, State};
 fn server(more: &[(&str, &str)]) -> (TestServer, TestCredentials) {
     let files = TestCredentials::new();
     let mut options =
-        files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)));
+        files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current)));
     for (name, value) in more {
         options = options.property(name, value);
     }
@@ -50,7 +50,7 @@ fn a_server_may_let_clients_in_without_knowing_them() {
     let (server, _files) = server(&lenient);
     let client = Client::connect(settings(&server, "wrong")).unwrap();
     assert!(!is_bob(&client));
-    let without = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    let without = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current));
     let server = TestServer::start(without);
     let client = Client::connect(settings(&server, "bobsecret")).unwrap();
     assert!(!is_bob(&client));

@@ -11,7 +11,7 @@ use zk_tests::tools::{ZooKeeperRelease, tool};
 use zk_tests::{program, wait};
 use zkclient::{Client, Settings, Tls};
 
-const ZOOKEEPER: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
+const ZOOKEEPER: ServerKind = ServerKind::Apache(ZooKeeperRelease::Current);
 const PROTOCOLS: [&str; 2] = ["TLSv1.2", "TLSv1.3"];
 
 fn openssl(files: &TestCredentials, arguments: &str) -> String {

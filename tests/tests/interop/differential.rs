@@ -8,7 +8,7 @@ use zk_tests::diff::run::{DiffOutcome, DiffSetup, run};
 use zk_tests::server::ServerKind;
 use zk_tests::tools::ZooKeeperRelease;
 
-const APACHE: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
+const APACHE: ServerKind = ServerKind::Apache(ZooKeeperRelease::Current);
 
 fn number(name: &str, default: u64) -> u64 {
     match std::env::var(name) {

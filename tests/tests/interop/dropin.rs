@@ -430,7 +430,7 @@ fn tls_and_sasl_are_there() {
     let files = TestCredentials::new();
     let scratch = ScratchDir::new("dropin");
     let options =
-        files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)));
+        files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current)));
     let (options, sealed) = files.enable_tls(options);
     let server = TestServer::start(options);
     let program = scratch.path().join("secure");

@@ -40,7 +40,7 @@ fn whoami(realm: &KerberosRealm, server: &TestServer, keytab: &str, principal: &
     let mut java = Command::new("java");
     java.arg(format!("-Djava.security.auth.login.config={}", file.display()))
         .arg(format!("-Djava.security.krb5.conf={}", krb5_conf(realm)))
-        .args(["-cp", &tools::class_path(ZooKeeperRelease::Apache39)])
+        .args(["-cp", &tools::class_path(ZooKeeperRelease::Current)])
         .args(["org.apache.zookeeper.ZooKeeperMain", "-server"])
         .arg(format!("localhost:{}", server.address().port()))
         .arg("whoami");

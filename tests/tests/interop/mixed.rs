@@ -25,7 +25,8 @@ use zk_wire::{Code, Op};
 const OURS: ServerKind = ServerKind::Ours;
 const DEBIAN: ServerKind = ServerKind::Apache(ZooKeeperRelease::Debian38);
 const A38: ServerKind = ServerKind::Apache(ZooKeeperRelease::LATEST_38);
-const A39: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
+const A39: ServerKind = ServerKind::Apache(ZooKeeperRelease::LATEST_39);
+const CURRENT: ServerKind = ServerKind::Apache(ZooKeeperRelease::Current);
 
 /// A learner is touched when the leader pings, every half of a tick; two ticks for a busy machine.
 const PROMISES: CheckedGuarantees = CheckedGuarantees {
@@ -226,13 +227,13 @@ fn programme(name: &str, voters: &[ServerKind], observers: &[ServerKind], leader
 }
 
 #[test]
-fn an_apache_39_member_leads_and_follows() {
-    programme("two of ours, one 3.9", &[OURS, OURS, A39], &[OURS, A39], &[2, 1]);
+fn a_current_zookeeper_member_leads_and_follows() {
+    programme("two of ours, one ZooKeeper", &[OURS, OURS, CURRENT], &[OURS, CURRENT], &[2, 1]);
 }
 
 #[test]
-fn one_of_ours_leads_and_follows_two_apache_39_members() {
-    programme("two 3.9, one of ours", &[A39, A39, OURS], &[], &[1, 2]);
+fn one_of_ours_leads_and_follows_two_current_zookeeper_members() {
+    programme("two ZooKeepers, one of ours", &[CURRENT, CURRENT, OURS], &[], &[1, 2]);
 }
 
 #[test]
@@ -250,9 +251,10 @@ fn one_of_ours_leads_and_follows_a_38_and_a_39_member() {
 /// Method: living and ended sessions return at its observer at once.
 #[test]
 fn resumes_are_answered_behind_an_apache_observer_master() {
-    let voters = [A39, OURS, OURS].map(|kind| (kind, "participant"));
+    let voters = [CURRENT, OURS, OURS].map(|kind| (kind, "participant"));
     let line = format!("observerMasterPort={}", free_address().port());
-    let mut ensemble = TestEnsemble::start(&[&voters[..], &[(A39, "observer")]].concat(), &[&line]);
+    let mut ensemble =
+        TestEnsemble::start(&[&voters[..], &[(CURRENT, "observer")]].concat(), &[&line]);
     assert_ne!(ensemble.wait_serving(4), 0, "one of ours leads");
     let session = |at: usize| {
         let mut conn = RawSession::with_handshake(ensemble.address(3), &new_session(40_000))
@@ -410,4 +412,9 @@ fn zookeeper_3_8_applies_keeper_writes() {
 #[test]
 fn zookeeper_3_9_applies_keeper_writes() {
     follows_keeper_writes(A39);
+}
+
+#[test]
+fn the_current_zookeeper_applies_keeper_writes() {
+    follows_keeper_writes(CURRENT);
 }

@@ -1,4 +1,4 @@
-//! Everything that clients can ask for, on ensembles of our servers and Apache 3.9.6 ones.
+//! Everything that clients can ask for, on ensembles of zk-agent and ZooKeeper servers.
 //!
 //! Goal: members of both kinds hold the same znodes, whatever clients write, whichever program leads, and
 //! while snapshots are taken.
@@ -26,7 +26,7 @@ use zk_tests::wait::DEADLINE;
 use zk_wire::{Acl, Code, Op, Writer};
 
 const OURS: ServerKind = ServerKind::Ours;
-const A39: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
+const ZOOKEEPER: ServerKind = ServerKind::Apache(ZooKeeperRelease::Current);
 
 /// The settings that make a difference. Apache's servers do not read jute.maxbuffer here.
 const LINES: [&str; 6] = [
@@ -279,10 +279,10 @@ fn run(name: &str, kinds: [ServerKind; 3]) {
 
 #[test]
 fn two_of_ours_and_one_of_apaches_hold_the_same() {
-    run("two of ours, one 3.9", [OURS, OURS, A39]);
+    run("two of ours, one ZooKeeper", [OURS, OURS, ZOOKEEPER]);
 }
 
 #[test]
 fn two_of_apaches_and_one_of_ours_hold_the_same() {
-    run("two 3.9, one of ours", [A39, A39, OURS]);
+    run("two ZooKeepers, one of ours", [ZOOKEEPER, ZOOKEEPER, OURS]);
 }

@@ -130,13 +130,18 @@ fn a_member_of_3_8_7_follows() {
 
 #[test]
 fn a_member_of_3_9_follows() {
-    follows(ZooKeeperRelease::Apache39);
+    follows(ZooKeeperRelease::LATEST_39);
+}
+
+#[test]
+fn a_member_of_the_current_release_follows() {
+    follows(ZooKeeperRelease::Current);
 }
 
 #[test]
 fn a_setting_gives_clients_of_3_9_the_stat_of_a_create2_in_a_multi() {
     let kinds =
-        [ServerKind::Apache(ZooKeeperRelease::Apache39), ServerKind::Ours, ServerKind::Ours];
+        [ServerKind::Apache(ZooKeeperRelease::LATEST_39), ServerKind::Ours, ServerKind::Ours];
     let lines = [LINES[0], LINES[1], "agent.create2InMulti=true"];
     let mut ensemble = TestEnsemble::start(&kinds.map(|kind| (kind, "participant")), &lines);
     assert_ne!(ensemble.wait_serving(3), 0, "a higher id leads");
@@ -147,8 +152,7 @@ fn a_setting_gives_clients_of_3_9_the_stat_of_a_create2_in_a_multi() {
 
 #[test]
 fn a_zookeeper_member_applies_a_write_of_the_confirmed_size() {
-    let kinds =
-        [ServerKind::Apache(ZooKeeperRelease::Apache39), ServerKind::Ours, ServerKind::Ours];
+    let kinds = [ServerKind::Apache(ZooKeeperRelease::Current), ServerKind::Ours, ServerKind::Ours];
     let members = TestMember::all(&kinds.map(|kind| (kind, "participant")));
     let mut ensemble = TestEnsemble::start_with(&members, |index, options| {
         let options = options.lines(&LINES[..2]);

@@ -4,7 +4,7 @@ set -euo pipefail
 top=$(cd "$(dirname "$0")/../../../.." && pwd)
 # shellcheck source=tests/lib/common.sh
 . "$top/tests/lib/common.sh"
-need java c++ "$ZKPEER"/{zk39,clickhouse-venv,kazoo-venv}
+need java c++ "$ZKPEER"/{zookeeper,clickhouse-venv,kazoo-venv}
 for package in "$2"/libzkclient{1,-dev}_*.deb; do dpkg-deb -x "$package" "$1"; done
 cd "$1"
 
@@ -19,7 +19,7 @@ public class Create {
     }
 }
 END
-timeout 180 java @java.options -cp "$ZKPEER/zk39/*" Create.java "$(sed -n 's/.*connect to //p' java.options)"
+timeout 180 java @java.options -cp "$ZKPEER/zookeeper/*" Create.java "$(sed -n 's/.*connect to //p' java.options)"
 
 cat > create.cc << 'END'
 #include <zkclient.hpp>

@@ -28,10 +28,10 @@ pub struct DiffArgs {
     /// Stop after finding this many kinds of differences
     #[arg(long, value_name = "N")]
     kinds: Option<usize>,
-    /// Server whose replies are considered correct: ours, apache39 or apache38
+    /// Server whose replies are considered correct: ours, apache, apache39 or apache38
     #[arg(long, value_name = "KIND", value_parser = parse_server_kind)]
     reference: Option<ServerKind>,
-    /// Server under test: ours, apache39 or apache38
+    /// Server under test: ours, apache, apache39 or apache38
     #[arg(long, value_name = "KIND", value_parser = parse_server_kind)]
     subject: Option<ServerKind>,
     /// Print the number of replies for each operation and error code
@@ -42,9 +42,10 @@ pub struct DiffArgs {
 fn parse_server_kind(name: &str) -> Result<ServerKind, &'static str> {
     match name {
         "ours" => Ok(ServerKind::Ours),
-        "apache39" => Ok(ServerKind::Apache(ZooKeeperRelease::Apache39)),
+        "apache" => Ok(ServerKind::Apache(ZooKeeperRelease::Current)),
+        "apache39" => Ok(ServerKind::Apache(ZooKeeperRelease::LATEST_39)),
         "apache38" => Ok(ServerKind::Apache(ZooKeeperRelease::LATEST_38)),
-        _ => Err("expected ours, apache39 or apache38"),
+        _ => Err("expected ours, apache, apache39 or apache38"),
     }
 }
 

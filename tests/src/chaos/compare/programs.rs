@@ -44,7 +44,7 @@ impl TestSubject {
 
 /// Returns the command line that runs a Java class, tuned for fast startup and low CPU usage.
 pub(super) fn java(class: &str) -> Vec<String> {
-    let jars = tools::installed(tools::peer_root().join("zk39"));
+    let jars = tools::current_jars();
     let words = [
         "java",
         "-Xmx256m",

@@ -13,7 +13,7 @@ pub fn markdown(schedules: &[ScheduleTrials]) -> String {
         TestSubject::ALL.map(|subject| first_trials(subject).flatten().collect());
 
     let mut table =
-        "| | ZooKeeper 3.9.6 | Previous release | This build |\n|---|--:|--:|--:|\n".to_owned();
+        "| | ZooKeeper | Previous release | This build |\n|---|--:|--:|--:|\n".to_owned();
     table +=
         &row("Schedules", TestSubject::ALL.map(|subject| first_trials(subject).count() as u64));
     table += &row("Episodes", episodes.each_ref().map(|episodes| episodes.len() as u64));

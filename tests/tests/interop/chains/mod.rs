@@ -192,7 +192,7 @@ fn servers_admit_whom_their_checks_admit() {
     let (plain, listed): (Vec<_>, Vec<_>) = clients.partition(|case| case.lists.is_empty());
     for cases in plain.chunks(SERVED_MAX).chain(listed.chunks(SERVED_MAX)) {
         let theirs = apaches(files.home(), cases, Lists::Whole);
-        for kind in [ServerKind::Ours, ServerKind::Apache(ZooKeeperRelease::Apache39)] {
+        for kind in [ServerKind::Ours, ServerKind::Apache(ZooKeeperRelease::Current)] {
             let (_server, address) = serve(kind, &files, cases);
             for (case, theirs) in cases.iter().zip(&theirs).filter(|it| it.1 != "endless") {
                 let chain = case.chain.iter().map(|it| it.clone().into()).collect();

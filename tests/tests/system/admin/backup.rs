@@ -141,7 +141,7 @@ fn apaches_server_reads_our_snapshot_and_we_restore_its_own() {
     conn.ok(Op::CREATE, &record::create("/a", b"ours", 0));
     let (bytes, zxid) = take(admin);
     let name = format!("version-2/snapshot.{zxid:x}");
-    let apache = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39))
+    let apache = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current))
         .file(&name, bytes.clone());
     let mut apache = TestServer::start(apache);
     let mut conn = RawSession::open(apache.address());

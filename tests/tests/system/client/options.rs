@@ -62,5 +62,5 @@ fn a_client_that_gives_up_rejoins_a_rebuilt_server() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_client_that_gives_up_rejoins_a_rebuilt_zookeeper() {
-    rejoin_rebuilt_server(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    rejoin_rebuilt_server(ServerKind::Apache(ZooKeeperRelease::Current));
 }

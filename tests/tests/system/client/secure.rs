@@ -63,7 +63,7 @@ fn a_session_by_tls() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_session_by_tls_with_apaches_server() {
-    session_by_tls(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    session_by_tls(ServerKind::Apache(ZooKeeperRelease::Current));
 }
 
 /// Goal: a client uses renewed files when it reconnects, but not the result of half a renewal.
@@ -167,7 +167,7 @@ fn a_user_reads_why_there_is_no_session() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_user_reads_why_apaches_server_gives_no_session() {
-    reasons_for_no_session(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    reasons_for_no_session(ServerKind::Apache(ZooKeeperRelease::Current));
 }
 
 #[test]

@@ -86,5 +86,5 @@ fn each_server_tells_the_changes_of_its_own_clients() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn apaches_servers_log_the_same() {
-    changes_are_logged(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    changes_are_logged(ServerKind::Apache(ZooKeeperRelease::Current));
 }

@@ -125,7 +125,7 @@ fn a_member_that_cannot_reload_its_files_after_a_failed_transfer_repairs_itself(
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn learners_of_apache_take_the_log() {
-    for release in [ZooKeeperRelease::Debian38, ZooKeeperRelease::Apache39] {
+    for release in [ZooKeeperRelease::Debian38, ZooKeeperRelease::Current] {
         let kinds = [ServerKind::Ours, ServerKind::Ours, ServerKind::Apache(release)];
         let said = away_and_back(kinds, &["snapshotSizeFactor=0"], DATA_BYTES);
         assert!(said.contains("by=DIFF") && said.contains("log=disk"), "{said}");

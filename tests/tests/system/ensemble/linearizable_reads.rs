@@ -84,7 +84,7 @@ fn a_rolling_restart_under_pipelined_reads_closes_no_connection() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_member_under_a_zookeeper_leader_answers_reads_and_warns() {
-    let zookeeper = (ServerKind::Apache(ZooKeeperRelease::Apache39), "participant");
+    let zookeeper = (ServerKind::Apache(ZooKeeperRelease::Current), "participant");
     let mut ensemble = TestEnsemble::start(&[zookeeper, zookeeper, OBSERVER], &[ENABLED]);
     ensemble.wait_serving(3);
     let mut session = RawSession::open(ensemble.address(2));

@@ -20,7 +20,7 @@ const TICK: &str = "tickTime=1000";
 const TIMEOUT_MS: i32 = 20_000;
 const LOCAL: &str = "localSessionsEnabled=true";
 const UPGRADING: &str = "localSessionsUpgradingEnabled=true";
-const A39: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
+const ZOOKEEPER: ServerKind = ServerKind::Apache(ZooKeeperRelease::Current);
 
 /// Three servers that serve, and their leader.
 fn three(lines: &[&str]) -> (TestEnsemble, usize) {
@@ -235,7 +235,9 @@ fn an_ephemeral_upgrades_a_session() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn mixed_ensembles_agree_on_local_sessions() {
-    for kinds in [[ServerKind::Ours, A39, A39], [A39, ServerKind::Ours, ServerKind::Ours]] {
+    for kinds in
+        [[ServerKind::Ours, ZOOKEEPER, ZOOKEEPER], [ZOOKEEPER, ServerKind::Ours, ServerKind::Ours]]
+    {
         let (ensemble, leader) = started(&kinds, &[LOCAL, UPGRADING], &[]);
         let learner = (0..3).find(|at| kinds[*at] != kinds[leader]).expect("one of each");
         println!("{:?} leads", kinds[leader]);
@@ -246,7 +248,9 @@ fn mixed_ensembles_agree_on_local_sessions() {
         lost_elsewhere(&ensemble, learner, leader);
         lost_elsewhere(&ensemble, leader, learner);
     }
-    for kinds in [[ServerKind::Ours, A39, A39], [A39, ServerKind::Ours, ServerKind::Ours]] {
+    for kinds in
+        [[ServerKind::Ours, ZOOKEEPER, ZOOKEEPER], [ZOOKEEPER, ServerKind::Ours, ServerKind::Ours]]
+    {
         let (ensemble, leader) = started(&kinds, &[LOCAL], &[]);
         let learner = (0..3).find(|at| kinds[*at] != kinds[leader]).expect("one of each");
         let mut conn = open(&ensemble, learner);
@@ -453,7 +457,7 @@ fn read_only_mode_needs_no_local_sessions() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn apaches_read_only_mode_needs_local_sessions() {
-    read_only_without_local_sessions(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    read_only_without_local_sessions(ServerKind::Apache(ZooKeeperRelease::Current));
 }
 
 /// Row B9. The leader's clock of sessions is not that of the one before it.

@@ -16,7 +16,7 @@ use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::wait::DEADLINE;
 
 const OURS: ServerKind = ServerKind::Ours;
-const A39: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
+const ZOOKEEPER: ServerKind = ServerKind::Apache(ZooKeeperRelease::Current);
 
 const JAAS: &str = "java.security.auth.login.config";
 
@@ -95,13 +95,13 @@ fn three_of_ours_with_tls_get_sasl_without_a_stop() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn one_of_ours_and_two_apache_members_get_sasl_without_a_stop() {
-    introduce("sasl-two-39", &[A39, A39, OURS], false);
+    introduce("sasl-two-zk", &[ZOOKEEPER, ZOOKEEPER, OURS], false);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_mixed_ensemble_gets_sasl_inside_tls_without_a_stop() {
-    introduce("sasl-tls-39", &[A39, A39, OURS], true);
+    introduce("sasl-tls-zk", &[ZOOKEEPER, ZOOKEEPER, OURS], true);
 }
 
 /// Goal: a server with another password is no member, and both logs have the reason, but not several times a
@@ -175,7 +175,7 @@ fn a_ticket_must_name_a_member() {
             .property("java.security.krb5.conf", &realm.dir().join("krb5.conf").to_string_lossy());
         SWITCHES.iter().fold(options, |options, switch| options.line(switch))
     };
-    let mut servers = RollingEnsemble::start(&[OURS, OURS, A39], with);
+    let mut servers = RollingEnsemble::start(&[OURS, OURS, ZOOKEEPER], with);
     servers.wait_serving();
     for (keytab, principal, reason) in [
         ("alice", "alice", "the principal alice@EXAMPLE.TEST names no host"),

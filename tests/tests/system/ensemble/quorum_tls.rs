@@ -20,7 +20,7 @@ use zk_tests::wait::DEADLINE;
 use zk_wire::Writer;
 
 const OURS: ServerKind = ServerKind::Ours;
-const A39: ServerKind = ServerKind::Apache(ZooKeeperRelease::Apache39);
+const ZOOKEEPER: ServerKind = ServerKind::Apache(ZooKeeperRelease::Current);
 
 /// `sslQuorum` and `portUnification`, in the order in which an ensemble gets TLS.
 const ROWS: [(bool, bool); 4] = [(false, false), (false, true), (true, true), (true, false)];
@@ -84,13 +84,13 @@ fn three_of_ours_get_tls_without_a_stop() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn two_of_ours_and_an_apache_member_get_tls_without_a_stop() {
-    introduce("tls-one-39", &[OURS, OURS, A39]);
+    introduce("tls-one-zk", &[OURS, OURS, ZOOKEEPER]);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn one_of_ours_and_two_apache_members_get_tls_without_a_stop() {
-    introduce("tls-two-39", &[A39, A39, OURS]);
+    introduce("tls-two-zk", &[ZOOKEEPER, ZOOKEEPER, OURS]);
 }
 
 /// The first message to the port for proposals, from a server with this id.

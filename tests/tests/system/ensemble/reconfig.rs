@@ -157,7 +157,7 @@ fn faults_have_their_errors() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn faults_have_the_errors_of_apaches_servers() {
-    answers(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    answers(ServerKind::Apache(ZooKeeperRelease::Current));
 }
 
 #[test]
@@ -282,11 +282,11 @@ fn mixed(followers: ServerKind, leader: ServerKind) {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn our_leader_changes_apaches_servers() {
-    mixed(ServerKind::Apache(ZooKeeperRelease::Apache39), ServerKind::Ours);
+    mixed(ServerKind::Apache(ZooKeeperRelease::Current), ServerKind::Ours);
 }
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn apaches_leader_changes_our_servers() {
-    mixed(ServerKind::Ours, ServerKind::Apache(ZooKeeperRelease::Apache39));
+    mixed(ServerKind::Ours, ServerKind::Apache(ZooKeeperRelease::Current));
 }

@@ -83,7 +83,7 @@ fn old_ttl_znodes_are_known() {
 /// An Apache server that has written something of everything, ended; and the session that owns its
 /// ephemeral.
 fn written(lines: &[&str]) -> (TestServer, zk_wire::connect::ConnectResponse) {
-    let mut options = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    let mut options = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current));
     for line in lines {
         options = options.line(line);
     }
@@ -166,7 +166,7 @@ fn apache_servers_read_what_is_exported() {
         .output()
         .expect("it runs");
     assert!(export.status.success(), "{}", String::from_utf8_lossy(&export.stderr));
-    let mut options = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39))
+    let mut options = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current))
         .line("snapshot.trust.empty=true")
         .property("zookeeper.snapshot.trust.empty", "true");
     let mut folders = vec![out.clone()];

@@ -5,8 +5,14 @@ use std::time::Duration;
 use zk_tests::fixture::RawSession;
 use zk_tests::four_letter::{ask, field};
 use zk_tests::raw::RawConnection;
+use zk_tests::server::ServerKind;
 use zk_tests::{fixture, record};
 use zk_wire::Op;
+
+/// Returns the beginning of the version that the server under test must report.
+fn release_line() -> &'static str {
+    if ServerKind::from_env().is_apache() { "3." } else { "3.9." }
+}
 
 /// The text with every number replaced: hexadecimal ones by `0xH`, others by `N`.
 fn masked(text: &str) -> String {
@@ -87,7 +93,7 @@ fn srvr_has_these_lines() {
     conn.create("/a", 0);
     let text = ask(server.address(), "srvr");
     let (version, rest) = text.split_once('\n').expect("lines");
-    assert!(version.starts_with("Zookeeper version: 3.9."), "{version}");
+    assert!(version.starts_with(&format!("Zookeeper version: {}", release_line())), "{version}");
     assert!(version.contains(", built on ") && version.ends_with(" UTC"), "{version}");
     let lines: Vec<String> = masked(rest).split('\n').map(str::to_owned).collect();
     assert_eq!(lines, SRVR);
@@ -178,7 +184,7 @@ fn mntr_has_these_keys() {
         let (key, value) = line.split_once('\t').expect("a tab");
         assert!(key.starts_with("zk_") && !value.is_empty(), "{line}");
     }
-    assert!(text.starts_with("zk_version\t3.9."), "{text}");
+    assert!(text.starts_with(&format!("zk_version\t{}", release_line())), "{text}");
     assert_eq!(text.lines().nth(1), Some("zk_server_state\tstandalone"));
     for (key, value) in [
         ("zk_znode_count", "7"),

@@ -443,7 +443,7 @@ fn weak_and_unsupported_certificates_are_found() {
 /// Apache's server, which requires SASL by its options alone.
 fn closed(files: &TestCredentials) -> TestServer {
     let options =
-        files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)));
+        files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current)));
     TestServer::start(options.property(&format!("zookeeper.{REQUIRED}"), "true"))
 }
 
@@ -486,14 +486,14 @@ fn a_new_server_with_other_settings_is_stopped() {
 fn a_file_that_was_edited_since_the_start_does_not_open_the_server() {
     let lines = ["enforce.auth.enabled=true", "enforce.auth.schemes=digest"];
     let server = TestServer::start(
-        TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)).lines(&lines),
+        TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current)).lines(&lines),
     );
     let host = Host::of(&server);
     host.add("enforce.auth.enabled=false\n");
     says(&host.checked(&[]), 2, &["the running server requires a login"]);
     says(&host.dry_run(), 10, &["the running server requires a login"]);
     let server =
-        TestServer::start(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)));
+        TestServer::start(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current)));
     let host = Host::of(&server);
     host.add("skipACL=yes\n");
     says(&host.checked(&[]), 2, &["the running server checks ACLs"]);
@@ -511,7 +511,7 @@ fn the_way_back_does_not_open_the_server() {
         assert_eq!(zkctl(server.address(), &["setAcl", "/", "world:anyone:r"]).exit, 0);
         let stop = stopper(&server);
         let asked = host.path("asked");
-        let theirs = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39))
+        let theirs = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current))
             .property("zookeeper.skipACL", skips);
         std::thread::scope(|scope| {
             let back =

@@ -155,12 +155,12 @@ fn the_other_members_are_found_with_and_without_a_quorum() {
 #[ignore = "needs Apache ZooKeeper"]
 fn a_bundle_of_apaches_server_has_its_words() {
     let files = TestCredentials::new();
-    let options = with_secrets(&files, ServerKind::Apache(ZooKeeperRelease::Apache39));
+    let options = with_secrets(&files, ServerKind::Apache(ZooKeeperRelease::Current));
     let options = options.line("4lw.commands.whitelist=srvr,conf");
     let server = TestServer::start(options);
     let nobody = free_address().to_string();
     let bundle = Bundle::make(server.address(), &nobody, files.home().join("b.tgz"), &[]);
-    assert!(bundle.read("index.txt").contains("3.9."));
+    assert!(bundle.read("index.txt").contains("3.10."));
     assert!(bundle.read("conf.txt").contains("tickTime=2000"));
     let missing = bundle.missing();
     assert!(missing.contains("admin.enableServer") && missing.contains("mntr is forbidden"));

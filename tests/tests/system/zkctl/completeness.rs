@@ -101,7 +101,7 @@ fn data_that_fits_only_a_set_request_is_copied_and_undeleted() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn data_that_fits_only_a_set_request_is_copied_on_zookeeper() {
-    copy_the_largest_znode_on(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    copy_the_largest_znode_on(ServerKind::Apache(ZooKeeperRelease::Current));
 }
 
 #[test]

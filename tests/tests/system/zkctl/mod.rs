@@ -1,6 +1,6 @@
 //! The command line against real servers: what it prints and how it ends.
 //!
-//! Goal: every command works on ours and on Apache's 3.8 and 3.9, with the expected plain and JSON
+//! Goal: every command works on ours and on two ZooKeeper releases, with the expected plain and JSON
 //! output and exit codes.
 //! Method: the real binary against a server of each kind; each group of commands below its own
 //! znode.
@@ -162,8 +162,8 @@ fn every_command_on_ours() {
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
-fn every_command_on_apache_3_9() {
-    everything(ServerKind::Apache(ZooKeeperRelease::Apache39));
+fn every_command_on_the_current_zookeeper() {
+    everything(ServerKind::Apache(ZooKeeperRelease::Current));
 }
 
 #[test]

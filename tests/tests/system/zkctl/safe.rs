@@ -104,9 +104,9 @@ fn members_of_ours() {
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
-fn members_of_apache_3_9() {
-    one_after_the_other(ServerKind::Apache(ZooKeeperRelease::Apache39));
-    each_counts_once(ServerKind::Apache(ZooKeeperRelease::Apache39));
+fn members_of_the_current_zookeeper() {
+    one_after_the_other(ServerKind::Apache(ZooKeeperRelease::Current));
+    each_counts_once(ServerKind::Apache(ZooKeeperRelease::Current));
 }
 
 #[test]

@@ -44,8 +44,8 @@ fn everything_goes_by_tls_with_ours() {
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
-fn everything_goes_by_tls_with_apache_3_9() {
-    by_tls(ServerKind::Apache(ZooKeeperRelease::Apache39));
+fn everything_goes_by_tls_with_zookeeper() {
+    by_tls(ServerKind::Apache(ZooKeeperRelease::Current));
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn everything_goes_by_tls_with_apache_3_9() {
 fn a_user_authenticates_with_a_password_from_a_file() {
     let files = TestCredentials::new();
     let options =
-        files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Apache39)));
+        files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current)));
     let server = TestServer::start(options);
     let servers = server.address().to_string();
     let file = files.write("password", "bobsecret\n").display().to_string();

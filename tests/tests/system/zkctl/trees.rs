@@ -134,7 +134,7 @@ fn copies(server: &TestServer) {
 #[ignore = "needs Apache ZooKeeper"]
 fn subtrees_go_from_one_ensemble_to_another() {
     let ours = server(ServerKind::Ours);
-    let apache = server(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    let apache = server(ServerKind::Apache(ZooKeeperRelease::Current));
     let there = apache.address().to_string();
     good(&ours, &["create", "/a", "x"]);
     for at in 0..10 {
@@ -227,7 +227,7 @@ fn a_whole_tree_comes_back_from_its_export() {
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_whole_tree_is_copied_to_apaches_server() {
-    export_and_copy_to(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    export_and_copy_to(ServerKind::Apache(ZooKeeperRelease::Current));
 }
 
 /// A queue that has lost its first items, with a version, an ephemeral, and a parent without children.
@@ -312,7 +312,7 @@ fn a_move_keeps_what_is_written_meanwhile() {
 #[ignore = "needs Apache ZooKeeper"]
 fn a_copy_to_apaches_server_names_the_parents_at_risk() {
     let ours = server(ServerKind::Ours);
-    let apache = server(ServerKind::Apache(ZooKeeperRelease::Apache39));
+    let apache = server(ServerKind::Apache(ZooKeeperRelease::Current));
     used_queue(&ours);
     let there = apache.address().to_string();
     let ran = zkctl(ours.address(), &["cp", "/q", "/q", "--to-servers", &there]);
