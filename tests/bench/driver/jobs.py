@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import zk
+from host_certificate import issue_certificates
 
 from . import host
 from .comparison import P99, RATE
@@ -189,14 +190,6 @@ def jobs(settings: Settings, results: Results) -> None:
     with contextlib.ExitStack() as stack:
         for turn in turns("jobs", settings, results, [start(stack, config) for config in systems("jobs", settings)]):
             runner.run(turn)
-
-
-def issue_certificates(folder: Path) -> None:
-    """Makes a CA, and one certificate for all servers and clients."""
-    request = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256"
-    leaf = "-addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1 -CA ca.pem -CAkey ca.key"
-    for options in "-subj /CN=ca -keyout ca.key -out ca.pem", f"-subj /CN=host -keyout host.pem -out host.pem {leaf}":
-        subprocess.run(f"{request} {options}".split(), cwd=folder, capture_output=True, check=True)
 
 
 def tls(settings: Settings, results: Results) -> None:

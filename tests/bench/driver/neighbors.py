@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 
 import zk
+from host_certificate import issue_certificates
 
 from . import delays, host, jobs
 from .floods import FLOODS, LARGE, QUIET, SETUPS, SMALL, WIDE
@@ -56,7 +57,7 @@ def neighbors(settings: Settings, results: Results) -> None:
             devices = delays.DelayedDevices(stack)
             certificates = jobs.new_home(stack) if setup.has_tls else None
             if certificates:
-                jobs.issue_certificates(certificates)
+                issue_certificates(certificates)
             configs = jobs.systems("neighbors", settings)
             ensembles = [jobs.start(stack, config, certificates, devices, setup.setting) for config in configs]
             for servers in ensembles:

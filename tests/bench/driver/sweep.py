@@ -6,6 +6,8 @@ import subprocess
 import sys
 from dataclasses import dataclass
 
+from host_certificate import issue_certificates
+
 from . import delays, host, jobs, sweep_report
 from .samples import Sample, summarize
 from .servers import Servers
@@ -54,7 +56,7 @@ def sweep(settings: Settings, results: Results) -> None:
             devices = delays.DelayedDevices(stack)
             certificates = jobs.new_home(stack) if has_tls else None
             if certificates:
-                jobs.issue_certificates(certificates)
+                issue_certificates(certificates)
             ensembles = [jobs.start(stack, config, certificates, devices) for config in configs]
             search = Search(settings, devices, ensembles)
             search.warm_up()
