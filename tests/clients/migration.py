@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
-"""migration.py VENDOR - three Apache servers become three zk-agents in place, and Apache servers again.
+"""migration.py VENDOR [secured] - three Apache servers become three zk-agents in place, and Apache servers again.
 
 Each member is moved by packaging/migrate.sh (zkctl migrate in-place), the leader last: forth, back,
 and forth again. Meanwhile clients (kazoo here, Apache's Java client in tests/clients/java/Holder.java) hold
 sessions, ephemerals and chains of one-shot watches, and write. At the end no session, no ephemeral,
 no acknowledged write and no watch event may be missing, and all members must have the same tree.
 
-VENDOR is zookeeper (the current release), zk39 or zk38.
+VENDOR is zookeeper (the current release), zk39 or zk38. With `secured`, the servers and these clients use TLS
+and SASL, and a znode that requires a login must stay protected on every member after each direction.
 
 ZK_AGENT_BIN and ZKCTL_BIN are our programs, ZKPEER the directory above zookeeper/,
 CLASSES the directory of Holder.class. Run it in a pid namespace, so that all its processes end with it.
@@ -21,9 +22,11 @@ import threading
 import time
 
 from kazoo.client import KazooClient, KazooState
-from kazoo.exceptions import ConnectionLoss, NodeExistsError, SessionExpiredError
+from kazoo.exceptions import ConnectionLoss, NoAuthError, NodeExistsError, SessionExpiredError
+from kazoo.security import make_acl
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../lib"))
+from migration_security import USER, Security
 from zk import ask, free_ports, mode, wait
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -48,9 +51,10 @@ def class_path(vendor):
 class Member:
     """One member: its directory, its ports, and the commands an operator has for it."""
 
-    def __init__(self, home, number, ports, servers, vendor):
+    def __init__(self, home, number, ports, servers, vendor, security):
         self.home, self.number, self.port = os.path.join(home, str(number)), number, ports[0]
         self.vendor = vendor
+        self.client_port = free_ports(1)[0] if security else self.port
         os.makedirs(os.path.join(self.home, "data"))
         with open(os.path.join(self.home, "data", "myid"), "w") as myid:
             myid.write(f"{number}\n")
@@ -61,11 +65,17 @@ class Member:
                 f"clientPort={self.port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"
                 f"4lw.commands.whitelist=*\nmaxClientCnxns=0\n{servers}"
             )
+            if security:
+                config.write(security.server_settings(self.client_port))
+        option = security.jaas_option if security else ""
         apache = (
-            f"java -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp '{class_path(vendor)}' "
+            f"java -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC {option} -cp '{class_path(vendor)}' "
             f"org.apache.zookeeper.server.quorum.QuorumPeerMain {self.config}"
         )
-        self.starts = {"apache": self.starter(apache), "ours": self.starter(f"{AGENT} --config {self.config}")}
+        ours = f"{AGENT} --config {self.config}"
+        if security:
+            ours = f"JVMFLAGS={option} {ours}"
+        self.starts = {"apache": self.starter(apache), "ours": self.starter(ours)}
         self.stop = f"kill $(cat {self.home}/pid)"
 
     def starter(self, command):
@@ -86,10 +96,10 @@ class Member:
 class Holder:
     """A kazoo client that holds what it has and writes. Its twin in Java is Holder.java."""
 
-    def __init__(self, hosts, name):
+    def __init__(self, hosts, name, security):
         self.name, self.written, self.fired, self.version = name, 0, 0, -1
         self.lost, self.failure, self.is_quiet = False, None, False
-        self.client = KazooClient(hosts=hosts, timeout=20.0)
+        self.client = KazooClient(hosts=hosts, timeout=20.0, **(security.kazoo_options() if security else {}))
         self.client.add_listener(self.on_state)
         self.client.start(timeout=PATIENCE)
         self.event = threading.Event()
@@ -181,11 +191,12 @@ class Holder:
 class JavaHolder:
     """Holder.java as a process."""
 
-    def __init__(self, hosts, name):
+    def __init__(self, hosts, name, security):
         self.name = name
         jars = f"{os.environ['CLASSES']}:{class_path('zookeeper')}"
+        options = security.java_client_options() if security else []
         self.process = subprocess.Popen(
-            ["java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF", "-cp", jars, "Holder", name],
+            ["java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF", *options, "-cp", jars, "Holder", name],
             env={**os.environ, "ZK_ADDRESS": hosts},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -233,6 +244,26 @@ def trees(members):
     return [tree(member) for member in members]
 
 
+def read_protected(port: int, **options: object) -> bytes | None:
+    """Returns the data of the protected znode, or None if this client may not read it."""
+    client = KazooClient(hosts=f"127.0.0.1:{port}", timeout=10.0, **options)
+    client.start(timeout=PATIENCE)
+    try:
+        return client.get("/protected")[0]
+    except NoAuthError:
+        return None
+    finally:
+        client.stop()
+        client.close()
+
+
+def check_protection(members: list[Member], security: Security) -> None:
+    for member in members:
+        assert read_protected(member.port) is None, f"member {member.number} allows a read without a login"
+        data = read_protected(member.client_port, **security.kazoo_options())
+        assert data == b"secret", f"member {member.number} returns {data!r} after a login"
+
+
 def migrate(members, direction):
     """Every member in turn, the one that leads last."""
     program = "ours" if direction == "to-zk-agent" else "apache"
@@ -265,22 +296,31 @@ def migrate(members, direction):
 
 
 def main():
-    vendor = sys.argv[1]
+    vendor, *rest = sys.argv[1:]
+    is_secured = rest == ["secured"]
+    if rest and not is_secured:
+        raise SystemExit("usage: migration.py VENDOR [secured]")
     home = tempfile.mkdtemp(prefix="zk-migration-")
+    security = Security(home) if is_secured else None
     ports = free_ports(3 * MEMBERS)
     servers = "".join(
         f"server.{n + 1}=127.0.0.1:{ports[3 * n + 1]}:{ports[3 * n + 2]}\n" for n in range(MEMBERS)
     )
-    members = [Member(home, n + 1, ports[3 * n :], servers, vendor) for n in range(MEMBERS)]
-    hosts = ",".join(f"127.0.0.1:{member.port}" for member in members)
+    members = [Member(home, n + 1, ports[3 * n :], servers, vendor, security) for n in range(MEMBERS)]
+    hosts = ",".join(f"127.0.0.1:{member.client_port}" for member in members)
     try:
         for member in members:
             member.start("apache")
         wait("all members serving", lambda: all(member.mode() for member in members))
-        holders = [Holder(hosts, "kazoo-1"), Holder(hosts, "kazoo-2"), JavaHolder(hosts, "java")]
+        holders = [Holder(hosts, name, security) for name in ("kazoo-1", "kazoo-2")]
+        holders.append(JavaHolder(hosts, "java", security))
+        if security:
+            holders[0].client.create("/protected", b"secret", [make_acl("sasl", USER, all=True)])
         time.sleep(2)
         for direction in ("to-zk-agent", "to-apache", "to-zk-agent"):
             migrate(members, direction)
+            if security:
+                check_protection(members, security)
         for holder in holders:
             holder.quiet()
         for holder in holders:
