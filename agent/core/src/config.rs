@@ -73,6 +73,10 @@ pub struct Config {
     /// Lists of children or ephemeral znodes that are longer than this are encoded incrementally.
     /// Must be at least 1.
     pub listed_at_once_max: usize,
+    /// The maximum number of operations in a multiRead, if any (`multiRead.maxOps`).
+    pub multi_read_ops_max: Option<usize>,
+    /// The maximum size of a multiRead's results, if any (`multiRead.maxResponseBytes`).
+    pub multi_read_bytes_max: Option<usize>,
     /// The names that the `ensemble` scheme accepts, or `None` if that scheme is not configured.
     pub ensemble_names: Option<Vec<String>>,
     /// If not empty, clients must authenticate with one of these schemes (`enforce.auth.schemes`).
@@ -180,6 +184,8 @@ impl Default for Config {
             close_session_paths: true,
             ephemerals_per_txn_max: 10_000,
             listed_at_once_max: 50_000,
+            multi_read_ops_max: None,
+            multi_read_bytes_max: None,
             ensemble_names: None,
             enforced_schemes: Vec::new(),
             container_check_ms: 60_000,

@@ -395,6 +395,8 @@ fn core(
             0 => usize::MAX,
             count => count as usize,
         },
+        multi_read_ops_max: multi_read_limit(values, "multiRead.maxOps"),
+        multi_read_bytes_max: multi_read_limit(values, "multiRead.maxResponseBytes"),
         container_check_ms: values.int("znode.container.checkIntervalMs")?,
         container_per_minute_max: values.int("znode.container.maxPerMinute")? as u32,
         container_never_used_ms: values.int("znode.container.maxNeverUsedIntervalMs")?,
@@ -419,6 +421,16 @@ fn core(
         },
         ..access(values, source.credentials.as_deref())?
     })
+}
+
+/// Returns the limit that `key` sets, which is none unless its value is a positive number.
+fn multi_read_limit(values: &SettingValues, key: &str) -> Option<usize> {
+    values.text(key)?;
+    let Some(limit) = values.number(key) else {
+        values.warn(key, format!("{NO_EFFECT}: not a whole number; use digits only"));
+        return None;
+    };
+    usize::try_from(limit).ok().filter(|limit| *limit > 0)
 }
 
 /// Returns the minimum and maximum session timeouts, in milliseconds.

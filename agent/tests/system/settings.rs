@@ -213,6 +213,21 @@ fn quirks_of_apaches_switches_are_kept() {
 }
 
 #[test]
+fn multi_read_limits_apply_only_if_they_are_positive_numbers() {
+    let limits = |text: &str| {
+        let core = of(text).unwrap().core;
+        (core.multi_read_ops_max, core.multi_read_bytes_max)
+    };
+    assert_eq!(limits(""), (None, None));
+    assert_eq!(limits("multiRead.maxOps=7\nmultiRead.maxResponseBytes=0x10"), (Some(7), Some(16)));
+    assert_eq!(limits("multiRead.maxOps=0\nmultiRead.maxResponseBytes=-1"), (None, None));
+    let invalid = of("multiRead.maxOps=10k").unwrap();
+    assert_eq!(invalid.core.multi_read_ops_max, None);
+    let warning = "multiRead.maxOps: has no effect: not a whole number";
+    assert!(warnings(&invalid).iter().any(|text| text.starts_with(warning)));
+}
+
+#[test]
 fn one_server_line_is_standalone() {
     let dir = ConfigDir::new();
     let source = dir.source("dataDir=/data\nserver.1=a:2888:3888;127.0.0.1:2182\n");

@@ -47,7 +47,7 @@ fn every_row_is_shown_or_comes_later() {
     let tests = tests();
     let rows = rows(&page);
     // The number of rows in groups A to O of the checklist.
-    assert_eq!(rows.len(), 251);
+    assert_eq!(rows.len(), 252);
     for (number, shown) in &rows {
         if let Some(why) = shown.strip_prefix("later: ") {
             let allowed = ["ensemble", "TLS", "SASL"];

@@ -77,6 +77,58 @@ fn a_multi_of_reads_has_a_bounded_reply() {
     assert_eq!(RawReply::parse(&driver.sent[0].1).header.code, Code::BAD_ARGUMENTS);
 }
 
+/// Sends a multiRead that repeats one read of `path`, and returns the reply.
+fn repeat_read(driver: &mut ReplicaDriver, op: Op, path: &str, count: usize) -> RawReply {
+    let reads = record::multi(&vec![(op, record::path_watch(path, false)); count]);
+    send(driver, 0, Op::MULTI_READ, &reads);
+    RawReply::parse(&driver.sent.last().unwrap().1)
+}
+
+#[test]
+fn a_multi_of_reads_has_any_number_of_operations_by_default() {
+    let reply = repeat_read(&mut driver(Config::default()), Op::GET_DATA, "/", 1_001);
+    assert_eq!(reply.header.code, Code::OK);
+}
+
+/// Goal: the configured limits count operations and bytes exactly as ZooKeeper does.
+/// Method: the data has 7 bytes. The only child's name also counts as 7, but is encoded in 9.
+#[test]
+fn a_multi_of_reads_obeys_the_configured_limits() {
+    let mut driver = driver(Config {
+        multi_read_ops_max: Some(4),
+        multi_read_bytes_max: Some(14),
+        ..Config::default()
+    });
+    assert_eq!(driver.call(Op::CREATE, &record::create("/a", &[0; 7], 0)), Code::OK);
+    assert_eq!(driver.call(Op::CREATE, &record::create("/a/été", b"", 0)), Code::OK);
+    assert_eq!(repeat_read(&mut driver, Op::GET_DATA, "/missing", 4).header.code, Code::OK);
+    let refused = repeat_read(&mut driver, Op::GET_DATA, "/missing", 5);
+    assert_eq!((refused.header.code, refused.record.len()), (Code::BAD_ARGUMENTS, 0));
+    for op in [Op::GET_DATA, Op::GET_CHILDREN] {
+        let accepted = repeat_read(&mut driver, op, "/a", 2);
+        assert_eq!(accepted.header.code, Code::OK, "{op:?}");
+        let refused = repeat_read(&mut driver, op, "/a", 3);
+        assert_eq!((refused.header.code, refused.record), (Code::BAD_ARGUMENTS, accepted.record));
+    }
+}
+
+#[test]
+fn a_keeper_connection_does_not_escape_the_configured_limits() {
+    let mut driver = driver(Config {
+        keeper_features: true,
+        multi_read_ops_max: Some(4),
+        multi_read_bytes_max: Some(1_000),
+        ..Config::default()
+    });
+    assert_eq!(driver.call(Op::CREATE, &record::create("/a", &[0; 600], 0)), Code::OK);
+    assert_eq!(driver.call(Op::GET_DATA, &keeper::flags_record()), Code::OK);
+    for (op, count_max) in [(Op::EXISTS, 4), (Op::GET_DATA, 1)] {
+        assert_eq!(repeat_read(&mut driver, op, "/a", count_max).header.code, Code::OK, "{op:?}");
+        let refused = repeat_read(&mut driver, op, "/a", count_max + 1);
+        assert_eq!(refused.header.code, Code::BAD_ARGUMENTS, "{op:?}");
+    }
+}
+
 /// Goal: Keeper's replies are limited individually, and together if one commit releases them.
 /// Method: a memory limit lowers the reply limit to 40 MiB. Lists of 36 MB wait behind writes.
 #[test]

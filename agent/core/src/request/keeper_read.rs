@@ -9,7 +9,9 @@ use zk_wire::keeper::{self, KeeperRead, filter};
 use zk_wire::multi::{SubRequest, SubRequests, encode_end, encode_header};
 use zk_wire::{Code, Op, Stat, Writer, perms};
 
-use super::read::{ReadHandler, ReadRefusal, ReadResult, multi_reply_bytes_max};
+use super::read::{
+    ReadHandler, ReadRefusal, ReadResult, check_multi_read_ops, multi_reply_bytes_max,
+};
 use crate::config::Config;
 use crate::session::auth::PermissionCache;
 use crate::tree::watch_table::mark;
@@ -84,8 +86,15 @@ impl ReadHandler<'_> {
         budget: &mut ReadBudget,
         out: &mut Vec<u8>,
     ) -> ReadResult {
+        // Any client can ask for Keeper's operations, so the configured limits apply here too.
+        if let Some(bytes_max) = self.config.multi_read_bytes_max {
+            budget.end_max = budget.end_max.min(out.len().saturating_add(bytes_max));
+        }
+        let mut ops = 0;
         let mut parts = SubRequests::new(reader.clone()).with_keeper(true);
         while let Some(part) = parts.read_next()? {
+            ops += 1;
+            check_multi_read_ops(self.config, ops)?;
             let SubRequest::KeeperRead(mut read) = part else {
                 return Err(Code::MARSHALLING_ERROR.into());
             };

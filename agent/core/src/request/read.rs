@@ -305,6 +305,7 @@ impl ReadHandler<'_> {
         while let Some(sub) = subs.read_next()? {
             requests.push(sub);
         }
+        check_multi_read_ops(self.config, requests.len())?;
         if requests.first().is_some_and(|sub| !sub.is_read()) {
             // ZooKeeper decodes the writes and then fails, replying with an empty result list.
             encode_end(out);
@@ -312,6 +313,7 @@ impl ReadHandler<'_> {
         }
 
         let end_max = out.len() + multi_reply_bytes_max(self.config);
+        let mut result_bytes = 0;
         for sub in requests {
             if out.len() > end_max {
                 return Err(ReadRefusal::new(Code::BAD_ARGUMENTS));
@@ -323,24 +325,48 @@ impl ReadHandler<'_> {
             }
 
             let start = out.len();
-            let answer = match sub {
-                SubRequest::GetData(request) => {
-                    encode_header(out, Op::GET_DATA.0, false, 0);
-                    self.get_data(&PathWatchRequest { watch: false, ..request }, out)
-                }
-                SubRequest::GetChildren(request) => {
-                    encode_header(out, Op::GET_CHILDREN.0, false, 0);
-                    self.get_children(&PathWatchRequest { watch: false, ..request }, false, out)
-                }
+            let (op, mut request) = match sub {
+                SubRequest::GetData(request) => (Op::GET_DATA, request),
+                SubRequest::GetChildren(request) => (Op::GET_CHILDREN, request),
                 _ => unreachable!("the decoder rejects a multi that mixes reads and writes"),
+            };
+            request.watch = false;
+            encode_header(out, op.0, false, 0);
+            let answer = if op == Op::GET_DATA {
+                self.get_data(&request, out)
+            } else {
+                self.get_children(&request, false, out)
             };
             if let Err(ReadRefusal { code, .. }) = answer {
                 out.truncate(start);
                 encode_error(out, code);
+            } else if let Some(bytes_max) = self.config.multi_read_bytes_max {
+                result_bytes += self.counted_bytes(op, &request);
+                if result_bytes > bytes_max {
+                    // ZooKeeper sends the earlier results with this error.
+                    out.truncate(start);
+                    encode_end(out);
+                    return Err(ReadRefusal { code: Code::BAD_ARGUMENTS, keep_body: true });
+                }
             }
         }
         encode_end(out);
         Ok(())
+    }
+
+    /// Returns the size of a read's result as ZooKeeper counts it for `multiRead.maxResponseBytes`.
+    /// It counts only data and child names, and measures a name in UTF-16 code units.
+    #[cold]
+    fn counted_bytes(&self, op: Op, request: &PathWatchRequest<'_>) -> usize {
+        let tree = self.tree;
+        let Some(number) = request.path.as_deref().and_then(|path| tree.find(path)) else {
+            return 0;
+        };
+        if op == Op::GET_DATA {
+            tree.node(number).data_bytes()
+        } else {
+            tree.children(number).map(|child| 4 + tree.name(child).encode_utf16().count()).sum()
+        }
     }
 
     /// Restores a client's watches for setWatches or setWatches2. A watch whose znode has changed
@@ -413,6 +439,15 @@ impl ReadHandler<'_> {
 /// Refuses a list that is too long for a frame.
 fn check_length(out: &[u8]) -> ReadResult {
     if out.len() > LIST_BYTES_MAX { Err(ReadRefusal::new(Code::BAD_ARGUMENTS)) } else { Ok(()) }
+}
+
+/// Refuses a read-only multi that has more operations than `multiRead.maxOps` allows.
+pub(super) fn check_multi_read_ops(config: &Config, ops: usize) -> ReadResult {
+    if config.multi_read_ops_max.is_some_and(|ops_max| ops > ops_max) {
+        Err(ReadRefusal::new(Code::BAD_ARGUMENTS))
+    } else {
+        Ok(())
+    }
 }
 
 /// Returns the reply size limit of a read-only multi. The multi is refused if operations remain

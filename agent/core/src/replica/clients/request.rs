@@ -107,9 +107,11 @@ fn exceeded_read_limit(op: Op, code: Code, is_keeper: bool) -> Option<&'static s
     }
     Some(if is_keeper {
         "a Keeper read has too many children, an unknown filter or too large a reply; for a large \
-         reply only, lower ClickHouse's max_block_size, or raise jute.maxbuffer"
+         reply only, lower ClickHouse's max_block_size, or raise jute.maxbuffer; also check any \
+         multiRead.* limits"
     } else {
-        "the reply to a read-only multi is too large; split the multi, or raise jute.maxbuffer"
+        "a read-only multi or its reply is too large; split the multi, or raise jute.maxbuffer \
+         and any multiRead.* limits"
     })
 }
 
