@@ -5,6 +5,7 @@ use std::path::Path;
 use zk_config::ServerConfig;
 use zk_config::membership::DynamicFileLookup;
 use zk_config::shared_options::skip_unusable;
+use zk_config::zookeeper::enables_purging;
 use zk_core::{Config, LocalSessionMode};
 use zk_secure::identity::ClientIdSource;
 use zk_wire::tool_output::{FAILS_ON_HOST, NO_EFFECT, UNKNOWN_CLASS};
@@ -239,14 +240,13 @@ fn disk(values: &SettingValues) -> Result<DiskSettings, SettingError> {
 fn is_purge_enabled(values: &SettingValues) -> Result<bool, SettingError> {
     const KEY: &str = "autopurge.purgeInterval";
     let Some(text) = values.text(KEY) else { return Ok(true) };
-    let digits = ["ms", "s", "m", "h", "d"].iter().find_map(|unit| text.strip_suffix(unit));
-    match digits.unwrap_or(text).trim().parse::<i64>() {
-        Ok(..=0) => {
+    match enables_purging(text) {
+        Some(false) => {
             values.set_effective(KEY, 0);
             Ok(false)
         }
-        Ok(_) => Ok(true),
-        Err(_) => Err(values.refuse(
+        Some(true) => Ok(true),
+        None => Err(values.refuse(
             KEY,
             "not a duration",
             "use a number of hours, or a value such as 30m, 12h or 1d".into(),

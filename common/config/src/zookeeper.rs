@@ -58,6 +58,14 @@ pub fn is_path(key: &str) -> bool {
     names_a_file(key) || [DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE].contains(&key)
 }
 
+/// Returns whether a value of `autopurge.purgeInterval` enables purging, or `None` if it is not a
+/// duration. Since ZooKeeper 3.10, the number may have a unit in either case.
+pub fn enables_purging(interval: &str) -> Option<bool> {
+    let interval = interval.to_ascii_lowercase();
+    let digits = ["ms", "s", "m", "h", "d"].iter().find_map(|unit| interval.strip_suffix(unit));
+    digits.unwrap_or(&interval).trim().parse::<i64>().ok().map(|number| number > 0)
+}
+
 /// Returns the client ports of the member `id`. In ZooKeeper, the `server.N` line takes precedence
 /// over settings such as `clientPort`.
 pub fn client_endpoints(
@@ -84,6 +92,19 @@ pub fn client_endpoints(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_purge_interval_may_have_a_unit_in_either_case() {
+        for interval in ["1", "30m", "12H", "1D", "500MS", "90s"] {
+            assert_eq!(enables_purging(interval), Some(true), "{interval}");
+        }
+        for interval in ["0", "-1", "0H"] {
+            assert_eq!(enables_purging(interval), Some(false), "{interval}");
+        }
+        for interval in ["", "often", "1w", "h"] {
+            assert_eq!(enables_purging(interval), None, "{interval}");
+        }
+    }
 
     #[test]
     fn an_option_sets_a_key_only_if_zookeeper_reads_it() {

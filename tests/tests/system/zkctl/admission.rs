@@ -338,6 +338,7 @@ fn what_changes_its_meaning_is_not_called_kept() {
         ("admin.serverAddress=0.0.0.0\n", "admin.serverAddress\t0.0.0.0\tkept"),
         ("", "autopurge.purgeInterval\t-\tchanged"),
         ("autopurge.purgeInterval=24\n", "autopurge.purgeInterval\t24\tchanged"),
+        ("autopurge.purgeInterval=12H\n", "autopurge.purgeInterval\t12H\tchanged"),
         ("autopurge.purgeInterval=0\n", "autopurge.purgeInterval\t0\tkept"),
         ("jute.maxbuffer=9000\n", "jute.maxbuffer\t9000\tchanged"),
     ] {

@@ -1,6 +1,7 @@
 //! Lists the settings whose default or meaning differs between ZooKeeper and zk-agent.
 
 use zk_config::names::{CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT_ADDRESS};
+use zk_config::zookeeper::enables_purging;
 
 use super::discovered_settings::ResolvedSettings;
 
@@ -12,7 +13,7 @@ pub fn for_settings(old: &ResolvedSettings) -> Vec<(&'static str, &'static str)>
         |key: &str, wanted| old.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted));
     let had_admin = !has_value("admin.enableServer", "false");
     let keeps_admin = had_admin && old.keys().any(|key| key.starts_with("admin."));
-    let purge_hours = old.get("autopurge.purgeInterval").map(|value| value.parse().unwrap_or(0i64));
+    let purge_interval = old.get("autopurge.purgeInterval");
     let clients_tls = has("secureClientPort") || has_value("client.portUnification", "true");
     let servers_tls = has_value("sslQuorum", "true") || has_value("portUnification", "true");
     let versions = "TLS 1.2 is accepted as well as 1.3; set it to TLSv1.3 to reject 1.2";
@@ -40,12 +41,12 @@ pub fn for_settings(old: &ResolvedSettings) -> Vec<(&'static str, &'static str)>
              admin.openRootAcl=allow to permit this",
         ),
         (
-            purge_hours.is_none(),
+            purge_interval.is_none(),
             "autopurge.purgeInterval",
             "old snapshots and logs are deleted; set it to 0 to keep all",
         ),
         (
-            purge_hours.is_some_and(|hours| hours > 0),
+            purge_interval.is_some_and(|interval| enables_purging(interval) == Some(true)),
             "autopurge.purgeInterval",
             "old snapshots and logs are deleted after each snapshot, not at this interval",
         ),
