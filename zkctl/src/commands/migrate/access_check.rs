@@ -26,7 +26,7 @@ use crate::session::four_letter::connect;
 
 /// The key that enables the admin port. If it is unset, zk-agent enables the port when any other
 /// `admin.*` key is set.
-const ADMIN_ENABLED_KEY: &str = "admin.enableServer";
+pub const ADMIN_ENABLED_KEY: &str = "admin.enableServer";
 
 /// A short timeout for the probe's session, which the server may not let it close without a login.
 const PROBE_SESSION_TIMEOUT_MS: i32 = 6000;

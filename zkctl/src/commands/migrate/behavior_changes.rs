@@ -3,15 +3,37 @@
 use zk_config::names::{CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT_ADDRESS};
 use zk_config::zookeeper::enables_purging;
 
+use super::access_check::ADMIN_ENABLED_KEY;
 use super::discovered_settings::ResolvedSettings;
+
+/// The first ZooKeeper release that limits a multiRead by default.
+const RELEASE_3_9_7: &[u32] = &[3, 9, 7];
+/// The first ZooKeeper release that closes its admin port and deletes unused containers by default.
+const RELEASE_3_10: &[u32] = &[3, 10];
+
+/// Returns whether `old` makes zk-agent open an admin port that ZooKeeper has kept closed.
+pub fn would_open_admin_port(old: &ResolvedSettings, release: &[u32]) -> bool {
+    release >= RELEASE_3_10 && implies_admin_port(old)
+}
+
+/// Returns whether zk-agent opens its admin port only because other `admin.` keys are set.
+fn implies_admin_port(old: &ResolvedSettings) -> bool {
+    !old.contains_key(ADMIN_ENABLED_KEY) && old.keys().any(|key| key.starts_with("admin."))
+}
 
 /// Returns the keys whose behavior changes for a ZooKeeper server with the settings `old`. Each
 /// comes with a description of the change and how to revert it.
-pub fn for_settings(old: &ResolvedSettings) -> Vec<(&'static str, &'static str)> {
+///
+/// `release` contains the numbers of ZooKeeper's version, and is empty if the version is unknown.
+pub fn for_settings(old: &ResolvedSettings, release: &[u32]) -> Vec<(&'static str, &'static str)> {
     let has = |key: &str| old.contains_key(key);
     let has_value =
         |key: &str, wanted| old.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted));
-    let had_admin = !has_value("admin.enableServer", "false");
+    let had_admin = if release >= RELEASE_3_10 {
+        has_value(ADMIN_ENABLED_KEY, "true")
+    } else {
+        !has_value(ADMIN_ENABLED_KEY, "false")
+    };
     let keeps_admin = had_admin && old.keys().any(|key| key.starts_with("admin."));
     let purge_interval = old.get("autopurge.purgeInterval");
     let clients_tls = has("secureClientPort") || has_value("client.portUnification", "true");
@@ -24,9 +46,15 @@ pub fn for_settings(old: &ResolvedSettings) -> Vec<(&'static str, &'static str)>
         (has_value(SECURE_CLIENT_PORT_ADDRESS, "0.0.0.0"), SECURE_CLIENT_PORT_ADDRESS, ipv4_only),
         (
             had_admin && !keeps_admin,
-            "admin.enableServer",
+            ADMIN_ENABLED_KEY,
             "the admin port 8080 will be closed; set this key to true to open it, and set \
              admin.serverAddress=0.0.0.0 for remote access",
+        ),
+        (
+            release.is_empty() && implies_admin_port(old),
+            ADMIN_ENABLED_KEY,
+            "the admin port will be open, whereas ZooKeeper 3.10 and later keep it closed; set \
+             this key to false to close it",
         ),
         (
             keeps_admin && !has("admin.serverAddress"),
@@ -50,6 +78,18 @@ pub fn for_settings(old: &ResolvedSettings) -> Vec<(&'static str, &'static str)>
             "autopurge.purgeInterval",
             "old snapshots and logs are deleted after each snapshot, not at this interval",
         ),
+        (
+            release >= RELEASE_3_9_7 && !has("multiRead.maxOps"),
+            "multiRead.maxOps",
+            "a read-only multi may have any number of operations; set it to 1000 to keep \
+             ZooKeeper's limit",
+        ),
+        (
+            release >= RELEASE_3_10 && !has("znode.container.maxNeverUsedIntervalMs"),
+            "znode.container.maxNeverUsedIntervalMs",
+            "a container znode that never had a child is kept; set it to 300000 to delete such a \
+             znode after 5 minutes",
+        ),
         (clients_tls && !has("ssl.enabledProtocols"), "ssl.enabledProtocols", versions),
         (
             servers_tls
@@ -71,10 +111,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn defaults_are_compared_with_those_of_the_running_release() {
+        let changed = |release: &[u32]| -> Vec<&str> {
+            let old: ResolvedSettings =
+                [("autopurge.purgeInterval".to_owned(), "0".to_owned())].into();
+            for_settings(&old, release).into_iter().map(|(key, _)| key).collect()
+        };
+        assert_eq!(changed(&[]), [ADMIN_ENABLED_KEY]);
+        assert_eq!(changed(&[3, 9, 6]), [ADMIN_ENABLED_KEY]);
+        assert_eq!(changed(&[3, 9, 7]), [ADMIN_ENABLED_KEY, "multiRead.maxOps"]);
+        assert_eq!(
+            changed(&[3, 10, 0]),
+            ["multiRead.maxOps", "znode.container.maxNeverUsedIntervalMs"]
+        );
+    }
+
+    #[test]
     fn the_ipv4_wildcard_is_reported_for_both_client_ports() {
         for key in [CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT_ADDRESS] {
             for (address, is_reported) in [("0.0.0.0", true), ("::", false), ("127.0.0.1", false)] {
-                let changes = for_settings(&[(key.to_owned(), address.to_owned())].into());
+                let changes = for_settings(&[(key.to_owned(), address.to_owned())].into(), &[]);
                 let names_remedy =
                     changes.iter().any(|(name, text)| *name == key && text.contains("::"));
                 assert_eq!(names_remedy, is_reported, "{key}={address}");

@@ -43,6 +43,8 @@ pub struct DiscoveredSettings {
     pub working_dir: Option<PathBuf>,
     /// Whether the options were read from the running process, and are therefore complete.
     pub is_running: bool,
+    /// The numbers of ZooKeeper's version, such as `[3, 10, 0]`. It is empty if that is unknown.
+    pub release: Vec<u32>,
 }
 
 impl DiscoveredSettings {

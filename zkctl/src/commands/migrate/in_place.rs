@@ -151,7 +151,7 @@ fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> 
     };
     let conf = &args.config;
     let address = Some(addresses[0].as_str());
-    let old = ServerInstallation::read(&InstallationQuery {
+    let mut old = ServerInstallation::read(&InstallationQuery {
         conf,
         program: target.other(),
         address,
@@ -164,6 +164,7 @@ fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> 
     if !old.data_dir.is_dir() {
         return Err(failed(format!("dataDir {} is not a directory", old.data_dir.display())));
     }
+    old.read_release(ctx);
 
     let dirs = [old.data_dir.as_path(), old.log_dir.as_path()];
     let data_dirs = MigrationDataDirs::new(&agent, dirs, dirs);

@@ -182,6 +182,10 @@ impl ServingStatus {
         Some(ServingStatus { mode, znodes: status.znodes, zxid: status.zxid, program, release })
     }
 
+    fn release_numbers(&self) -> Vec<u32> {
+        self.release.split('.').map_while(|part| part.parse().ok()).collect()
+    }
+
     /// Fails if this ZooKeeper version cannot run in an ensemble with zk-agent. A standalone server
     /// always passes, because zk-agent can read the files of any version.
     pub fn check_release(&self, address: &str) -> Result<()> {
@@ -189,9 +193,7 @@ impl ServingStatus {
             return Ok(());
         }
 
-        let numbers: Vec<u32> =
-            self.release.split('.').map_while(|part| part.parse().ok()).collect();
-        let reason = match numbers[..] {
+        let reason = match self.release_numbers()[..] {
             [3, 9, 3, ..] => "can lose transactions when it catches up (ZOOKEEPER-4925)",
             [3, ..5, ..] | [3, 5, ..5, ..] => "cannot run in an ensemble with zk-agent",
             _ => return Ok(()),
@@ -295,6 +297,15 @@ impl ServerInstallation {
             pid,
             inspection_error,
         })
+    }
+
+    /// Asks a serving ZooKeeper for its version, because some of its defaults depend on it.
+    pub fn read_release(&mut self, ctx: &CommandContext<'_>) {
+        if let Some(status) = self.srvr(ctx)
+            && status.program == ServerProgram::ZooKeeper
+        {
+            self.settings.release = status.release_numbers();
+        }
     }
 
     /// Plans zk-agent's configuration, and validates it with `zk-agent check-config`.

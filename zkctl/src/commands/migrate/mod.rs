@@ -149,7 +149,8 @@ fn unchanged(refusal: CommandFailure) -> CommandFailure {
 
 fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Result<()> {
     let common = &args.common;
-    let source = find_zookeeper(&args.conf, common.stop.as_deref())?;
+    let mut source = find_zookeeper(&args.conf, common.stop.as_deref())?;
+    source.read_release(ctx);
     let dirs = AgentDirectories::choose(&source, args)?;
     let mut plan = build_plan(&source, &dirs, args)?;
     let mut baseline = source.access_baseline(ctx, &common.to);

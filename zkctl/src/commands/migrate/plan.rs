@@ -10,7 +10,7 @@ use zk_secure::store::NO_TRUST_ATTRIBUTE_WARNING;
 use zk_wire::properties::{PropertiesDocument, is_secret};
 use zk_wire::tool_output::{ConfigWarningKind, config_refusal, config_warnings};
 
-use super::access_check::{RequiredSettings, controls_access};
+use super::access_check::{ADMIN_ENABLED_KEY, RequiredSettings, controls_access};
 use super::behavior_changes;
 use super::discovered_settings::{DiscoveredSettings, is_ignored_in_file, key_of_option};
 use super::newest_data::ServerProgram;
@@ -372,13 +372,20 @@ pub fn plan(
         plan.mark("dataLogDir", SettingDisposition::Renamed, &log);
     }
     plan.add_options(discovered);
+    let old = discovered.effective_settings(ServerProgram::ZooKeeper);
+    if behavior_changes::would_open_admin_port(&old, &discovered.release) {
+        plan.file.set(ADMIN_ENABLED_KEY, "false");
+        let remark = "false, because ZooKeeper's admin port is closed";
+        plan.mark(ADMIN_ENABLED_KEY, SettingDisposition::Renamed, remark);
+    }
     for (key, text) in plan.drop_refused(check)? {
         plan.add_warning(&key, &text);
     }
-    for (key, message) in
-        behavior_changes::for_settings(&discovered.effective_settings(ServerProgram::ZooKeeper))
-    {
-        plan.mark(key, SettingDisposition::Changed, message);
+    for (key, message) in behavior_changes::for_settings(&old, &discovered.release) {
+        // zk-agent's default does not apply if the file has a value that ZooKeeper has ignored.
+        if !is_ignored_in_file(key) || plan.file.value(key).is_none() {
+            plan.mark(key, SettingDisposition::Changed, message);
+        }
     }
     Ok(plan)
 }
@@ -541,6 +548,29 @@ mod tests {
             SettingDisposition::Unsupported
         );
         assert_eq!(text(&plan), "dataDir=/new\n");
+    }
+
+    #[test]
+    fn a_closed_admin_port_is_not_opened_in_silence() {
+        const ADDRESS: &str = "admin.serverAddress=0.0.0.0\n";
+        let outcome = |config: &str, release: &[u32]| {
+            let old = DiscoveredSettings { release: release.to_vec(), ..discovered(config, "") };
+            let plan =
+                plan(&old, None, &mut |_| Ok(ConfigCheckResult::Accepted(Vec::new()))).unwrap();
+            let row = plan.rows.iter().find(|row| row.key == ADMIN_ENABLED_KEY);
+            (plan.file.path(ADMIN_ENABLED_KEY), row.map(|row| row.disposition))
+        };
+        assert_eq!(
+            outcome(ADDRESS, &[3, 10, 0]),
+            (Some("false".to_owned()), Some(SettingDisposition::Renamed))
+        );
+        assert_eq!(
+            outcome("admin.enableServer=true\n", &[3, 10, 0]),
+            (Some("true".to_owned()), Some(SettingDisposition::Kept))
+        );
+        assert_eq!(outcome("", &[3, 10, 0]), (None, None));
+        assert_eq!(outcome(ADDRESS, &[3, 9, 7]), (None, None));
+        assert_eq!(outcome(ADDRESS, &[]), (None, Some(SettingDisposition::Changed)));
     }
 
     #[test]
