@@ -53,6 +53,7 @@ const COMMANDS: &[(&str, &str, OptionSpec)] = &[
     ("delete", "[-v version] path", &[("v", true)]),
     ("deleteall", "path [-b batch size]", &[("b", true)]),
     ("delquota", "[-n|-b|-N|-B] path", &[("n", false), ("b", false), ("N", false), ("B", false)]),
+    ("exit", "", &[]),
     ("get", "[-s] [-w] [-b] [-x] path", &[("s", false), ("w", false), ("b", false), ("x", false)]),
     ("getAcl", "[-s] path", &[("s", false)]),
     ("getAllChildrenNumber", "path", &[]),
@@ -269,17 +270,17 @@ impl ZkcliShell<'_> {
         }
     }
 
-    /// Runs a line of standard input. Returns false after `quit`.
+    /// Runs a line of standard input. Returns false after `quit` or `exit`.
     fn run_line(&mut self, line: &str) -> Result<bool> {
         let words = options::split(line);
         self.history.push(line.to_owned());
         self.process(&words)
     }
 
-    /// Runs a command. Returns false after `quit`.
+    /// Runs a command. Returns false after `quit` or `exit`.
     fn process(&mut self, words: &[String]) -> Result<bool> {
         let result = match words.first().map(String::as_str) {
-            Some("quit") => {
+            Some("quit" | "exit") => {
                 self.close()?;
                 return Ok(false);
             }

@@ -190,6 +190,13 @@ fn prints_what_zkcli_prints_on_apaches() {
 }
 
 #[test]
+fn exit_ends_the_input_like_quit() {
+    let server = server(ServerKind::Ours);
+    let ran = run(ours(), &server, &[], "exit\nls /none\n");
+    assert_eq!((ran.exit, ran.error.as_str()), (0, ""), "{ran:?}");
+}
+
+#[test]
 fn its_name_alone_makes_it_a_zkcli() {
     let server = server(ServerKind::Ours);
     let home = zk_tests::scratch::ScratchDir::new("zkcli");
