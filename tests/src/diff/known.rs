@@ -82,8 +82,8 @@ pub const TABLE: &[KnownDifference] = &[
     },
     KnownDifference {
         name: "unreadable text in a quota node",
-        reason: "ZooKeeper throws when it applies the next write below the quota; text \
-                 that does not parse counts as no limit and no usage",
+        reason: "ZooKeeper refuses the text, or before 3.9.7 throws on the next write below the \
+                 quota; text that does not parse counts as no limit and no usage",
         zookeeper: None,
         ours: "OK(0), then open",
         probe: |server| {
