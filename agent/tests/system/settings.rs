@@ -225,6 +225,8 @@ fn multi_read_limits_apply_only_if_they_are_positive_numbers() {
     assert_eq!(invalid.core.multi_read_ops_max, None);
     let warning = "multiRead.maxOps: has no effect: not a whole number";
     assert!(warnings(&invalid).iter().any(|text| text.starts_with(warning)));
+    let misspelled = of("multiread.maxOps=7").unwrap();
+    assert!(warnings(&misspelled).iter().any(|text| text.ends_with("mean multiRead.maxOps?")));
 }
 
 #[test]

@@ -469,6 +469,10 @@ impl SettingValues {
         }
         if let Some(intended) = keys::nearest(name) {
             let remedy = format!("did you mean {intended}?");
+            if keys::find(&intended).is_some_and(|key| key.tolerates_typos) {
+                self.warn(name, format!("{NO_EFFECT}: {UNKNOWN_KEY}; {remedy}"));
+                return Ok(());
+            }
             return Err(self.refuse(name, "no such key", remedy));
         }
 

@@ -126,6 +126,9 @@ pub struct SettingKey {
     /// Whether it is an error to write the setting in a file with the prefix `zookeeper.`, where it
     /// would have no effect.
     pub is_strict: bool,
+    /// Whether a misspelling is a warning instead of an error, because earlier releases did not
+    /// know the key and started with such a file.
+    pub tolerates_typos: bool,
     /// Whether `check-config` prints the setting even if it is not configured, provided that its
     /// component is enabled.
     pub is_always_printed: bool,
@@ -148,6 +151,7 @@ const fn key(name: &'static str, value_type: ValueType, preset: DefaultValue) ->
         zookeeper_source: ZooKeeperSettingSource::FileOrOption,
         binds_connections: false,
         is_strict: false,
+        tolerates_typos: false,
         is_always_printed: false,
         is_extension: false,
         description: "",
@@ -241,6 +245,10 @@ impl SettingKey {
 
     pub(super) const fn strict(self) -> SettingKey {
         SettingKey { is_strict: true, ..self }
+    }
+
+    pub(super) const fn tolerates_typos(self) -> SettingKey {
+        SettingKey { tolerates_typos: true, ..self }
     }
 
     pub(super) const fn always_printed(self) -> SettingKey {

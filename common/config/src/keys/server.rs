@@ -142,11 +142,11 @@ pub const CLIENTS: &[SettingKey] = &[
         "The maximum request size, in bytes. ZooKeeper accepts this setting only as the Java \
          option `-Djute.maxbuffer`"),
     // These two are text, because an invalid number must not stop a server that used to ignore it.
-    text("multiRead.maxOps").default("0").help(
+    text("multiRead.maxOps").default("0").tolerates_typos().help(
         "The maximum number of operations in a read-only `multi` request. A larger request fails \
          with `BADARGUMENTS`. A value of 0 or less removes the limit. The default in ZooKeeper \
          3.9.7 and later is 1000"),
-    text("multiRead.maxResponseBytes").default("0").help(
+    text("multiRead.maxResponseBytes").default("0").tolerates_typos().help(
         "The maximum total size of the data and child names that a read-only `multi` request \
          returns, in bytes. A request that exceeds it fails with `BADARGUMENTS`. This setting \
          cannot raise the [fixed limit](limits.md#fixed-limits), and a value of 0 or less leaves \

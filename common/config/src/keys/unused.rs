@@ -87,7 +87,7 @@ pub const UNUSED: &[(SupportLevel, &[SettingKey])] = &[
     (NoEffect("the server only verifies the Kerberos tickets of clients, so it has no ticket \
                to renew"), &[
         long("kerberos.minReLoginTimeMs"), text("kinit"), long("jaasLoginRenew"),
-        text("java.security.krb5.kdc"), text("kerberos.shutdownTimeoutMs")]),
+        text("java.security.krb5.kdc"), text("kerberos.shutdownTimeoutMs").tolerates_typos()]),
     (NoEffect("a Kerberos section in the JAAS file is always checked at startup"), &[
         switch("requireKerberosConfig")]),
     (NoEffect("the size of a record on disk is limited only by the size of a transaction log \
