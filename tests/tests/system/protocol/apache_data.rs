@@ -45,22 +45,20 @@ fn sequential_numbers_end() {
     assert_eq!(conn.code(Op::CREATE, &record::create("/q/n", b"", 2)), Code::NODE_EXISTS);
 }
 
-/// E7: versions wrap around and leave out -1, which would mean any: as Apache's servers do after
-/// 3.9, which still counts on to -1.
+/// E7: versions wrap around and leave out -1, which would mean any, as in ZooKeeper 3.10.
 #[test]
 fn versions_leave_out_minus_one() {
     let at = |version| StatPersisted { version, aversion: version, ..StatPersisted::default() };
     let server =
         fixture::server_with(|options| with(options, &[("/a", at(-2)), ("/b", at(i32::MAX))]));
     let mut conn = RawSession::open(server.address());
-    let after = if server.kind().is_apache() { -1 } else { 0 };
     let mut set = |path: &str, version| {
         decode_stat(&conn.ok(Op::SET_DATA, &record::set_data(path, Some(b""), version))).version
     };
-    assert_eq!(set("/a", -2), after);
+    assert_eq!(set("/a", -2), 0);
     assert_eq!(set("/b", i32::MAX), i32::MIN);
     let body = conn.ok(Op::SET_ACL, &record::set_acl("/a", &Acl::open(), -2));
-    assert_eq!(decode_stat(&body).aversion, after);
+    assert_eq!(decode_stat(&body).aversion, 0);
 }
 
 /// D21: TTL znodes of 3.5.3, which have no mark in the owner, when they are asked for.

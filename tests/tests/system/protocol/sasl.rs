@@ -186,9 +186,13 @@ fn responses_may_differ() {
         Response { more: ("charset=utf-8,maxbuf=65536,", ",colour=\"blue\""), ..BOB },
         Response { qop: None, ..BOB },
         Response { authzid: Some("bob"), ..BOB },
-        Response { authzid: Some("ann"), ..BOB },
     ] {
         let mut conn = client(&server, &response);
+        assert_eq!(identities(&mut conn), ["ip:127.0.0.1", "sasl:bob"]);
+    }
+    // ZooKeeper refuses another user's authorization ID.
+    if !server.kind().is_apache() {
+        let mut conn = client(&server, &Response { authzid: Some("ann"), ..BOB });
         assert_eq!(identities(&mut conn), ["ip:127.0.0.1", "sasl:bob"]);
     }
     let mut conn = RawSession::open(server.address());

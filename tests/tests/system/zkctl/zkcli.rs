@@ -49,7 +49,7 @@ stat /read/a\ngetAcl -s /read\ngetAllChildrenNumber /read\nlistquota /read\nquit
 
 /// Apache's server, as its script starts it, but without its log.
 fn apache(home: &std::path::Path) -> Command {
-    let class_path = tools::class_path(ZooKeeperRelease::LATEST_39);
+    let class_path = tools::class_path(ZooKeeperRelease::Current);
     let log = home.join("silent.xml");
     let text =
         "<Configuration status=\"OFF\"><Loggers><Root level=\"OFF\"/></Loggers></Configuration>";
