@@ -51,7 +51,7 @@ pub fn for_settings(old: &ResolvedSettings, release: &[u32]) -> Vec<(&'static st
              admin.serverAddress=0.0.0.0 for remote access",
         ),
         (
-            release.is_empty() && implies_admin_port(old),
+            (release.is_empty() || release >= RELEASE_3_10) && implies_admin_port(old),
             ADMIN_ENABLED_KEY,
             "the admin port will be open, whereas ZooKeeper 3.10 and later keep it closed; set \
              this key to false to close it",

@@ -372,8 +372,10 @@ pub fn plan(
         plan.mark("dataLogDir", SettingDisposition::Renamed, &log);
     }
     plan.add_options(discovered);
-    let old = discovered.effective_settings(ServerProgram::ZooKeeper);
-    if behavior_changes::would_open_admin_port(&old, &discovered.release) {
+    let mut old = discovered.effective_settings(ServerProgram::ZooKeeper);
+    // A migration in place does not write the file, so it can only warn.
+    if destination.is_some() && behavior_changes::would_open_admin_port(&old, &discovered.release) {
+        old.insert(ADMIN_ENABLED_KEY.to_owned(), "false".to_owned());
         plan.file.set(ADMIN_ENABLED_KEY, "false");
         let remark = "false, because ZooKeeper's admin port is closed";
         plan.mark(ADMIN_ENABLED_KEY, SettingDisposition::Renamed, remark);
@@ -553,13 +555,19 @@ mod tests {
     #[test]
     fn a_closed_admin_port_is_not_opened_in_silence() {
         const ADDRESS: &str = "admin.serverAddress=0.0.0.0\n";
-        let outcome = |config: &str, release: &[u32]| {
+        let outcome_at = |destination, config: &str, release: &[u32]| {
             let old = DiscoveredSettings { release: release.to_vec(), ..discovered(config, "") };
-            let plan =
-                plan(&old, None, &mut |_| Ok(ConfigCheckResult::Accepted(Vec::new()))).unwrap();
+            let accept = &mut |_: &_| Ok(ConfigCheckResult::Accepted(Vec::new()));
+            let plan = plan(&old, destination, accept).unwrap();
             let row = plan.rows.iter().find(|row| row.key == ADMIN_ENABLED_KEY);
             (plan.file.path(ADMIN_ENABLED_KEY), row.map(|row| row.disposition))
         };
+        let destination = DestinationPaths { data: "/new".into(), log: None, dynamic: None };
+        let outcome = |config, release| outcome_at(Some(&destination), config, release);
+        assert_eq!(
+            outcome_at(None, ADDRESS, &[3, 10, 0]),
+            (None, Some(SettingDisposition::Changed))
+        );
         assert_eq!(
             outcome(ADDRESS, &[3, 10, 0]),
             (Some("false".to_owned()), Some(SettingDisposition::Renamed))
