@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::recorded::Recorded;
 use super::unpacked::{Running, Unpacked};
-use super::znodes::{self, CONFIG, SUPER, assert_same, hex, served_by, unhex, zxid};
+use super::znodes::{self, CONFIG, SUPER, Znodes, assert_same, hex, served_by, unhex, zxid};
 
 /// The stored ports of the server `standalone`.
 pub const CLIENT_PORT: u16 = 29_010;
@@ -43,6 +43,27 @@ pub fn zkctl_as_super(files: &Unpacked, server: &Running, words: &str) -> String
 #[track_caller]
 pub fn assert_contains(text: &str, wanted: &str) {
     assert!(text.contains(wanted), "no {wanted:?} in {text:?}");
+}
+
+/// Returns the paths of the entries of a directory whose names start with `prefix`.
+pub fn entries(files: &Unpacked, directory: &str, prefix: &str) -> Vec<String> {
+    let names = fs::read_dir(files.path(directory)).unwrap();
+    let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    names
+        .filter(|name| name.starts_with(prefix))
+        .map(|name| format!("{directory}/{name}"))
+        .collect()
+}
+
+/// Compares JSON rows, given as an array or one per line, with the recorded rows in their order.
+#[track_caller]
+pub fn assert_rows(files: &Unpacked, name: &str, printed: &str) {
+    let numbered = |text: &str| -> Znodes {
+        let lines = |_| text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        let rows: Vec<Value> = serde_json::from_str(text).unwrap_or_else(lines);
+        rows.into_iter().enumerate().map(|(index, row)| (format!("row {index}"), row)).collect()
+    };
+    assert_same(&numbered(&files.read(&format!("{name}.jsonl.gz"))), &numbered(printed));
 }
 
 pub fn check_export(files: &Unpacked, name: &str, server: &Running) {

@@ -17,8 +17,9 @@ use zk_wire::Op;
 use zk_wire::connect::ConnectRequest;
 
 use super::checks::{
-    ADMIN_PORT, CLIENT_PORT, assert_contains, check_export, check_offline_tools, check_settings,
-    recorded, recorded_ensemble, start_empty, start_ensemble, zkctl_as_super,
+    ADMIN_PORT, CLIENT_PORT, assert_contains, assert_rows, check_export, check_offline_tools,
+    check_settings, entries, recorded, recorded_ensemble, start_empty, start_ensemble,
+    zkctl_as_super,
 };
 use super::unpacked::Unpacked;
 use super::znodes::{self, SUPER, Znodes, as_super, assert_same, served_by, unhex};
@@ -27,27 +28,6 @@ const CONF: &str = "--conf standalone/zoo.cfg";
 
 fn unpack(archives: &[&str]) -> Unpacked {
     Unpacked::new("36ea124", archives)
-}
-
-/// Returns the paths of the entries of a directory whose names start with `prefix`.
-fn entries(files: &Unpacked, directory: &str, prefix: &str) -> Vec<String> {
-    let names = fs::read_dir(files.path(directory)).unwrap();
-    let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    names
-        .filter(|name| name.starts_with(prefix))
-        .map(|name| format!("{directory}/{name}"))
-        .collect()
-}
-
-/// Compares JSON rows, given as an array or one per line, with the recorded rows in their order.
-#[track_caller]
-fn assert_rows(files: &Unpacked, name: &str, printed: &str) {
-    let numbered = |text: &str| -> Znodes {
-        let lines = |_| text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-        let rows: Vec<Value> = serde_json::from_str(text).unwrap_or_else(lines);
-        rows.into_iter().enumerate().map(|(index, row)| (format!("row {index}"), row)).collect()
-    };
-    assert_same(&numbered(&files.read(&format!("{name}.jsonl.gz"))), &numbered(printed));
 }
 
 /// Returns the output of a server that must refuse to start.
