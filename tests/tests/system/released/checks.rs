@@ -26,9 +26,10 @@ pub fn recorded(files: &Unpacked, name: &str) -> Recorded {
     let session =
         |it: &Value| (it["id"].as_i64().unwrap(), unhex(it["password"].as_str().unwrap()));
     let sessions = |key: &str| state[key].as_array().unwrap().iter().map(session).collect();
-    let next = state["next"].as_object().unwrap().iter();
+    // Release 0.2.0 recorded only the sessions.
+    let next = state["next"].as_object().into_iter().flatten();
     Recorded {
-        zxid: zxid(&state["zxid"]),
+        zxid: state.get("zxid").map_or(0, zxid),
         alive: sessions("sessions"),
         closed: sessions("closed"),
         next: next.map(|(parent, number)| (parent.clone(), number.as_i64().unwrap())).collect(),

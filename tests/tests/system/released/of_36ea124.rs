@@ -32,10 +32,7 @@ fn unpack(archives: &[&str]) -> Unpacked {
 
 /// Returns the output of a server that must refuse to start.
 fn refusal(files: &Unpacked, arguments: &str) -> String {
-    let mut server =
-        TestProcess::spawn(&mut files.command("zk-agent", arguments), &files.path("refusal"));
-    assert_eq!(server.wait_exit().code(), Some(78), "{}", server.output());
-    server.output()
+    files.refusal(&mut files.command("zk-agent", arguments))
 }
 
 #[test]

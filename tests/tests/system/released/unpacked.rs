@@ -106,6 +106,23 @@ impl Unpacked {
         server
     }
 
+    /// Starts a server with its own command, and waits until it serves. [`Running::restart`] does
+    /// not repeat that command.
+    pub fn start_with(&self, command: &mut Command, folder: &str, stored_port: u16) -> Running {
+        let home = self.path(folder);
+        let process = TestProcess::spawn(command, &home.join("output"));
+        let mut server = Running { address: self.address(stored_port), home, process };
+        server.wait_serving();
+        server
+    }
+
+    /// Returns the output of a command whose server must refuse to start.
+    pub fn refusal(&self, command: &mut Command) -> String {
+        let mut server = TestProcess::spawn(command, &self.path("refusal"));
+        assert_eq!(server.wait_exit().code(), Some(78), "{}", server.output());
+        server.output()
+    }
+
     /// A command that runs in the copy, without the user's settings.
     pub fn command(&self, program: &str, words: &str) -> Command {
         let mut command = match program {
