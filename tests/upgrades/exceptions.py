@@ -27,7 +27,7 @@ UNCHECKED_BY_FIRST_RELEASE = (
     r"(?i)ssl|sasl|secureClient|portUnification|auth\.login|auth_to_local|enforce\.auth|admin\.|metricsProvider\."
 )
 
-# Inputs that no release applied as this build does.
+# Inputs that releases before 0.1.1 applied differently.
 CHANGED_INPUTS = {
     "the members form one ensemble, instead of each running standalone": CONFLUENT_MEMBERS,
     "Java's names for log levels apply": r"^\$ZOO_LOG_LEVEL=(FATAL|WARNING)",
