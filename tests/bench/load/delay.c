@@ -88,7 +88,7 @@ void delay_serve(int device, void (*on_input)(const void *input, size_t bytes)) 
     if (ready < 1) continue;
     ssize_t bytes = read(device, input, sizeof input);
     if (bytes > 0) on_input(input, bytes);
-    else if (bytes == 0 || errno == ENODEV) return;
+    else if (bytes == 0 || errno == ENODEV || errno == ECONNABORTED) return;
     else if (errno != EAGAIN && errno != ENOENT) err(1, "read");
   }
 }
