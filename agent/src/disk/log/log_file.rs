@@ -28,7 +28,7 @@ pub struct LogFile {
     /// The parent directory, used to check after each write that the file still exists.
     dir: File,
     direct: bool,
-    force_sync: bool,
+    pub(super) force_sync: bool,
     /// The blocks from this offset on may never have been written.
     pub(super) unwritten_from: u64,
 }

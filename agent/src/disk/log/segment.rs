@@ -41,9 +41,11 @@ pub const LARGE_WRITE_BYTES: usize = 256 << 10;
 
 const MAGIC: &[u8; 8] = b"zkag.log";
 const FORMAT: u32 = 1;
-/// The maximum size of one write, which must be a multiple of the block size. Larger batches take
-/// several writes.
+/// The usual size of the write buffer, which must be a multiple of the block size.
 const BUFFER_BYTES: usize = 1 << 20;
+/// The size to which the buffer grows for a large batch. An even larger batch takes several writes,
+/// and waits for the disk in each of them.
+const BUFFER_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentHeader {
@@ -160,6 +162,25 @@ pub struct SegmentInfo {
     pub path: PathBuf,
 }
 
+/// Memory that starts at a block boundary, as direct I/O requires.
+#[derive(Debug)]
+struct AlignedBuffer(Box<[u8]>);
+
+impl AlignedBuffer {
+    fn new(len: usize) -> AlignedBuffer {
+        AlignedBuffer(vec![0; len + BLOCK_BYTES].into_boxed_slice())
+    }
+
+    fn len(&self) -> usize {
+        self.0.len() - BLOCK_BYTES
+    }
+
+    fn blocks(&mut self) -> &mut [u8] {
+        let (start, len) = (self.0.as_ptr().align_offset(BLOCK_BYTES), self.len());
+        &mut self.0[start..start + len]
+    }
+}
+
 /// The segment that is currently being written, together with its write buffer.
 ///
 /// The file is written in whole blocks. The buffer starts with the last partially filled block, so
@@ -170,10 +191,8 @@ pub struct ActiveSegment {
     pub header: SegmentHeader,
     pub path: PathBuf,
     pub(super) file: LogFile,
-    buffer: Vec<u8>,
-    /// The index of the first block-aligned byte in `buffer`.
-    aligned: usize,
-    /// The file offset that corresponds to `buffer[aligned]`.
+    buffer: AlignedBuffer,
+    /// The file offset of the buffer's first byte.
     start: u64,
     /// The number of record bytes in the buffer, including those already written.
     filled: usize,
@@ -198,15 +217,13 @@ impl ActiveSegment {
             header.size
         );
         assert_eq!(offset % 8, 0, "records are aligned");
-        // The buffer must never be resized, because a reallocation would break its alignment.
-        let mut buffer = vec![0u8; BUFFER_BYTES + BLOCK_BYTES];
-        let aligned = buffer.as_ptr().align_offset(BLOCK_BYTES);
+        let mut buffer = AlignedBuffer::new(BUFFER_BYTES);
         let start = offset - offset % BLOCK_BYTES as u64;
         let filled = (offset - start) as usize;
         if filled > 0 {
-            File::open(&path)?.read_exact_at(&mut buffer[aligned..aligned + filled], start)?;
+            File::open(&path)?.read_exact_at(&mut buffer.blocks()[..filled], start)?;
         }
-        Ok(ActiveSegment { header, path, file, buffer, aligned, start, filled, pending: false })
+        Ok(ActiveSegment { header, path, file, buffer, start, filled, pending: false })
     }
 
     /// Switches to the start of another segment, reusing the buffer.
@@ -236,12 +253,28 @@ impl ActiveSegment {
             "{} bytes do not fit in the segment",
             records.len()
         );
-        let accepted = &records[..records.len().min(BUFFER_BYTES - self.filled)];
-        let from = self.aligned + self.filled;
-        self.buffer[from..from + accepted.len()].copy_from_slice(accepted);
+        let needed = (self.filled + records.len()).min(BUFFER_BYTES_MAX);
+        // Writes that do not wait for the disk gain nothing from a larger buffer.
+        if needed > self.buffer.len() && self.file.force_sync {
+            self.replace_buffer(needed.next_power_of_two());
+        }
+        let accepted = &records[..records.len().min(self.buffer.len() - self.filled)];
+        self.buffer.blocks()[self.filled..][..accepted.len()].copy_from_slice(accepted);
         self.filled += accepted.len();
         self.pending |= !accepted.is_empty();
         accepted.len()
+    }
+
+    /// Frees the memory that a large batch has needed, unless records are waiting to be written.
+    pub fn shrink_buffer(&mut self) {
+        if self.buffer.len() > BUFFER_BYTES && !self.pending {
+            self.replace_buffer(BUFFER_BYTES);
+        }
+    }
+
+    fn replace_buffer(&mut self, len: usize) {
+        let mut old = std::mem::replace(&mut self.buffer, AlignedBuffer::new(len));
+        self.buffer.blocks()[..self.filled].copy_from_slice(&old.blocks()[..self.filled]);
     }
 
     /// Writes the buffered records. They are durable when this returns, unless `forceSync` is off.
@@ -261,7 +294,7 @@ impl ActiveSegment {
             end = BUFFER_BYTES.min(remaining);
         }
 
-        let blocks = &mut self.buffer[self.aligned..];
+        let blocks = self.buffer.blocks();
         blocks[self.filled..end].fill(0);
         self.file.write(&blocks[..end], self.start)?;
         let full_block_bytes = self.filled - self.filled % BLOCK_BYTES;
@@ -352,6 +385,26 @@ mod tests {
             assert!(std::fs::read(&path).unwrap().ends_with(&rest));
             assert_eq!(std::fs::metadata(&path).unwrap().len() as usize, SIZE);
         }
+    }
+
+    #[test]
+    fn a_large_batch_takes_one_write_and_its_memory_is_freed() {
+        let temp = tempfile::tempdir().unwrap();
+        let segment_dir =
+            SegmentDir { dir: temp.path().to_owned(), directory_id: 1, force_sync: true };
+        let created = segment_dir.create(1, 4 << 20, &Default::default()).unwrap();
+        let mut segment =
+            ActiveSegment::open(created.path, created.file, created.header, RECORDS_START).unwrap();
+        let batches = [vec![1; 104], vec![2; 3 * BUFFER_BYTES], vec![3; 200]];
+        for records in &batches {
+            assert_eq!(segment.append(records), records.len());
+            segment.shrink_buffer();
+            segment.sync().unwrap();
+            segment.shrink_buffer();
+            assert_eq!(segment.buffer.len(), BUFFER_BYTES);
+        }
+        let image = std::fs::read(&segment.path).unwrap();
+        assert!(image[RECORDS_START as usize..].starts_with(&batches.concat()));
     }
 
     #[test]

@@ -159,6 +159,7 @@ impl LogThread {
                 (self.wake)();
             } else {
                 self.write_mark()?;
+                self.segment.shrink_buffer();
             }
 
             if self.shared.should_check_files.swap(false, Ordering::AcqRel) {
