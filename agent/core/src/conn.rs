@@ -14,7 +14,8 @@ use crate::tree::DataTree;
 
 /// The server stops reading from a connection that has more than this many waiting requests.
 pub const WAITING_MAX: usize = 4096;
-/// The server also stops reading when the waiting requests and expected replies exceed this size.
+/// The size of the waiting requests and expected replies that a connection may always have. Beyond
+/// it, the connection draws on a limit that all connections share.
 pub const WAITING_BYTES_MAX: usize = 1 << 20;
 /// The maximum number of identities per connection. A learner forwards them with every write.
 pub const IDS_MAX: usize = 1024;
@@ -324,11 +325,6 @@ impl ClientConn {
     pub fn note_write(&mut self, bytes: usize) {
         let is_first = self.waiting.is_empty() && self.throttled == 0;
         self.write_bytes = if is_first { bytes } else { self.write_bytes.max(bytes) };
-    }
-
-    /// Returns whether the backlog is so large that the server should stop reading requests.
-    pub fn is_full(&self) -> bool {
-        self.waiting.len() + self.throttled > WAITING_MAX || self.waiting_bytes > WAITING_BYTES_MAX
     }
 }
 

@@ -162,6 +162,26 @@ fn keeper_lists_have_bounded_replies() {
     assert_eq!(driver.call(op, &list), Code::BAD_ARGUMENTS);
 }
 
+/// The number of waiting reads of a large znode that exceed the limit for all connections.
+const SHARED_READS: usize = (8usize << 20).div_ceil(LARGE);
+
+/// Goal: small reads behind a large write count as large, but pause a client only once the limit
+/// for all connections is reached.
+#[test]
+fn reads_behind_a_large_write_share_one_limit() {
+    let mut driver = driver(Config::default());
+    let reads_until_pause = [0, 1].map(|conn| {
+        send(&mut driver, conn, Op::SET_DATA, &record::set_data("/", Some(&[0; LARGE]), -1));
+        (1..=100).find(|_| {
+            send(&mut driver, conn, Op::GET_DATA, &record::path_watch("/zookeeper", false));
+            driver.paused.contains(&conn)
+        })
+    });
+    assert_eq!(reads_until_pause, [Some(SHARED_READS), Some(2)]);
+    driver.settle();
+    assert!(driver.paused.is_empty());
+}
+
 /// Goal: the core pauses a client after a few waiting reads of a large znode, in each queue.
 #[test]
 fn reads_that_wait_count_with_their_replies() {
@@ -182,7 +202,7 @@ fn reads_that_wait_count_with_their_replies() {
         while !driver.paused.contains(&conn) {
             send(&mut driver, conn, Op::GET_DATA, &record::path_watch("/", false));
             reads += 1;
-            assert!(reads <= 2, "{case}");
+            assert!(reads <= SHARED_READS, "{case}");
         }
         driver.settle();
         let replies = driver.sent.iter().filter(|(_, reply)| reply.len() > LARGE).count();

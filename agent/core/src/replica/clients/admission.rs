@@ -1,11 +1,12 @@
-//! Tells the shell which requests are better left in their sockets for now.
+//! Decides which requests are better left in their sockets for now.
 //!
-//! The core handles every request that it gets, so this advice never affects a result.
+//! The core handles every request that it gets, so these decisions never affect a result.
 
 use zk_wire::Op;
 
 use super::request::RequestFrame;
 use super::{ClientManager, write_window};
+use crate::conn::{WAITING_BYTES_MAX, WAITING_MAX};
 use crate::ids::ConnId;
 use crate::replica::pipeline::CommitPipeline;
 use crate::request::estimate::ReplySizeEstimator;
@@ -54,10 +55,23 @@ impl ClientManager {
             && (reply_bytes <= LARGE_REPLY_BYTES || self.admit_large_read(id))
     }
 
+    /// Returns whether a connection has so many waiting requests that it must be paused.
+    ///
+    /// A read behind a large write is expected to be as large as that write. A fixed size for each
+    /// connection would therefore allow only a few such pairs per commit, even on an idle server.
+    #[inline]
+    pub(super) fn is_queue_full(&mut self, id: ConnId) -> bool {
+        let conn = &self.conns[id];
+        conn.waiting.len() + conn.throttled > WAITING_MAX
+            || (conn.waiting_bytes > WAITING_BYTES_MAX && !self.admit_large_read(id))
+    }
+
+    #[cold]
     fn admit_large_read(&mut self, id: ConnId) -> bool {
         let queued_bytes = |id: &ConnId| self.conns.get(*id).map_or(0, |conn| conn.waiting_bytes);
         self.large_readers.retain(|reader| queued_bytes(reader) > LARGE_REPLY_BYTES);
-        if self.large_readers.iter().map(queued_bytes).sum::<usize>() >= QUEUED_REPLY_BYTES_MAX {
+        let others = self.large_readers.iter().filter(|reader| **reader != id);
+        if others.chain([&id]).map(queued_bytes).sum::<usize>() >= QUEUED_REPLY_BYTES_MAX {
             return false;
         }
         if !self.large_readers.contains(&id) {

@@ -66,7 +66,7 @@ impl ClientManager {
 
     #[inline]
     fn pause_reason(
-        &self,
+        &mut self,
         cx: &StepContext,
         pipeline: &CommitPipeline,
         id: ConnId,
@@ -85,10 +85,10 @@ impl ClientManager {
     /// Returns whether the connection's queue is full, or the server's queue is full and the
     /// connection already has a request in progress.
     #[inline(always)]
-    fn is_overloaded(&self, cx: &StepContext, pipeline: &CommitPipeline, id: ConnId) -> bool {
+    fn is_overloaded(&mut self, cx: &StepContext, pipeline: &CommitPipeline, id: ConnId) -> bool {
         let queued = pipeline.pending().len().max(self.throttled.len());
         let is_server_full = queued > cx.config.outstanding_max
             || pipeline.pending().bytes() > cx.config.pending_bytes_max;
-        self.conns[id].is_full() || (is_server_full && self.conns[id].outstanding > 0)
+        self.is_queue_full(id) || (is_server_full && self.conns[id].outstanding > 0)
     }
 }

@@ -128,11 +128,12 @@ fn an_unanswered_read_is_handed_to_the_next_process() {
 fn large_replies_pause_the_client_and_are_spread_over_ticks() {
     let mut bed = ensemble_with_large_znode();
     bed.delayed.insert(FOLLOWER);
-    let first = read(&mut bed, FOLLOWER, Op::GET_DATA);
+    let xids = [(); 3].map(|()| read(&mut bed, FOLLOWER, Op::GET_DATA));
     assert!(!bed.nodes[&FOLLOWER].paused.contains(&CONN));
-    let second = read(&mut bed, FOLLOWER, Op::GET_DATA);
-    assert!(bed.nodes[&FOLLOWER].paused.contains(&CONN));
-    let xids = [first, second, read(&mut bed, FOLLOWER, Op::GET_DATA)];
+    assert!((0..12).any(|_| {
+        read(&mut bed, FOLLOWER, Op::GET_DATA);
+        bed.nodes[&FOLLOWER].paused.contains(&CONN)
+    }));
 
     bed.release(FOLLOWER);
     assert_eq!(xids.map(|xid| bed.answer(FOLLOWER, xid)), [FOUND, FOUND, None]);
@@ -169,7 +170,7 @@ fn postponed_reads_wait_until_the_shell_has_room_for_replies() {
 #[test]
 fn a_costly_first_read_pauses_its_connection() {
     let mut bed = ensemble_with_large_znode();
-    let conns = Vec::from_iter((1..=15).map(ConnId));
+    let conns = Vec::from_iter((1..=14).map(ConnId));
     for conn in &conns {
         bed.connect_client(FOLLOWER, *conn, &NEW_SESSION);
     }
@@ -181,9 +182,9 @@ fn a_costly_first_read_pauses_its_connection() {
     for conn in &conns {
         bed.send(FOLLOWER, *conn, 1, Op::GET_DATA, &body);
     }
-    // The first 14 replies fill the limit for large reads.
+    // The 14th reply exceeds the limit for large reads.
     let paused = &bed.nodes[&FOLLOWER].paused;
-    assert!(paused.len() == 2 && paused.contains(&CONN) && paused.contains(&ConnId(15)));
+    assert!(paused.len() == 2 && paused.contains(&CONN) && paused.contains(&ConnId(14)));
 
     bed.advance_time(200);
     assert!(bed.nodes[&FOLLOWER].paused.is_empty());
