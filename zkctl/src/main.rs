@@ -95,6 +95,7 @@ fn run_command(cli: &Cli, out: &mut dyn Write) -> Result<()> {
     ctx.admin = cli.globals.admin.clone();
     ctx.default_admin = cli.globals.default_admin.clone();
     ctx.context_name = cli.globals.context.clone();
+    ctx.certificate = cli.globals.secure.cert.clone();
 
     let result = match command {
         CliCommand::Shell => cli::shell::shell(&mut ctx, cli.globals.context.clone()),

@@ -1,6 +1,7 @@
 //! The state that is passed to every command.
 
 use std::io::IsTerminal;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,6 +24,8 @@ pub struct CommandContext<'a> {
     pub default_admin: Option<String>,
     /// The name of the saved context that the command uses.
     pub context_name: Option<String>,
+    /// The file from `--cert`, which is known even if the command loads no credentials.
+    pub certificate: Option<PathBuf>,
     /// The time limit for the whole command, from `--timeout`.
     pub limit: Option<Duration>,
     pub printer: OutputPrinter<'a>,
@@ -49,6 +52,7 @@ impl<'a> CommandContext<'a> {
             admin: None,
             default_admin: None,
             context_name: None,
+            certificate: None,
             limit,
             printer,
             cwd: None,

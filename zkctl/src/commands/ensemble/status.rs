@@ -7,7 +7,6 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use zk_secure::certificate::{CertificateInfo, format_date};
-use zkclient::Source;
 
 use super::args::{EnsembleStatusArgs, JobArgs};
 use super::expiry::{self, CertificateInUse};
@@ -51,8 +50,7 @@ pub fn status(ctx: &mut CommandContext<'_>, args: &EnsembleStatusArgs) -> Result
     status.add_members(&available, &listed)?;
     status.problems.extend(users::differences(&available.members)?);
     status.add_missed_revocations(&available.members)?;
-    if let Some(Source::File(path)) = job.ctx.target.tls().and_then(|tls| tls.certificate.as_ref())
-    {
+    if let Some(path) = &job.ctx.certificate {
         status.problems.extend(own_certificate_problem(path, &available.members)?);
     }
     let in_use = expiry::certificates_in_use(&job.reached)?;
