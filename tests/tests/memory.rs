@@ -4,7 +4,7 @@
 //! One test, because it measures the memory of the whole process.
 
 use zk_core::Config;
-use zk_core::conn::{WAITING_BYTES_MAX, WAITING_MAX};
+use zk_core::conn::WAITING_MAX;
 use zk_tests::drive::{DriverEvent, ReplicaDriver, chaos};
 use zk_tests::raw::request;
 use zk_tests::record;
@@ -86,7 +86,8 @@ fn floods() -> [(Vec<u8>, usize); 2] {
     let large = format!("/{}", "x".repeat(100_000));
     let small = record::path_watch("/", false);
     let large = record::path_watch(&large, false);
-    [(small, WAITING_MAX + 2), (large, WAITING_BYTES_MAX / 100_000 + 2)]
+    // A lone connection may queue 4 MiB.
+    [(small, WAITING_MAX + 2), (large, (4 << 20) / 100_000 + 2)]
 }
 
 /// Sends a request until the replica pauses the connection; returns how often.

@@ -163,7 +163,7 @@ fn keeper_lists_have_bounded_replies() {
 }
 
 /// The number of waiting reads of a large znode that exceed the limit for all connections.
-const SHARED_READS: usize = (8usize << 20).div_ceil(LARGE);
+const SHARED_READS: usize = (4usize << 20).div_ceil(LARGE);
 
 /// Goal: small reads behind a large write count as large, but pause a client only once the limit
 /// for all connections is reached.

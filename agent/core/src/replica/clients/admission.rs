@@ -6,6 +6,7 @@ use zk_wire::Op;
 
 use super::request::RequestFrame;
 use super::{ClientManager, write_window};
+use crate::config::Config;
 use crate::conn::{WAITING_BYTES_MAX, WAITING_MAX};
 use crate::ids::ConnId;
 use crate::replica::pipeline::CommitPipeline;
@@ -17,6 +18,9 @@ const LARGE_REPLY_BYTES: usize = 128 << 10;
 /// The expected replies that the connections with large reads may have queued in total. One commit
 /// can release all of them, which takes a few milliseconds.
 const QUEUED_REPLY_BYTES_MAX: usize = 8 << 20;
+/// The part of that limit that connections may use to exceed their own limit. The rest stays free,
+/// so that one busy connection does not stop the large reads of the others.
+const BORROWED_BYTES_MAX: usize = QUEUED_REPLY_BYTES_MAX / 2;
 
 impl ClientManager {
     #[inline]
@@ -52,7 +56,8 @@ impl ClientManager {
     pub(super) fn admit_estimated_read(&mut self, id: ConnId, op: Op, reply_bytes: usize) -> bool {
         // A count has a tiny reply, so no limit on bytes would bound the znodes that a step scans.
         op != Op::GET_ALL_CHILDREN_NUMBER
-            && (reply_bytes <= LARGE_REPLY_BYTES || self.admit_large_read(id))
+            && (reply_bytes <= LARGE_REPLY_BYTES
+                || self.admit_large_read(id, QUEUED_REPLY_BYTES_MAX))
     }
 
     /// Returns whether a connection has so many waiting requests that it must be paused.
@@ -60,18 +65,22 @@ impl ClientManager {
     /// A read behind a large write is expected to be as large as that write. A fixed size for each
     /// connection would therefore allow only a few such pairs per commit, even on an idle server.
     #[inline]
-    pub(super) fn is_queue_full(&mut self, id: ConnId) -> bool {
+    pub(super) fn is_queue_full(&mut self, config: &Config, id: ConnId) -> bool {
         let conn = &self.conns[id];
+        // A hold keeps its clients only if their requests fit in `pending_bytes_max`.
+        let borrowed_max = || BORROWED_BYTES_MAX.min(config.pending_bytes_max / 2);
         conn.waiting.len() + conn.throttled > WAITING_MAX
-            || (conn.waiting_bytes > WAITING_BYTES_MAX && !self.admit_large_read(id))
+            || (conn.waiting_bytes > WAITING_BYTES_MAX
+                && !self.admit_large_read(id, borrowed_max()))
     }
 
+    /// Returns whether the queues of `id` and of the other large readers total less than `bytes_max`.
     #[cold]
-    fn admit_large_read(&mut self, id: ConnId) -> bool {
+    fn admit_large_read(&mut self, id: ConnId, bytes_max: usize) -> bool {
         let queued_bytes = |id: &ConnId| self.conns.get(*id).map_or(0, |conn| conn.waiting_bytes);
         self.large_readers.retain(|reader| queued_bytes(reader) > LARGE_REPLY_BYTES);
         let others = self.large_readers.iter().filter(|reader| **reader != id);
-        if others.chain([&id]).map(queued_bytes).sum::<usize>() >= QUEUED_REPLY_BYTES_MAX {
+        if others.chain([&id]).map(queued_bytes).sum::<usize>() >= bytes_max {
             return false;
         }
         if !self.large_readers.contains(&id) {

@@ -89,6 +89,6 @@ impl ClientManager {
         let queued = pipeline.pending().len().max(self.throttled.len());
         let is_server_full = queued > cx.config.outstanding_max
             || pipeline.pending().bytes() > cx.config.pending_bytes_max;
-        self.is_queue_full(id) || (is_server_full && self.conns[id].outstanding > 0)
+        self.is_queue_full(cx.config, id) || (is_server_full && self.conns[id].outstanding > 0)
     }
 }
