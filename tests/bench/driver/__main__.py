@@ -16,7 +16,7 @@ from .cloud import cloud
 from .disk import disk
 from .history import history
 from .neighbors import neighbors
-from .samples import Sample, read_samples
+from .samples import Sample, read_failures, read_samples
 from .servers import Servers
 from .settings import Config, Settings, parse
 from .slowdisk import slowdisk
@@ -141,6 +141,8 @@ def main() -> None:
         return
     if settings.report:
         publish(settings, [sample for path in settings.report for sample in read_samples(path)])
+        if failures := [failure for path in settings.report for failure in read_failures(path)]:
+            raise host.BenchError("\n".join(["these measurements failed:", *failures]))
         return
     install(settings, plan)
     if not settings.smoke:

@@ -9,6 +9,8 @@ from .host import BenchError
 
 # A sample is disturbed if other processes used more cores than this.
 OTHER_CORES_MAX = 0.35
+# The start of a line in the raw results that records a failed measurement.
+FAILURE_MARK = "# failed: "
 
 
 class Sample(NamedTuple):
@@ -37,6 +39,12 @@ def by_row_and_column(samples: list[Sample]) -> dict[str, dict[str, list[Sample]
     for sample in samples:
         rows[sample.row][sample.column].append(sample)
     return rows
+
+
+def read_failures(path: Path) -> list[str]:
+    """Returns the measurements that an earlier run has recorded as failed."""
+    lines = path.read_text(encoding="utf-8").splitlines()
+    return [line.removeprefix(FAILURE_MARK) for line in lines if line.startswith(FAILURE_MARK)]
 
 
 def read_samples(path: Path) -> list[Sample]:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from host_certificate import issue_certificates
 
 from . import delays, host, jobs, sweep_report
-from .samples import Sample, summarize
+from .samples import FAILURE_MARK, Sample, summarize
 from .servers import Servers
 from .settings import Settings
 from .sweep_report import RATES, RATIOS, SYNC_SHARES
@@ -21,6 +21,8 @@ JVM_WARMUP_S = 30
 LEAD_IN = 0.25
 BEFORE_CHANGE, AFTER_CHANGE = 1, 2
 QUIET_S = 0.1
+# A first pair is repeated unless it exceeds the goal by this factor.
+FIRST_PAIR_MARGIN = 1.1
 
 
 @dataclass(frozen=True)
@@ -89,7 +91,8 @@ class Search:
             if not all(servers.are_running() for servers in self.ensembles):
                 raise host.BenchError(f"a server has exited during seed {workload}") from error
             results.failures.append(f"sweep, seed {workload}: {error}")
-            print(results.failures[-1], file=sys.stderr)
+            for stream in sys.stderr, results.raw:
+                print(FAILURE_MARK + results.failures[-1], file=stream, flush=True)
             return
         for number, samples in enumerate(rounds, 1):
             for sample in samples:
@@ -155,5 +158,6 @@ class Search:
 
 
 def needs_another_pair(ratios: list[Sample]) -> bool:
-    """One good pair is not enough to outweigh a bad one."""
-    return len(ratios) == 2 or summarize(ratios)[0] < sweep_report.goal(ratios[0].column)
+    """One good pair is not enough to outweigh a bad or doubtful one."""
+    margin = FIRST_PAIR_MARGIN if len(ratios) == 1 else 1
+    return len(ratios) == 2 or summarize(ratios)[0] < margin * sweep_report.goal(ratios[0].column)

@@ -83,7 +83,7 @@ def conclusions(results: list[SeedResult]) -> str:
         text += f"\nzk-agent ÷ {name_of(system)} in {len(ranked)} workloads: geometric mean {number(mean)}"
         text += f", worst {number(ranked[0].ratio(system))} (seed {ranked[0].label})\n"
         unmarked = [result for result in ranked if not result.is_sync_dominated]
-        if unmarked and ranked[0].is_sync_dominated:
+        if unmarked and ranked[0].is_sync_dominated and system_of(system) == "zookeeper":
             text += f"\nWorst without ‡: {number(unmarked[0].ratio(system))} (seed {unmarked[0].label})\n"
         behind = [result for result in ranked if result.ratio(system) < goal(system)]
         text += f"\nWorkloads below {goal(system):g}: {len(behind)}\n"
