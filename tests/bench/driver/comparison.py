@@ -56,6 +56,5 @@ def mean_ratio(system: str, results: list[WorkloadResult]) -> float | None:
 def medians(table: str, samples: list[Sample]) -> dict[str, dict[str, float]]:
     rows = by_row_and_column([sample for sample in samples if sample.table == table])
     return {
-        row: {system_of(column): summarize(cell)[0] for column, cell in cells.items()}
-        for row, cells in rows.items()
+        row: {system_of(column): summarize(cell)[0] for column, cell in cells.items()} for row, cells in rows.items()
     }
