@@ -108,7 +108,7 @@ def measure(settings: Settings, plan: Plan, results: Results) -> None:
         try:
             JOBS_BY_NAME[suite](settings, results)
         except host.BenchError as error:
-            results.failures.append(f"{suite}: {error}")
+            results.fail(f"{suite}: {error}")
     plan = [(suite, config) for suite, config in plan if suite in SUITE_BY_NAME]
     for number in range(1, settings.rounds + 1):
         for suite, config in plan:

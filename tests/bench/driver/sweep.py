@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from host_certificate import issue_certificates
 
 from . import delays, host, jobs, sweep_report
-from .samples import FAILURE_MARK, Sample, summarize
+from .samples import Sample, summarize
 from .servers import Servers
 from .settings import Settings
 from .sweep_report import RATES, RATIOS, SYNC_SHARES
@@ -90,9 +90,7 @@ class Search:
         except host.BenchError as error:
             if not all(servers.are_running() for servers in self.ensembles):
                 raise host.BenchError(f"a server has exited during seed {workload}") from error
-            results.failures.append(f"sweep, seed {workload}: {error}")
-            for stream in sys.stderr, results.raw:
-                print(FAILURE_MARK + results.failures[-1], file=stream, flush=True)
+            results.fail(f"sweep, seed {workload}: {error}")
             return
         for number, samples in enumerate(rounds, 1):
             for sample in samples:

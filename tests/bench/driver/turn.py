@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TextIO
 
 from . import host
-from .samples import Sample
+from .samples import FAILURE_MARK, Sample
 from .servers import Servers
 from .settings import Row, Settings
 
@@ -28,6 +28,12 @@ class Results:
     def add(self, round_number: int, sample: Sample) -> None:
         self.samples.append(sample)
         print(round_number, *sample, sep="\t", file=self.raw, flush=True)
+
+    def fail(self, message: str) -> None:
+        """Records a failed measurement, so that both this run and a later --report fail."""
+        self.failures.append(message)
+        print(message, file=sys.stderr)
+        print(FAILURE_MARK + " ".join(message.splitlines()), file=self.raw, flush=True)
 
 
 @dataclass
@@ -64,5 +70,4 @@ class Turn:
             self.record(table, row, figures[name], figures["other_cores"])
 
     def fail(self, error: Exception) -> None:
-        self.results.failures.append(f"round {self.round}, {self.servers.config}: {error}")
-        print(self.results.failures[-1], file=sys.stderr)
+        self.results.fail(f"round {self.round}, {self.servers.config}: {error}")
