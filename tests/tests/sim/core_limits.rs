@@ -162,11 +162,11 @@ fn keeper_lists_have_bounded_replies() {
     assert_eq!(driver.call(op, &list), Code::BAD_ARGUMENTS);
 }
 
-/// The number of waiting reads of a large znode that exceed the limit for all connections.
+/// The number of waiting reads of a large znode that exceed what connections may borrow.
 const SHARED_READS: usize = (4usize << 20).div_ceil(LARGE);
 
-/// Goal: small reads behind a large write count as large, but pause a client only once the limit
-/// for all connections is reached.
+/// Goal: small reads behind a large write count as large, but pause a client only once the shared
+/// limit for borrowing is reached.
 #[test]
 fn reads_behind_a_large_write_share_one_limit() {
     let mut driver = driver(Config::default());
