@@ -12,13 +12,12 @@ use zk_wire::Zxid;
 use super::ClientManager;
 use super::request::{RequestFrame, estimate_reply_bytes};
 use super::upstream::ClientEventContext;
-use crate::bugs::{self, PlantedBug};
-use crate::conn::QueuedRequest;
+use crate::conn::{ClientConn, QueuedRequest};
 use crate::ids::ConnId;
 use crate::request::cost::result_cost;
 
-/// While this many syncs are unanswered on a server, a connection is paused after each read. The
-/// limit keeps pings and acknowledgments from queuing behind a flood of syncs.
+/// While this many syncs and reads are unanswered on a server, a connection is paused after each
+/// read. The limit keeps pings and acknowledgments from queuing behind a flood of them.
 const UNANSWERED_SYNCS_MAX: usize = 16_384;
 /// Once answers have cost this much, the remaining confirmed reads wait for the next tick, which is
 /// due as soon as the shell has room for replies.
@@ -50,17 +49,14 @@ impl ClientManager {
             self.pause(server.cx, id);
         }
         self.pause_if_needed(server.cx, server.pipeline, id);
-        self.begin_own_sync(server, id);
+
+        let ClientConn { client, session, .. } = self.conns[id];
+        server.upstream.confirm_read(server.cx, server.pipeline, client, session);
+        self.answer_synced(server);
     }
 
     /// Answers the requests that a confirmation has unblocked, and records their cost.
     pub(super) fn answer_confirmed_reads(&mut self, server: &mut ClientEventContext, id: ConnId) {
-        if bugs::on(PlantedBug::ReadSharesSync) {
-            let conn = &mut self.conns[id];
-            let shared: u32 = conn.waiting.iter_mut().map(|read| u32::from(read.confirm())).sum();
-            conn.syncs_passed += shared;
-        }
-
         let bytes_before = server.cx.effects.bytes.len();
         let scanned_before = server.cx.metrics.scanned_znodes;
         self.drain(server.cx, server.pipeline, id);

@@ -73,7 +73,19 @@ pub trait UpstreamRole: TxnSequencer {
     /// Asks a quorum to confirm that this server is still the leader.
     fn begin_sync(&mut self, _: &mut StepContext, _: &CommitPipeline, _: ClientHandle) {}
 
-    /// Returns the number of syncs that are waiting for the leader's confirmation.
+    /// Starts the sync that confirms a linearizable read. A learner may delay it briefly, so that
+    /// several reads can share it.
+    fn confirm_read(
+        &mut self,
+        cx: &mut StepContext,
+        pipeline: &CommitPipeline,
+        client: ClientHandle,
+        _session: i64,
+    ) {
+        self.begin_sync(cx, pipeline, client);
+    }
+
+    /// Returns the number of syncs and reads that are waiting for the leader's confirmation.
     fn unconfirmed_syncs(&self) -> usize {
         0
     }

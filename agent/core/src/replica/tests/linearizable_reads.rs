@@ -1,4 +1,4 @@
-//! With `agent.linearizableReads`, a read waits for its own sync.
+//! With `agent.linearizableReads`, a read waits for a sync that is sent after it.
 //!
 //! Method: server 3 leads, and the test delays the packets for a server or stalls its disk.
 
@@ -56,6 +56,31 @@ fn a_lagging_follower_returns_stale_data_only_without_the_setting() {
         assert_eq!(bed.answer(FOLLOWER, xid), FOUND, "{op:?}");
         assert_eq!(bed.replica(FOLLOWER).conn_status(CONN).unwrap().outstanding, 0);
     }
+}
+
+/// Goal: reads share a sync, but never one that is already in flight.
+/// Method: the leader answers the first two syncs before a write, and the shared one after it.
+#[test]
+fn reads_behind_two_syncs_share_the_next_one() {
+    let mut bed = ensemble();
+    bed.delayed.insert(FOLLOWER);
+    let before = [(); 4].map(|()| read(&mut bed, FOLLOWER, Op::EXISTS));
+    bed.create(OTHER, "/a");
+    let after = read(&mut bed, FOLLOWER, Op::EXISTS);
+    bed.release(FOLLOWER);
+    assert_eq!(before.map(|xid| bed.answer(FOLLOWER, xid)), [MISSING, MISSING, FOUND, FOUND]);
+    assert_eq!(bed.answer(FOLLOWER, after), FOUND);
+}
+
+#[test]
+fn reads_that_share_a_sync_are_answered_before_their_session_closes() {
+    let mut bed = ensemble();
+    bed.delayed.insert(FOLLOWER);
+    let reads = [(); 4].map(|()| read(&mut bed, FOLLOWER, Op::EXISTS));
+    let close = bed.request(FOLLOWER, Op::CLOSE_SESSION, |_| {});
+    bed.release(FOLLOWER);
+    assert_eq!(reads.map(|xid| bed.answer(FOLLOWER, xid)), [MISSING; 4]);
+    assert_eq!(bed.answer(FOLLOWER, close), Some(Code::OK));
 }
 
 #[test]

@@ -9,6 +9,7 @@
 
 mod timeout;
 mod proposal;
+mod syncs;
 mod requests;
 mod catch_up;
 mod discovery;

@@ -7,6 +7,7 @@ use zk_wire::jute::Reader;
 use zk_wire::{Code, Id, Op, Writer, Zxid};
 
 use super::proposal::ReceivedProposal;
+use super::syncs::ForwardedSyncs;
 use super::{Learner, LearnerHandle, LearnerPhase};
 use crate::bugs::{self, PlantedBug};
 use crate::ids::ClientHandle;
@@ -15,7 +16,7 @@ use crate::replica::clients::forwarded::{ForwardedWrites, put_request};
 use crate::replica::clients::{ClientEventContext, LeaderContact, UpstreamRole};
 use crate::replica::context::StepContext;
 use crate::replica::ensemble::context::{PacketResult, RoleContext};
-use crate::replica::pipeline::{TxnRole, TxnSequencer};
+use crate::replica::pipeline::{CommitPipeline, TxnRole, TxnSequencer};
 use crate::txn::{TxnBody, TxnHeader};
 use crate::zab::extension;
 use crate::zab::message::ExtensionMessage;
@@ -40,9 +41,7 @@ pub(super) struct ForwardedRequests {
     /// The error transactions from a ZooKeeper leader that reuse the previous zxid. They may belong
     /// to clients of any server.
     refusals: VecDeque<(TxnHeader, Code)>,
-    /// The clients that are waiting for a sync. `None` marks a sync that this server sent after
-    /// reporting its active sessions. The reply confirms that report and releases any held clients.
-    syncs: VecDeque<Option<ClientHandle>>,
+    syncs: ForwardedSyncs,
     revalidations: VecDeque<(i64, ClientHandle)>,
 }
 
@@ -55,7 +54,7 @@ impl ForwardedRequests {
     pub fn shrink(&mut self) {
         if self.is_empty() && self.revalidations.is_empty() {
             self.writes.shrink();
-            self.syncs.shrink_to(ENTRIES_KEPT);
+            self.syncs.shrink();
             self.revalidations.shrink_to(ENTRIES_KEPT);
         }
     }
@@ -80,10 +79,13 @@ impl UpstreamRole for LearnerHandle<'_> {
         ids: &[Id],
         body: &[u8],
     ) {
+        // The leader must receive each client's requests in their order.
+        self.learner.send_shared_sync(cx);
+
         let Learner { peer, requests, .. } = self.learner;
         let mut payload = Vec::new();
         let data = if request.op == Op::SYNC {
-            requests.syncs.push_back(request.client);
+            requests.syncs.on_sent(request.client);
             put_request(session, request.xid, request.op, body, &mut payload);
             &payload
         } else if request.keeper.is_some() {
@@ -94,6 +96,19 @@ impl UpstreamRole for LearnerHandle<'_> {
             requests.writes.push(session, request, ids.len(), body)
         };
         cx.send_peer(*peer, |out| packet::put_with_auth(kind::REQUEST, Zxid::NONE, data, ids, out));
+    }
+
+    fn confirm_read(
+        &mut self,
+        cx: &mut StepContext,
+        _: &CommitPipeline,
+        client: ClientHandle,
+        session: i64,
+    ) {
+        self.learner.requests.syncs.add_read(client, session);
+        if self.learner.requests.syncs.has_room() {
+            self.learner.send_shared_sync(cx);
+        }
     }
 
     fn report_and_sync(&mut self, cx: &mut StepContext, active: Vec<(i64, i32)>) {
@@ -221,9 +236,30 @@ impl Learner {
         replica.cx.send_message(self.peer, &ExtensionMessage::Active(replica.now_ms(), active));
     }
 
+    /// Sends one sync for all linearizable reads that do not have one yet.
+    fn send_shared_sync(&mut self, cx: &mut StepContext) {
+        let Some(session) = self.requests.syncs.take_unsent() else { return };
+        let mut payload = Vec::new();
+        put_request(session, 0, Op::SYNC, &[], &mut payload);
+        payload.put_string("/");
+        cx.send_peer(self.peer, |out| {
+            packet::put_with_auth(kind::REQUEST, Zxid::NONE, &payload, &[], out);
+        });
+    }
+
     pub(super) fn on_synced(&mut self, replica: &mut RoleContext) {
-        match self.requests.syncs.pop_front() {
-            Some(Some(client)) => {
+        let confirmed = self.requests.syncs.on_reply();
+        if self.requests.syncs.has_room() {
+            self.send_shared_sync(&mut replica.cx);
+        }
+        for _ in 0..confirmed {
+            self.finish_oldest_sync(replica);
+        }
+    }
+
+    fn finish_oldest_sync(&mut self, replica: &mut RoleContext) {
+        match self.requests.syncs.take_confirmed() {
+            Some(client) => {
                 let upstream = &mut LearnerHandle { learner: self, peers: replica.peers };
                 let server = &mut ClientEventContext {
                     cx: &mut replica.cx,
@@ -232,12 +268,11 @@ impl Learner {
                 };
                 replica.clients.on_sync_confirmed(server, client);
             }
-            Some(None) => {
+            None => {
                 let committed = replica.pipeline.committed();
                 replica.clients.on_report_synced(committed);
                 replica.clients.on_confirmed(&mut replica.cx, replica.pipeline, committed);
             }
-            None => {}
         }
     }
 
