@@ -176,7 +176,8 @@ impl AlignedBuffer {
     }
 
     fn blocks(&mut self) -> &mut [u8] {
-        let (start, len) = (self.0.as_ptr().align_offset(BLOCK_BYTES), self.len());
+        let start = self.0.as_ptr().align_offset(BLOCK_BYTES);
+        let len = self.len();
         &mut self.0[start..start + len]
     }
 }
