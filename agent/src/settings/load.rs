@@ -423,7 +423,9 @@ fn core(
     })
 }
 
-/// Returns the limit that `key` sets, which is none unless its value is a positive number.
+/// Returns the limit that the `multiRead` setting `key` puts on a read-only `multi`.
+///
+/// Returns `None` if the setting is absent or is not a positive whole number.
 fn multi_read_limit(values: &SettingValues, key: &str) -> Option<usize> {
     values.text(key)?;
     let Some(limit) = values.number(key) else {

@@ -17,7 +17,8 @@ const UNSYNCED_ADMIN_PORT: u16 = 29_011;
 const LAST_BACKUP_S: f64 = 1_798_966_742.0;
 /// The stored client port of both containers in `selected`.
 const CONTAINER_PORT: u16 = 29_050;
-/// Stands for the TLS port of a host in `created`, and is replaced like a stored port.
+/// The placeholder for the TLS port of a host in `created`. `Unpacked::relocate` replaces the
+/// placeholder with a free port, as it does with the stored ports.
 const TLS_PORT: u16 = 29_013;
 /// The CA directory of `created`.
 const CA_DIR: &str = "created/admin/zk-tls";

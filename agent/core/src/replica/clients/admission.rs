@@ -62,16 +62,23 @@ impl ClientManager {
 
     /// Returns whether a connection has so many waiting requests that it must be paused.
     ///
-    /// A read behind a large write is expected to be as large as that write. A fixed size for each
-    /// connection would therefore allow only a few such pairs per commit, even on an idle server.
+    /// A connection may exceed `WAITING_BYTES_MAX` by borrowing from the limit that large reads
+    /// share. The reply to a read that follows a large write is expected to be as large as the
+    /// write. Without borrowing, a connection could therefore queue only a few such reads per
+    /// commit, even on an idle server.
     #[inline]
     pub(super) fn is_queue_full(&mut self, config: &Config, id: ConnId) -> bool {
         let conn = &self.conns[id];
-        // A hold keeps its clients only if their requests fit in `pending_bytes_max`.
-        let borrowed_max = || BORROWED_BYTES_MAX.min(config.pending_bytes_max / 2);
-        conn.waiting.len() + conn.throttled > WAITING_MAX
-            || (conn.waiting_bytes > WAITING_BYTES_MAX
-                && !self.admit_large_read(id, borrowed_max()))
+        if conn.waiting.len() + conn.throttled > WAITING_MAX {
+            return true;
+        }
+        if conn.waiting_bytes <= WAITING_BYTES_MAX {
+            return false;
+        }
+        // During a hold, the server keeps its clients connected only if their requests fit in
+        // `pending_bytes_max`.
+        let borrowed_bytes_max = BORROWED_BYTES_MAX.min(config.pending_bytes_max / 2);
+        !self.admit_large_read(id, borrowed_bytes_max)
     }
 
     /// Returns whether the queues of `id` and of the other large readers total less than `bytes_max`.
