@@ -132,18 +132,8 @@ def publish(settings: Settings, samples: list[Sample]) -> None:
         print(f"The chart is in {settings.chart}.", file=sys.stderr)
 
 
-def main() -> None:
-    settings = parse()
-    plan = [(suite, config) for suite in settings.suites for config in configs_of(suite, settings)]
-    if settings.out.is_dir():
-        raise host.BenchError(f"--out {settings.out}: it is a directory; give a file")
-    if settings.check:
-        return
-    if settings.report:
-        publish(settings, [sample for path in settings.report for sample in read_samples(path)])
-        if failures := [failure for path in settings.report for failure in read_failures(path)]:
-            raise host.BenchError("\n".join(["these measurements failed:", *failures]))
-        return
+def run(settings: Settings, plan: Plan) -> list[str]:
+    """Measures and publishes the results. Returns the measurements that failed."""
     install(settings, plan)
     if not settings.smoke:
         with contextlib.suppress(PermissionError):
@@ -159,8 +149,23 @@ def main() -> None:
             raise
         finally:
             publish(settings, results.samples)
-    if results.failures:
-        raise host.BenchError("\n".join(["these measurements failed:", *results.failures]))
+    return results.failures
+
+
+def main() -> None:
+    settings = parse()
+    plan = [(suite, config) for suite in settings.suites for config in configs_of(suite, settings)]
+    if settings.out.is_dir():
+        raise host.BenchError(f"--out {settings.out}: it is a directory; give a file")
+    if settings.check:
+        return
+    if settings.report:
+        publish(settings, [sample for path in settings.report for sample in read_samples(path)])
+        failures = [failure for path in settings.report for failure in read_failures(path)]
+    else:
+        failures = run(settings, plan)
+    if failures:
+        raise host.BenchError("\n".join(["these measurements failed:", *failures]))
 
 
 def interrupt(number: int, _: object) -> None:
