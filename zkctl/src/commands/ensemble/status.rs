@@ -257,3 +257,30 @@ impl EnsembleStatus {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256, date_time_ymd};
+
+    use super::*;
+
+    #[test]
+    fn an_expired_certificate_of_the_administrator_is_a_problem() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("admin.pem");
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
+        let problem_if_valid_until = |year: i32| {
+            let mut params = CertificateParams::default();
+            params.not_after = date_time_ymd(year, 1, 2);
+            std::fs::write(&path, params.self_signed(&key).unwrap().pem()).unwrap();
+            own_certificate_problem(&path, &[]).unwrap()
+        };
+
+        let expected = format!(
+            "your certificate {} expired on 2020-01-02; get a new one from your CA",
+            path.display()
+        );
+        assert_eq!(problem_if_valid_until(2020), Some(expected));
+        assert_eq!(problem_if_valid_until(2999), None);
+    }
+}
