@@ -14,6 +14,9 @@ mod of_2b9fb30;
 #[path = "../../../fixtures/offers/36ea124/zkclient.rs"]
 mod of_36ea124;
 #[allow(unused_imports)]
+#[path = "../../../fixtures/offers/3b97b3e1/zkclient.rs"]
+mod of_3b97b3e1;
+#[allow(unused_imports)]
 #[path = "../../../fixtures/offers/6a5aeec/zkclient.rs"]
 mod of_6a5aeec;
 

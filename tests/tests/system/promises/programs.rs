@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
 
+use zk_tests::fixture::RawSession;
 use zk_tests::program::{agent_binary, run, zkctl_binary};
 use zk_tests::server::TestServer;
 
@@ -119,6 +120,8 @@ fn check_json(calls: &str) {
     for words in ["create /a 1", "create /a/b 2"] {
         call(words);
     }
+    // Without a session, `sessions` would print no fields.
+    let _session = RawSession::open(server.address());
     for line in calls.lines() {
         let (words, fields) = line.split_once(": ").expect("a call and its fields");
         let answer = call(words);
