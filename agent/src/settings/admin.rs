@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use nix::unistd::User;
-use zk_config::tls_stores::SERVER_TRUST_STORE;
+use zk_config::tls_stores::{SERVER_TRUST_STORE, store};
 use zk_core::ip;
 use zk_secure::tls::{ClientCertificatePolicy, TlsServer};
 use zk_wire::tool_output::NO_EFFECT;
@@ -133,7 +133,7 @@ pub fn read(
 
     let port = admin_port(values, source)?;
     let stores = port.as_ref().and_then(|port| port.stores.as_ref());
-    let has_separate_trust = |family| values.has(&format!("{family}{SERVER_TRUST_STORE}.location"));
+    let has_separate_trust = |family| store(values, family, SERVER_TRUST_STORE).is_some();
     let asks_client_port = stores.is_some_and(|stores| stores.family == quorum_tls::FAMILY)
         && ["ssl.", quorum_tls::FAMILY].into_iter().any(has_separate_trust);
 

@@ -230,6 +230,15 @@ fn multi_read_limits_apply_only_if_they_are_positive_numbers() {
 }
 
 #[test]
+fn a_misspelled_separate_store_is_refused_only_if_that_would_admit_more_clients() {
+    assert!(of("ssl.server.truststore.location=/missing").is_err());
+    for key in ["ssl.client.keyStore.location", "ssl.quorum.server.trustStore.type"] {
+        let settings = of(&format!("{}=/missing", key.to_lowercase())).unwrap();
+        assert!(warnings(&settings).iter().any(|text| text.ends_with(&format!("mean {key}?"))));
+    }
+}
+
+#[test]
 fn one_server_line_is_standalone() {
     let dir = ConfigDir::new();
     let source = dir.source("dataDir=/data\nserver.1=a:2888:3888;127.0.0.1:2182\n");

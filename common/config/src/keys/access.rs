@@ -229,27 +229,27 @@ macro_rules! stores_for_both_directions {
     ($family:literal) => {
         stores!(
             $family,
-            text(concat!($family, "client.keyStore.location")).permissive().help(
-                "A [separate key store](tls-and-authentication.md#separate-stores-for-each-direction) \
-                 for outgoing connections. If it is not set, they use `keyStore`"),
-            secret(concat!($family, "client.keyStore.password")).permissive().help(
-                "The password of `client.keyStore`"),
-            text(concat!($family, "client.keyStore.passwordPath")).permissive().help(
-                "A file that contains the password of `client.keyStore`. It overrides the \
-                 `client.keyStore.password` setting"),
-            text(concat!($family, "client.keyStore.type")).permissive().help(
-                "Not needed, because the format is detected from the file's contents"),
+            text(concat!($family, "client.keyStore.location")).permissive().tolerates_typos()
+                .help("A [separate key store](tls-and-authentication.md#separate-stores-for-each-direction) \
+                       for outgoing connections. If it is not set, they use `keyStore`"),
+            secret(concat!($family, "client.keyStore.password")).permissive().tolerates_typos()
+                .help("The password of `client.keyStore`"),
+            text(concat!($family, "client.keyStore.passwordPath")).permissive().tolerates_typos()
+                .help("A file that contains the password of `client.keyStore`. It overrides the \
+                       `client.keyStore.password` setting"),
+            text(concat!($family, "client.keyStore.type")).permissive().tolerates_typos()
+                .help("Not needed, because the format is detected from the file's contents"),
             // Ignoring this store would admit the clients of the CAs in `trustStore`.
             text(concat!($family, "server.trustStore.location")).help(
                 "A [separate trust store](tls-and-authentication.md#separate-stores-for-each-direction) \
                  for incoming connections. If it is not set, they use `trustStore`"),
-            secret(concat!($family, "server.trustStore.password")).permissive().help(
-                "The password of `server.trustStore`"),
-            text(concat!($family, "server.trustStore.passwordPath")).permissive().help(
-                "A file that contains the password of `server.trustStore`. It overrides the \
-                 `server.trustStore.password` setting"),
-            text(concat!($family, "server.trustStore.type")).permissive().help(
-                "Not needed, because the format is detected from the file's contents")
+            secret(concat!($family, "server.trustStore.password")).permissive().tolerates_typos()
+                .help("The password of `server.trustStore`"),
+            text(concat!($family, "server.trustStore.passwordPath")).permissive().tolerates_typos()
+                .help("A file that contains the password of `server.trustStore`. It overrides the \
+                       `server.trustStore.password` setting"),
+            text(concat!($family, "server.trustStore.type")).permissive().tolerates_typos()
+                .help("Not needed, because the format is detected from the file's contents")
         )
     };
 }
