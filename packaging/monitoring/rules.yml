@@ -306,12 +306,14 @@ groups:
 
             Look for network problems, and for clients that crash, pause, or exit without closing their sessions.
 
-      # A server usually has the same certificate for every use, so each rule reports only the first use that expires.
+      # A server usually has the same certificate for every use, so each rule reports only one use for each date.
       - alert: ZkAgentCertificateExpiresSoon
         expr: |
-          zk_agent_tls_certificate_expiry_seconds{use="client"} - time() < 21 * 86400
-          or ignoring (use) zk_agent_tls_certificate_expiry_seconds{use="quorum"} - time() < 21 * 86400
-          or ignoring (use) zk_agent_tls_certificate_expiry_seconds - time() < 21 * 86400
+          (zk_agent_tls_certificate_expiry_seconds - time() < 21 * 86400)
+          unless (zk_agent_tls_certificate_expiry_seconds{use!="client"}
+            == ignoring (use) group_left () zk_agent_tls_certificate_expiry_seconds{use="client"})
+          unless (zk_agent_tls_certificate_expiry_seconds{use!~"client|quorum"}
+            == ignoring (use) group_left () zk_agent_tls_certificate_expiry_seconds{use="quorum"})
         labels: {severity: warning}
         annotations:
           summary: >-
@@ -326,9 +328,11 @@ groups:
       # An unused CA can expire in the trust store without harm, so it only triggers the warning above.
       - alert: ZkAgentCertificateExpires
         expr: |
-          zk_agent_tls_certificate_expiry_seconds{role!="trust", use="client"} - time() < 3 * 86400
-          or ignoring (use) zk_agent_tls_certificate_expiry_seconds{role!="trust", use="quorum"} - time() < 3 * 86400
-          or ignoring (use) zk_agent_tls_certificate_expiry_seconds{role!="trust"} - time() < 3 * 86400
+          (zk_agent_tls_certificate_expiry_seconds{role!="trust"} - time() < 3 * 86400)
+          unless (zk_agent_tls_certificate_expiry_seconds{use!="client"}
+            == ignoring (use) group_left () zk_agent_tls_certificate_expiry_seconds{use="client"})
+          unless (zk_agent_tls_certificate_expiry_seconds{use!~"client|quorum"}
+            == ignoring (use) group_left () zk_agent_tls_certificate_expiry_seconds{use="quorum"})
         labels: {severity: critical}
         annotations:
           summary: >-

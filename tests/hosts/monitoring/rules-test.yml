@@ -306,6 +306,7 @@ tests:
           - {labels: '{alertname="ZkAgentCertificateExpiresSoon", severity="warning", job="a", instance="a1", use="client", role="leaf"}', value: 1}
           - {labels: '{alertname="ZkAgentCertificateExpires", severity="critical", job="a", instance="a1", use="client", role="leaf"}', value: 1}
           - {labels: '{alertname="ZkAgentCertificateExpiresSoon", severity="warning", job="a", instance="a2", use="client", role="leaf"}', value: 1}
+          - {labels: '{alertname="ZkAgentCertificateExpiresSoon", severity="warning", job="a", instance="a2", use="admin", role="leaf"}', value: 1}
           - {labels: '{alertname="ZkAgentCertificateExpires", severity="critical", job="a", instance="a2", use="admin", role="leaf"}', value: 1}
 
   - name: a client's expiring certificate fires one alert, even if the client moves, and none for the servers
