@@ -95,6 +95,17 @@ fn certificates_are_issued_renewed_and_revoked_everywhere() {
 }
 
 #[test]
+fn an_unrelated_ca_and_an_unwritable_password_file_cause_only_warnings() {
+    let hosts = SshHosts::secured(2);
+    hosts.ok("zkctl tls init --dir other localhost && zkctl tls client spare");
+    hosts.ok("cat other/ca.pem >> @1/etc/ca.pem");
+    has(&hosts.job(0, "revoke spare --yes"), "trusts a newer CA");
+
+    hosts.ok("mv zk-tls/admin.pw new.pw && mkdir zk-tls/admin.pw");
+    has(&hosts.job(0, "add-user admin --super --password-file new.pw"), "save the new password");
+}
+
+#[test]
 fn both_phases_of_a_ca_rotation_can_be_repeated() {
     let hosts = SshHosts::secured(2);
     let admissions = |file: &str| hosts.each(|n| hosts.admits(n, &format!("--cert {file}")));
@@ -252,6 +263,7 @@ fn jobs_do_what_they_can_while_a_host_is_down() {
 fn a_lost_ca_directory_is_replaced() {
     let hosts = SshHosts::secured(2);
     hosts.ok("zkctl ensemble add-app billing && zkctl ensemble add-app former");
+    has(&hosts.job(10, "rotate-ca start --dir elsewhere --yes"), "select it with --dir");
     hosts.ok("zkctl ensemble revoke former && mv zk-tls lost");
     has(&hosts.job(9, "rotate-ca start"), "counts as lost");
     hosts.job(0, "rotate-ca start --yes");
@@ -340,6 +352,26 @@ fn a_dead_member_is_removed_without_a_ca() {
     hosts.ok("rm @1/down && sed -i /^server/d @1/etc/zoo.cfg");
     has(&hosts.job(10, "remove-member @1"), "is not a member");
     hosts.ok("! grep disable @1/systemctl-calls");
+}
+
+#[test]
+fn a_dead_member_is_not_revoked_under_another_of_its_names() {
+    let hosts = SshHosts::secured(2);
+    hosts.ok("touch @2/down && rm zk-tls/@2.pem && zkctl tls host @2 --also alias");
+    has(&hosts.job(10, "remove-member alias --yes"), "run zkctl ensemble remove-member 127.0.0.2");
+}
+
+#[test]
+fn history_is_read_on_a_member_that_is_in_sync() {
+    let hosts = SshHosts::unsecured(3);
+    // The hosts have no /etc/zk-agent, so only the choice of the host is checked.
+    let chosen_host = || hosts.ok(": > calls; zkctl history /a --ssh ./ssh; tail -n 1 calls");
+    hosts.ok("./ssh @1 'systemctl stop zk-agent' && ./ssh @2 'zkctl --timeout 60 wait --synced'");
+    has(&chosen_host(), "127.0.0.2 sh");
+    hosts.on_all("systemctl stop zk-agent");
+    let output = chosen_host();
+    has(&output, "127.0.0.1 sh");
+    has(&output, "127.0.0.1 is not in sync");
 }
 
 /// Installs the program that is in a package, and leaves the restart to the job.

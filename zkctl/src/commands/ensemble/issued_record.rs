@@ -165,6 +165,11 @@ impl IssuedRecord {
         self.entries.iter().filter(|entry| entry.issuer == self.issuer)
     }
 
+    /// Returns whether any certificate is recorded for the CA with this subject.
+    pub fn has_issuer(&self, issuer: &str) -> bool {
+        self.entries.iter().any(|entry| entry.issuer == issuer)
+    }
+
     /// Returns the certificate that was issued to `name` last.
     pub fn newest(&self, name: &str) -> Option<&IssuedCertificate> {
         // Of the certificates from the same second, this selects the one that was recorded last.

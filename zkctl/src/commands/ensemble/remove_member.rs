@@ -51,7 +51,18 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &RemoveHostArgs) -> Result<()
     let authority = open_authority(args, model);
     let revocation = match &authority {
         Ok(Some(authority)) => {
-            certificate_name(authority, &available.members, name, conf.as_ref().ok())
+            let subject = certificate_name(authority, &available.members, name, conf.as_ref().ok());
+            if let Ok(host) = &subject
+                && removed.is_empty()
+                && conf.is_err()
+                && remaining.iter().any(|member| member.is_on(host))
+            {
+                return refuse(format!(
+                    "{name} has the certificate of the member {host}; to remove that member, run \
+                     zkctl ensemble remove-member {host}"
+                ));
+            }
+            subject
                 .and_then(|name| Revocation::prepare(authority, &available, &[name], false))
                 .map(Some)
         }

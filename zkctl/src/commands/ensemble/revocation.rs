@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::Value;
+use zk_secure::certificate::CertificateInfo;
 
 use super::args::RevokeEverywhereArgs;
 use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
@@ -161,9 +162,7 @@ impl<'a> Revocation<'a> {
         for host in self.available.missed_hosts() {
             job.leave(format!("{host} {consequence}"));
         }
-        if let Some(work) = newer_ca(self.authority, &self.available.members) {
-            job.leave(work);
-        }
+        self.report_newer_ca(job);
         let timeout = CLOSE_TIMEOUT.min(Duration::from_secs(job.args.wait.into()));
         for member in updated.into_iter().filter(|member| member.listed.is_serving) {
             match self.remaining_client(member, timeout) {
@@ -175,6 +174,40 @@ impl<'a> Revocation<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Reports that another copy of the directory may have begun to replace the CA. Every client
+    /// then has a second certificate, which this CA cannot revoke.
+    fn report_newer_ca(&self, job: &mut EnsembleJob<'_, '_>) {
+        let own = self.authority.info();
+        for member in &self.available.members {
+            // A rotation cannot change a store that a job cannot read, such as a systemd credential.
+            let trusted = stores::paths(&member.conf, TRUST_STORE).into_iter().flat_map(|path| {
+                stores::read_certificates(member.remote(), &path).unwrap_or_default()
+            });
+            let newer = trusted.filter(|ca| {
+                authority::is_zkctl_ca(&ca.subject)
+                    && ca.subject_der != own.subject_der
+                    && ca.not_before >= own.not_before
+            });
+            let is_rotation = |ca: &CertificateInfo| self.record.has_issuer(&ca.subject);
+            let Some(ca) = newer.max_by_key(is_rotation) else { continue };
+
+            let problem = format!(
+                "trusts a newer CA ({}), whose certificates {} cannot revoke",
+                ca.subject,
+                self.authority.dir().display()
+            );
+            let remedy =
+                "repeat this job in the copy that rotated the CA once the rotation is finished";
+            if is_rotation(&ca) {
+                job.leave(format!("{} {problem}, so {remedy}", member.name()));
+            } else {
+                // The CA is unrelated, or an earlier release began a rotation without recording it.
+                checks::warn(member.name(), &format!("{problem}; if it replaces yours, {remedy}"));
+            }
+            return;
+        }
     }
 
     /// Describes a client that is still connected although it should have lost its access.
@@ -226,32 +259,6 @@ impl<'a> Revocation<'a> {
         let Some(reported) = certificate["serial"].as_str() else { return false };
         self.list.serials().any(|serial| serial.to_string().trim_start_matches('0') == reported)
     }
-}
-
-/// Describes what is left to do if another copy of the directory has begun to replace the CA. Every
-/// client then has a second certificate, which this CA cannot revoke.
-fn newer_ca(authority: &CertificateAuthority, members: &[ManagedMember]) -> Option<String> {
-    let own = authority.info();
-    for member in members {
-        for path in stores::paths(&member.conf, TRUST_STORE) {
-            // A rotation cannot change a store that a job cannot read, such as a systemd credential.
-            let trusted = stores::read_certificates(member.remote(), &path).unwrap_or_default();
-            if let Some(newer) = trusted.iter().find(|ca| {
-                authority::is_zkctl_ca(&ca.subject)
-                    && ca.subject_der != own.subject_der
-                    && ca.not_before >= own.not_before
-            }) {
-                return Some(format!(
-                    "{} trusts a newer CA ({}), whose certificates {} cannot revoke, so repeat \
-                     this job in the copy that rotated the CA once the rotation is finished",
-                    member.name(),
-                    newer.subject,
-                    authority.dir().display()
-                ));
-            }
-        }
-    }
-    None
 }
 
 /// Returns the common name of the administrator's certificate.

@@ -122,6 +122,8 @@ fn start(
     })?;
     for mut trust_store in trust_stores {
         job.step(trust_store.member.name(), "trust both CAs", |_| {
+            // The record lets other copies of the directory tell a rotation from an unrelated CA.
+            IssuedRecord::merged(&next_dir, &[])?.install(&trust_store.member.conf)?;
             if !trust_store.certificates.contains(&new_ca) {
                 trust_store.certificates.push(new_ca.clone());
             }
@@ -140,6 +142,17 @@ fn start(
 
 /// Begins a new directory with the certificate of the CA that a member's certificate comes from.
 fn fetch_lost_ca(job: &mut EnsembleJob<'_, '_>, dir: &Path, member: &ManagedMember) -> Result<()> {
+    if let Some(existing) = job.ctx.certificate.as_deref().and_then(Path::parent)
+        && existing.join("ca.key").exists()
+        && let Ok(ca) = authority::read(&existing.join("ca.pem"))
+        && stores::certificates(member, &[&ca]).is_ok()
+    {
+        return refuse(format!(
+            "{} has no CA, but {} has one; select it with --dir",
+            dir.display(),
+            existing.display()
+        ));
+    }
     let mut own = Vec::new();
     for path in stores::paths(&member.conf, KEY_STORE) {
         own.extend(stores::read_certificates(member.remote(), &path)?);

@@ -14,10 +14,10 @@ use crate::base::failure::{CommandFailure, Result};
 use crate::ensemble::remote::RemoteHost;
 
 /// Prints the installed version, and then `current` if the service is running that program. If the
-/// process cannot be inspected, the package's record of a postponed restart decides.
+/// files cannot be compared, the package's record of a postponed restart decides.
 const VERSION_SCRIPT: &str = "zk-agent --version && p=$(systemctl show --value -p MainPID zk-agent) && \
     if [ \"${p:-0}\" != 0 ]; then cmp -s \"/proc/$p/exe\" \"$(command -v zk-agent)\"; case $? in \
-    0) echo current;; 2) [ -e /run/zk-agent-restart-required ] || echo current;; esac; fi";
+    0) echo current;; 1) ;; *) [ -e /run/zk-agent-restart-required ] || echo current;; esac; fi";
 const APT_INSTALL: &str = "DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-remove \
     --allow-downgrades -o DPkg::Lock::Timeout=120 -o Dpkg::Options::=--force-confold";
 

@@ -53,7 +53,12 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddEnsembleUserArgs) -> Result<
     if has_password_file {
         let file = args.dir.join(format!("{ADMINISTRATOR}.pw"));
         job.step(&file.display().to_string(), "save the password", |_| {
-            authority::write(&file, &format!("{password}\n"), KEY_MODE, true)
+            // The members already have the new password, and the directory may be read-only.
+            if let Err(failure) = authority::write(&file, &format!("{password}\n"), KEY_MODE, true)
+            {
+                checks::warn(name, &format!("{failure}; save the new password there yourself"));
+            }
+            Ok(())
         })?;
     }
     complete(job, &members, restart)?;

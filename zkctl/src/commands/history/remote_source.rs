@@ -9,7 +9,8 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::quoting::sh_quoted;
 use crate::base::zoo_cfg;
 use crate::ensemble::remote::{RemoteHost, SshArgs};
-use crate::session::client_session::addresses;
+use crate::output::printer::print_notice;
+use crate::session::client_session::{DEFAULT_SERVERS, addresses};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::host;
 
@@ -17,14 +18,24 @@ use crate::session::four_letter::host;
 const OUTPUT_MARKER: &str = "zkctl-history-begins";
 
 /// Runs `zk-agent history` with `arguments` on the first server in `-s` whose host can be used.
+/// A server that is in sync is preferred, because the others lack the latest changes.
 pub fn run(ctx: &CommandContext<'_>, ssh: &SshArgs, arguments: &[String]) -> Result<Output> {
     let mut reasons = Vec::new();
+    let mut outdated = None;
     for server in addresses(&ctx.target.servers)? {
         match reach(ssh, &server) {
-            Ok(remote) => return run_on(&remote, arguments),
+            Ok(remote) if is_in_sync(&remote) => return run_on(&remote, arguments),
+            Ok(remote) => outdated = outdated.or(Some(remote)),
             Err(failure) => reasons.push(failure.message),
         }
         ctx.check_interrupt()?;
+    }
+    if let Some(remote) = outdated {
+        print_notice(&format!(
+            "warning: {} is not in sync, so it may lack the latest changes",
+            remote.name
+        ));
+        return run_on(&remote, arguments);
     }
     Err(CommandFailure::usage(format!(
         "the history is read from a server's files, but SSH reaches none of them ({}); specify \
@@ -47,6 +58,10 @@ fn reach(ssh: &SshArgs, server: &str) -> Result<RemoteHost> {
         return Err(CommandFailure::new(exit::FAILED, message));
     }
     Ok(remote)
+}
+
+fn is_in_sync(remote: &RemoteHost) -> bool {
+    remote.execute(&format!("zkctl -s {DEFAULT_SERVERS} --timeout=2 wait --synced")).is_ok()
 }
 
 fn run_on(remote: &RemoteHost, arguments: &[String]) -> Result<Output> {
