@@ -225,14 +225,16 @@ struct Call {
   std::chrono::milliseconds timeout{0};
   /* A callback that receives the result or error of an async_* call before the future becomes
    * ready. It runs on the same thread as watchers. It is not called if the call is rejected
-   * immediately, so pass the future to check_started() instead of discarding it. */
+   * immediately, so check the future instead of discarding it. See check_started(). */
   std::function<void(const Result &)> completion{};
   /* An optional output that receives the ticket of an async_* call, for Client::cancel. */
   std::uint64_t *ticket = nullptr;
 };
 
 /* Throws if an async_* call has already failed, which includes an immediate rejection. This never
- * waits, so an event loop can use it for calls whose results go to a Call::completion. */
+ * waits, so an event loop can use it for calls whose results go to a Call::completion. Use it only
+ * with ZKC_OPEN_LOOP, before the next process(). Otherwise the reply may already have arrived, and
+ * its error would be reported twice. */
 inline void check_started(std::future<Result> future) {
   if (future.wait_for(std::chrono::seconds(0)) == std::future_status::ready) future.get();
 }
