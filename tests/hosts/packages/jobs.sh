@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# jobs.sh [recommended|defaults|secured] - runs the procedures of the manual's how-to pages as they are written.
+# jobs.sh [recommended|defaults|secured|upgrade] - runs the procedures of the manual's how-to pages as they are written.
 #
 # Goal: each procedure works with the packaged configuration and units, and leaves the data that its page promises.
 # Method: five hosts run systemd as PID 1. In a `console` block, a prompt such as "zk1# " names the host of a command,
@@ -13,7 +13,9 @@
 #   defaults  with the packaged configuration
 #   secured   with TLS only and required logins, which the security guide sets up first. Where a page gives other steps
 #             for a secured ensemble, this run follows them. As in the guide, only zk1 has a zkctl context.
+# The upgrade run starts on the previous release, and runs only if you name it (jobs/upgrade.sh).
 #   DEBS    folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
+#   PREVIOUS_DEBS  directory of the previous release's packages, for the upgrade run
 # Needs root and tests/setup.sh.
 set -euo pipefail
 top=$(cd "$(dirname "$0")/../../.." && pwd)
@@ -22,8 +24,9 @@ top=$(cd "$(dirname "$0")/../../.." && pwd)
 run=${1:-}
 case $run in
     recommended | defaults | secured) ;;
+    upgrade) [ -d "${PREVIOUS_DEBS:-}" ] || fail "set PREVIOUS_DEBS to the directory of the previous release's packages" ;;
     '') "$0" recommended; "$0" defaults; exec "$0" secured ;;
-    *) fail "usage: jobs.sh [recommended|defaults|secured]" ;;
+    *) fail "usage: jobs.sh [recommended|defaults|secured|upgrade]" ;;
 esac
 debs=${DEBS:-${CARGO_TARGET_DIR:-$top/target}/deb}
 # Exit codes of zkctl.
@@ -31,7 +34,7 @@ ACCESS_DENIED=6
 CHECK_FAILED=10
 three='zk1 zk2 zk3'
 admin_host=zk1
-if [ "$run" = recommended ]; then admin_host='admin'; fi
+if [ "$run" = recommended ] || [ "$run" = upgrade ]; then admin_host='admin'; fi
 temp_dir
 export HOSTS_DIR=$work/docker HOSTS_ROOT=ssh
 # shellcheck source=/dev/null
@@ -447,11 +450,17 @@ drop_in_examples() {
     on zk2 'systemctl stop zk-agent.socket zk-agent && test -d /run/zk-agent'
 }
 
-if [ "$run" = recommended ]; then
+if [ "$admin_host" = admin ]; then
     # shellcheck source=tests/hosts/packages/jobs/recommended.sh
     . "$top/tests/hosts/packages/jobs/recommended.sh"
-    recommended_procedures
-    check_coverage -l
+    if [ "$run" = upgrade ]; then
+        # shellcheck source=tests/hosts/packages/jobs/upgrade.sh
+        . "$top/tests/hosts/packages/jobs/upgrade.sh"
+        upgrade_procedures
+    else
+        recommended_procedures
+        check_coverage -l
+    fi
     say "all jobs of the $run run are done after $SECONDS s"
     exit
 fi

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The recommended run of jobs.sh, which sources this file.
+# The recommended run of jobs.sh, which sources this file. The upgrade run also uses its functions.
 #
 # Goal: each job of `zkctl ensemble` works as the manual says, refuses what would do harm, and can be repeated.
 # Method: the jobs run on a separate host and reach the servers through sshd. Meanwhile, an application holds a lock and writes.
@@ -147,11 +147,11 @@ pasted_settings() {
     done
 }
 
-start_writer() {
+start_writer() { # start_writer PAUSE_S: the application pauses for this long between writes
     on admin 'mkdir /etc/zk-tls && cp zk-tls/{ca,orders}.pem /etc/zk-tls'
     on admin 'systemd-run --unit writer -p RuntimeMaxSec=3600 --same-dir -E ZKCTL_SERVERS=zk1:2281,zk2:2281,zk3:2281/orders \
         -E ZKCTL_CA=/etc/zk-tls/ca.pem -E ZKCTL_CERT=/etc/zk-tls/orders.pem zkctl --session-timeout 40s lock /lock -- \
-        sh -c "while sleep 1; do zkctl create --sequential /write- >> acknowledged; done"'
+        sh -c "while sleep '"$1"'; do zkctl create --sequential /write- >> acknowledged; done"'
     on admin 'zkctl --timeout 60 wait /orders/lock --children 1'
     holder=$(try admin 'zkctl lock /orders/lock --who' | cut -f 2)
 }
@@ -396,7 +396,7 @@ recommended_procedures() {
     unusual_directories
     creation_jobs
     application_jobs
-    start_writer
+    start_writer 1
     for group in remote_diagnosis pasted_settings restart_jobs user_jobs certificate_jobs member_jobs \
         per_host_procedures replacement_with_the_same_name relocation_jobs replacement_jobs; do
         "$group"
