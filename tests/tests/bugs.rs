@@ -18,9 +18,7 @@ const FOUND: &[(&str, &str)] = &[
     ("4785", "i13_promises_are_on_disk"),
     ("4925", "i23_committed_log_is_the_tail"),
     ("2845", "i14_votes_are_true"),
-    ("4837", "i19_nothing_is_left_above_a_cut"),
     ("4394", "i28_nothing_is_out_of_phase"),
-    ("3642", "i14_votes_are_true"),
     ("4685", "i15_newleader_is_acknowledged_first"),
     ("2872", "i13_promises_are_on_disk"),
     ("3104", "i16_commits_follow_proposals"),
@@ -40,7 +38,6 @@ const FOUND: &[(&str, &str)] = &[
     ("serves-early", "i02_one_leader"),
     ("tail-kept", "i12_durability"),
     ("sync-local", "i26_client_promises"),
-    ("sync-of-minority", "i26_client_promises"),
     ("commit-out-of-order", "i16_commits_follow_proposals"),
     ("session-reused", "i26_client_promises"),
     ("watch-lost", "i26_client_promises"),
@@ -78,7 +75,6 @@ const FOUND: &[(&str, &str)] = &[
     ("standalone-unmarked", "i40_moved_clients_are_not_released"),
     ("tree-kept", "i53_one_tree_at_a_time"),
     ("released-tree-votes", "i54_a_released_tree_is_not_used"),
-    ("released-tree-saved", "i54_a_released_tree_is_not_used"),
     ("stale-list-counts", "i47_files_undo_no_request"),
     ("late-report-counts", "i47_files_undo_no_request"),
     ("minority-replaces-voters", "i46_a_minority_replaces_no_voter"),
@@ -110,16 +106,6 @@ fn plan_for(bug: &str, seed: u64) -> SimPlan {
         "ephemerals-of-others" => {
             SimPlan { clients: 5, pipeline: 8, think_ms: 5, ..faulty(&[SimFault::SlowDisk]) }
         }
-        "sync-of-minority" => {
-            let faults = vec![SimFault::Halves, SimFault::Mend];
-            SimPlan {
-                voters: 5,
-                clients: 5,
-                faults,
-                fault_every_ms: 2000,
-                ..SimPlan::deposed_leaders()
-            }
-        }
         "empty-disk-votes" => {
             let faults = [
                 SimFault::Wipe,
@@ -130,7 +116,7 @@ fn plan_for(bug: &str, seed: u64) -> SimPlan {
             ];
             SimPlan { wipes: true, ..faulty(&faults) }
         }
-        "tree-kept" | "released-tree-votes" | "released-tree-saved" => {
+        "3104" | "tree-kept" | "released-tree-votes" => {
             let faults =
                 [SimFault::Crash, SimFault::CrashInSnap, SimFault::CrashLeader, SimFault::Reset];
             SimPlan { from_log: true, snapshot_txns: 20, think_ms: 20, ..faulty(&faults) }
@@ -139,6 +125,16 @@ fn plan_for(bug: &str, seed: u64) -> SimPlan {
             let needs = [SimFault::Order, SimFault::Restore];
             let fits = |plan: &SimPlan| needs.iter().all(|fault| plan.faults.contains(fault));
             (seed * 1_000..).map(SimPlan::from_seed).find(fits).expect("some plans have both")
+        }
+        "ending-forgotten" => {
+            let faults = [SimFault::CrashLeader, SimFault::Abandon, SimFault::Hangup];
+            SimPlan {
+                in_slices: true,
+                reconnects_often: true,
+                clients: 5,
+                think_ms: 10,
+                ..faulty(&faults)
+            }
         }
         "standalone-unmarked" => {
             let fits =

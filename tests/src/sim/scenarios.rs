@@ -3,7 +3,7 @@
 //! Each scenario must pass normally, and fail with the planted bug that disables its rule.
 
 use zk_core::bugs::PlantedBug;
-use zk_core::{Config, PeerPort};
+use zk_core::{Config, Event, PeerPort};
 use zk_wire::request::flags::EPHEMERAL;
 
 use super::disk::CrashKind;
@@ -20,6 +20,7 @@ pub const SCENARIOS: &[(fn(), PlantedBug, &str)] = &[
     (short_partition_only_delays, PlantedBug::AnswersWithoutLease, "answered without a quorum"),
     (late_request_waits_for_a_renewal, PlantedBug::AnswersUnreported, "without a renewal"),
     (deposed_leader_answers_no_sync, PlantedBug::SyncUnconfirmed, "stale sync"),
+    (deposed_pair_answers_no_sync, PlantedBug::SyncOfMinority, "stale sync"),
     (deposed_leader_admits_no_client, PlantedBug::DeposedAdmits, "admitted"),
     (deposed_leader_fails_no_create, PlantedBug::CreateFailsUnsynced, "stale NODEEXISTS"),
     (lagging_learner_fails_no_create, PlantedBug::CreateFailsUnsynced, "RealTime"),
@@ -33,6 +34,9 @@ pub const SCENARIOS: &[(fn(), PlantedBug, &str)] = &[
     (two_unreachable_servers_are_skipped, PlantedBug::UnreachableWins, "no other leader"),
     (newest_server_is_not_skipped, PlantedBug::UnreachableWins, "the cause is not logged"),
     (minority_leader_joins_the_real_one, PlantedBug::MinorityLeaderWaits, "still waiting"),
+    (truncation_leaves_no_newer_snapshot, PlantedBug::Zk4837, "i19_"),
+    (unwritten_snapshot_gives_no_vote, PlantedBug::Zk3642, "i14_"),
+    (released_tree_is_not_saved, PlantedBug::ReleasedTreeSaved, "i54_"),
     (repairs::repair_outlasts_an_old_acknowledgement, PlantedBug::RepairEndsEarly, "wrong vote"),
     (SimWorld::exact_copy_outlasts_its_original, PlantedBug::CopyTrusted, "i45_"),
     (SimWorld::members_restart_beside_an_exact_copy, PlantedBug::CopyTrusted, "i45_"),
@@ -155,6 +159,18 @@ fn deposed_leader_answers_no_sync() {
     let leader = world.leader();
     world.lock_at(leader);
     world.depose_unnoticed(leader);
+    world.send(0, RecordedRequest::Sync);
+    world.run_for(200);
+    assert!(world.waits(0), "stale sync");
+    world.conclude();
+}
+
+/// Among five voters, a leader and one follower are not enough to confirm a sync.
+fn deposed_pair_answers_no_sync() {
+    let mut world = SimWorld::scripted(5, 0, 1);
+    let minority = [world.leader(), world.followers()[0]];
+    world.lock_at(minority[1]);
+    world.partition(&minority);
     world.send(0, RecordedRequest::Sync);
     world.run_for(200);
     assert!(world.waits(0), "stale sync");
@@ -415,5 +431,71 @@ fn minority_leader_joins_the_real_one() {
     world.end_partitions();
     let have_joined = world.run_until(4_000, |world| world.serves(3) && world.serves(4));
     assert!(have_joined, "still waiting");
+    world.conclude();
+}
+
+/// A server wins an election with an uncommitted write in its tree, but crashes before any follower
+/// reaches it. The next leader makes it truncate that write.
+fn truncation_leaves_no_newer_snapshot() {
+    let mut world = SimWorld::scripted(3, 0, 1);
+    let leader = world.leader();
+    let followers = world.followers();
+    world.attach(0, leader);
+    world.fill(0, "kept", 1);
+    world.isolate(leader);
+    world.create(0, "/lost", 0);
+    world.run_for(200);
+    for server in 0..3 {
+        world.stop(server, CrashKind::Power);
+    }
+
+    world.end_partitions();
+    world.firewall(leader, PeerPort::Quorum);
+    for server in 0..3 {
+        world.restart(server);
+    }
+    world.run_for(1_500);
+    world.stop(leader, CrashKind::Power);
+    world.end_partitions();
+    assert!(world.run_until(20_000, |world| followers.iter().all(|server| world.serves(*server))));
+    world.restart(leader);
+    world.await_serving();
+    assert!(!world.has_znode(leader, "/lost"));
+    world.conclude();
+}
+
+/// The leader crashes while a follower is still writing the snapshot that it has received.
+fn unwritten_snapshot_gives_no_vote() {
+    let (mut world, behind) = SimWorld::with_lagging_follower(30, CrashKind::Power);
+    let leader = world.leader();
+    world.restart(behind);
+    assert!(world.run_until(5_000, |world| world.databases_sent_to(behind) > 0));
+    world.stall_disk(behind, 3_000);
+    world.run_for(500);
+    world.stop(leader, CrashKind::Process);
+    world.run_for(5_000);
+    world.restart(leader);
+    world.await_serving();
+    world.conclude();
+}
+
+/// A backup asks for a snapshot while a former leader has released its tree to truncate its log.
+fn released_tree_is_not_saved() {
+    let mut world = SimWorld::scripted(3, 0, 1);
+    let deposed = world.leader();
+    world.attach(0, deposed);
+    world.fill(0, "kept", 1);
+    world.isolate(deposed);
+    world.create(0, "/lost", 0);
+    world.run_for(200);
+    world.stop(deposed, CrashKind::Power);
+    world.run_for(10_000);
+    world.end_partitions();
+    world.restart(deposed);
+    assert!(world.run_until(5_000, |world| {
+        world.servers[deposed].replica.as_ref().is_some_and(|replica| !replica.has_tree())
+    }));
+    world.step(deposed, Event::SnapshotRequested);
+    world.await_serving();
     world.conclude();
 }
