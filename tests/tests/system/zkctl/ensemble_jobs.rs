@@ -304,7 +304,8 @@ fn a_member_is_removed_from_every_file_and_loses_its_access() {
     hosts.ok(
         "zkctl ensemble add-app orders && cd zk-tls && echo edited >> apps/orders/kazoo_client.py",
     );
-    has(&hosts.job(0, "remove-member @3 --dry-run"), "run zkctl ensemble add-app orders --dir");
+    has(&hosts.job(0, "add-app orders"), "kazoo_client.py keeps its settings");
+    hosts.job(0, "remove-member @3 --dry-run");
     hosts.ok("grep -F @3 zk-tls/apps/orders/java.options && cp -r zk-tls/apps three-apps");
     hosts.search_failures(
         32,
@@ -327,7 +328,7 @@ fn a_member_is_removed_from_every_file_and_loses_its_access() {
             );
             hosts.ok("grep 'disable --now.*zk-agent-backup.timer' @3/systemctl-calls");
             hosts.ok("grep -F @1:$PORT,@2:$PORT/orders zk-tls/apps/orders/java.options");
-            assert_eq!(hosts.ok("cd zk-tls/apps/orders && grep -lF @3 *"), "kazoo_client.py\n");
+            hosts.ok("cd zk-tls/apps/orders && ! grep -F @3 * && grep -x edited kazoo_client.py");
             assert_eq!(hosts.ok("stat -c %a zk-tls/apps/orders/clickhouse.xml"), "600\n");
             assert_eq!(hosts.ok("zkctl members | cut -f 1"), "1\n2\n");
             assert!(

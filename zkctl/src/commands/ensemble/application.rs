@@ -9,7 +9,7 @@ use zkclient::calls::Mode;
 use super::args::AddApplicationArgs;
 use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
 use super::client_settings::{
-    CERTIFICATE_DIR, ClientSettings, differ_beyond_servers, has_unrooted_clickhouse,
+    CERTIFICATE_DIR, ClientSettings, has_unrooted_clickhouse, with_servers,
 };
 use super::credentials::{client_subject, stored_password};
 use super::issued_record::IssuedRecord;
@@ -30,8 +30,10 @@ use crate::session::context::child;
 
 /// The subdirectory of the CA's directory that has one directory of settings for each application.
 pub const APPS_DIR: &str = "apps";
-pub const CLICKHOUSE_PASSWORD_FILE: &str = "clickhouse.pw";
+const CLICKHOUSE_PASSWORD_FILE: &str = "clickhouse.pw";
 const CLICKHOUSE_FILE: &str = "clickhouse.xml";
+pub const SETTINGS_FILES: [&str; 4] =
+    [CLICKHOUSE_FILE, "java.options", "kazoo_client.py", "libzkclient.cpp"];
 
 /// Creates an application's subtree, certificate and settings, keeping those that already exist.
 pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<()> {
@@ -195,45 +197,34 @@ fn set_quota(session: &ClientSession, path: &str, args: &AddApplicationArgs) -> 
 fn write_settings(dir: &Path, settings: &ClientSettings<'_>) -> Result<()> {
     host::create_dir(dir)?;
     let password = stored_password(&dir.join(CLICKHOUSE_PASSWORD_FILE))?;
-    for (file, text) in generated_files(settings, &password) {
+    let texts =
+        [settings.clickhouse(&password), settings.java(), settings.kazoo(), settings.libzkclient()];
+    for (file, generated) in SETTINGS_FILES.into_iter().zip(texts) {
         let path = dir.join(file);
-        report_new_settings(&path, &text);
+        let existing = std::fs::read_to_string(&path).unwrap_or_default();
+        // Deleting the password's file is how the operator asks for a new password.
+        let has_old_password = file == CLICKHOUSE_FILE && !existing.contains(&password);
+        let kept = with_servers(&existing, settings.servers).filter(|_| !has_old_password);
+        let text = kept.as_ref().unwrap_or(&generated);
+        if *text != generated {
+            print_notice(&format!(
+                "{} keeps its settings, which differ from this release's; to replace them, delete \
+                 the file and repeat this job",
+                path.display()
+            ));
+        }
         if file == CLICKHOUSE_FILE {
-            authority::write(&path, &text, KEY_MODE, true)?;
+            authority::write(&path, text, KEY_MODE, true)?;
         } else {
-            host::write(&path, &text)?;
+            host::write(&path, text)?;
         }
     }
     Ok(())
 }
 
-/// Returns the name and the text of each file with an application's settings.
-pub fn generated_files(
-    settings: &ClientSettings<'_>,
-    password: &str,
-) -> Vec<(&'static str, String)> {
-    vec![
-        (CLICKHOUSE_FILE, settings.clickhouse(password)),
-        ("java.options", settings.java()),
-        ("kazoo_client.py", settings.kazoo()),
-        ("libzkclient.cpp", settings.libzkclient()),
-    ]
-}
-
 /// Returns whether the existing settings in `dir` give ClickHouse no root, or `None` if there are
 /// no such settings.
-pub fn lacks_clickhouse_root(dir: &Path) -> Option<bool> {
+fn lacks_clickhouse_root(dir: &Path) -> Option<bool> {
     let existing = std::fs::read_to_string(dir.join(CLICKHOUSE_FILE)).ok()?;
     Some(!existing.contains("<root>"))
-}
-
-/// Prints a notice if replacing a file with `text` changes more than the servers.
-fn report_new_settings(path: &Path, text: &str) {
-    if std::fs::read_to_string(path).is_ok_and(|existing| differ_beyond_servers(&existing, text)) {
-        print_notice(&format!(
-            "{} changes in more than its servers; compare it with the application's copy before \
-             you install it",
-            path.display()
-        ));
-    }
 }

@@ -29,24 +29,47 @@ pub fn has_unrooted_clickhouse(session: &ClientSession, path: &str) -> Result<bo
         && (has_child("sessions")? || (has_child("task_queue")? && !has_child("clickhouse")?)))
 }
 
-/// Returns whether two versions of a generated file differ in more than their lists of servers.
-pub fn differ_beyond_servers(one: &str, other: &str) -> bool {
-    one.lines().filter_map(without_servers).ne(other.lines().filter_map(without_servers))
+/// Returns the text of a generated file with `servers` in place of its own, or `None` if the file
+/// has no list of servers.
+///
+/// Everything else stays, because the operator may have edited the file, or an earlier release may
+/// have generated other settings on which the application relies.
+pub fn with_servers(text: &str, servers: &[HostPort]) -> Option<String> {
+    let mut updated = text.to_owned();
+    if let Some(section) = text.find("<zookeeper>") {
+        let start = section + text[section..].find("<node>")?;
+        let mut end = start;
+        while text[end..].trim_start().starts_with("<node>") {
+            end += text[end..].find("</node>")? + "</node>".len();
+        }
+        updated.replace_range(start..end, &clickhouse_nodes(servers));
+    } else {
+        let prefixes = ["and connect to ", "hosts=\"", "options.servers = \""];
+        let start = prefixes.iter().find_map(|prefix| Some(text.find(prefix)? + prefix.len()))?;
+        let end = start + text[start..].find(['/', '"', '\r', '\n'])?;
+        updated.replace_range(start..end, &server_list(servers));
+    }
+    Some(updated)
 }
 
-/// Reduces a line with a connection string to its chroot, and drops a line for a single server.
-fn without_servers(line: &str) -> Option<&str> {
-    if ["and connect to ", "hosts=", "options.servers"].iter().any(|mark| line.contains(*mark)) {
-        return line.find('/').map(|start| &line[start..]);
-    }
-    (!line.contains("<node>")).then_some(line)
+fn server_list(servers: &[HostPort]) -> String {
+    servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+}
+
+fn clickhouse_nodes(servers: &[HostPort]) -> String {
+    let node = |server: &HostPort| {
+        // ClickHouse needs the brackets that this form puts around an IPv6 address.
+        let address = server.to_string();
+        let (host, port) = address.rsplit_once(':').expect("the address ends with a port");
+        format!("<node><host>{host}</host><port>{port}</port><secure>1</secure></node>")
+    };
+    servers.iter().map(node).collect::<Vec<_>>().join("\n    ")
 }
 
 impl ClientSettings<'_> {
     /// Returns the connection string, with the application's subtree as its chroot.
     pub fn connection_string(&self) -> String {
-        let servers: Vec<_> = self.servers.iter().map(ToString::to_string).collect();
-        format!("{}/{}", servers.join(","), self.name)
+        format!("{}/{}", server_list(self.servers), self.name)
     }
 
     /// Returns an options file for the JVM.
@@ -68,13 +91,7 @@ impl ClientSettings<'_> {
     /// Returns a file for ClickHouse's `config.d` directory.
     pub fn clickhouse(&self, password: &str) -> String {
         let name = self.name;
-        let node = |server: &HostPort| {
-            // ClickHouse needs the brackets that this form puts around an IPv6 address.
-            let address = server.to_string();
-            let (host, port) = address.rsplit_once(':').expect("the address ends with a port");
-            format!("    <node><host>{host}</host><port>{port}</port><secure>1</secure></node>")
-        };
-        let nodes = self.servers.iter().map(node).collect::<Vec<_>>().join("\n");
+        let nodes = clickhouse_nodes(self.servers);
         let root = if self.has_unrooted_clickhouse {
             "<!-- Set no root, because ClickHouse already keeps its tables here without one. -->"
                 .to_owned()
@@ -92,7 +109,7 @@ impl ClientSettings<'_> {
        file, because ClickHouse uses one file for the CAs of all outgoing connections. -->
 <clickhouse>
   <zookeeper>
-{nodes}
+    {nodes}
     {root}
     <!-- Keep this secret. Without an identity, ClickHouse creates znodes that are open to all. -->
     <identity>{name}:{password}</identity>
@@ -197,24 +214,22 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_servers_is_not_a_change_of_settings() {
-        let files = |host: &str| {
-            let servers = [HostPort { host: host.to_owned(), port: 1 }];
-            let settings =
-                ClientSettings { name: "a", servers: &servers, has_unrooted_clickhouse: false };
-            [
-                settings.clickhouse("PASSWORD"),
-                settings.java(),
-                settings.kazoo(),
-                settings.libzkclient(),
-            ]
+    fn new_servers_leave_the_rest_of_a_file_unchanged() {
+        let servers = |hosts: &[&str]| -> Vec<_> {
+            hosts.iter().map(|host| HostPort { host: (*host).to_owned(), port: 1 }).collect()
         };
-        for (one, other) in files("zk1").iter().zip(&files("zk2")) {
-            assert!(!differ_beyond_servers(one, other), "{one}");
+        let edited_files = |servers: &[HostPort]| {
+            let settings = ClientSettings { name: "a", servers, has_unrooted_clickhouse: false };
+            let clickhouse = settings.clickhouse("PASSWORD");
+            [clickhouse, settings.java(), settings.kazoo(), settings.libzkclient()]
+                .map(|text| text.replace(":1/a", ":1/edited") + "<node>another ensemble</node>")
+        };
+        let old = servers(&["zk1", "fd77::2", "zk3"]);
+        let new = servers(&["zk1", "zk4"]);
+        for (before, after) in edited_files(&old).iter().zip(edited_files(&new)) {
+            assert_eq!(with_servers(before, &new), Some(after));
         }
-        assert!(differ_beyond_servers(&clickhouse("zk1", false), &clickhouse("zk1", true)));
-        for file in &files("zk1")[1..] {
-            assert!(differ_beyond_servers(file, &file.replace(":1/a", ":1/edited")), "{file}");
-        }
+        assert_eq!(with_servers("", &new), None);
+        assert_eq!(with_servers("<zookeeper><node><host>", &new), None);
     }
 }

@@ -1,24 +1,18 @@
 //! Keeps the servers in the applications' generated settings in step with the membership.
-//!
-//! A file is rewritten only if nothing but its servers would change. The operator may have edited
-//! it, or an earlier release may have generated other settings on which the application relies.
 
 use std::fs;
 use std::path::Path;
 
 use zk_wire::ensemble::HostPort;
 
-use super::application::{
-    APPS_DIR, CLICKHOUSE_PASSWORD_FILE, generated_files, lacks_clickhouse_root,
-};
+use super::application::{APPS_DIR, SETTINGS_FILES};
 use super::checks;
-use super::client_settings::{ClientSettings, differ_beyond_servers};
+use super::client_settings::with_servers;
 use super::job::EnsembleJob;
 use super::members::ManagedMember;
 use crate::base::failure::Result;
 use crate::base::host;
 use crate::base::quoting::sh_path;
-use crate::session::secure;
 
 /// Makes the settings of each application in the CA's directory `dir` list exactly `hosts`.
 ///
@@ -55,16 +49,13 @@ fn update(
     servers: &[HostPort],
 ) -> Result<()> {
     let settings_dir = dir.join(APPS_DIR).join(name);
-    let has_unrooted_clickhouse = lacks_clickhouse_root(&settings_dir).unwrap_or(false);
-    let settings = ClientSettings { name, servers, has_unrooted_clickhouse };
-    // Without the password, ClickHouse's file differs in more than its servers, and is kept.
-    let password =
-        secure::password(Some(&settings_dir.join(CLICKHOUSE_PASSWORD_FILE))).unwrap_or_default();
     let mut files = Vec::new();
-    for (file, text) in generated_files(&settings, &password) {
+    for file in SETTINGS_FILES {
         let path = settings_dir.join(file);
-        if let Ok(existing) = fs::read_to_string(&path) {
-            files.push((path, existing, text));
+        if let Ok(existing) = fs::read_to_string(&path)
+            && let Some(updated) = with_servers(&existing, servers)
+        {
+            files.push((path, existing, updated));
         }
     }
     // The directory may belong to another ensemble, or the application may use a load balancer.
@@ -72,21 +63,15 @@ fn update(
         return Ok(());
     }
 
-    files.retain(|(_, existing, text)| existing != text);
-    let (kept, outdated): (Vec<_>, Vec<_>) =
-        files.into_iter().partition(|(_, existing, text)| differ_beyond_servers(existing, text));
-    let remedy = format!("to replace it, run zkctl ensemble add-app {name} --dir {}", sh_path(dir));
-    for (path, _, _) in &kept {
-        let warning = format!("not updated, because more than its servers would change; {remedy}");
-        checks::warn(&path.display().to_string(), &warning);
-    }
-    if outdated.is_empty() {
+    files.retain(|(_, existing, updated)| existing != updated);
+    if files.is_empty() {
         return Ok(());
     }
+    let remedy = format!("to update it, run zkctl ensemble add-app {name} --dir {}", sh_path(dir));
     job.step(&settings_dir.display().to_string(), "update the servers in the settings", |_| {
-        for (path, _, text) in &outdated {
+        for (path, _, updated) in &files {
             // The membership has already changed, and the file may be managed by someone else.
-            if let Err(failure) = host::write(path, text) {
+            if let Err(failure) = host::write(path, updated) {
                 checks::warn(&failure.message, &remedy);
             }
         }
