@@ -312,8 +312,9 @@ groups:
           (zk_agent_tls_certificate_expiry_seconds - time() < 21 * 86400)
           unless (zk_agent_tls_certificate_expiry_seconds{use!="client"}
             == ignoring (use) group_left () zk_agent_tls_certificate_expiry_seconds{use="client"})
-          unless (zk_agent_tls_certificate_expiry_seconds{use!~"client|quorum"}
-            == ignoring (use) group_left () zk_agent_tls_certificate_expiry_seconds{use="quorum"})
+          unless (zk_agent_tls_certificate_expiry_seconds
+            == ignoring (use) group_left () zk_agent_tls_certificate_expiry_seconds{use="quorum"}
+            unless zk_agent_tls_certificate_expiry_seconds{use=~"client|quorum"})
         labels: {severity: warning}
         annotations:
           summary: >-
@@ -331,8 +332,9 @@ groups:
           (zk_agent_tls_certificate_expiry_seconds{role!="trust"} - time() < 3 * 86400)
           unless (zk_agent_tls_certificate_expiry_seconds{use!="client"}
             == ignoring (use) group_left () zk_agent_tls_certificate_expiry_seconds{use="client"})
-          unless (zk_agent_tls_certificate_expiry_seconds{use!~"client|quorum"}
-            == ignoring (use) group_left () zk_agent_tls_certificate_expiry_seconds{use="quorum"})
+          unless (zk_agent_tls_certificate_expiry_seconds
+            == ignoring (use) group_left () zk_agent_tls_certificate_expiry_seconds{use="quorum"}
+            unless zk_agent_tls_certificate_expiry_seconds{use=~"client|quorum"})
         labels: {severity: critical}
         annotations:
           summary: >-
