@@ -10,6 +10,7 @@ import re
 import shutil
 import socket
 import subprocess
+import time
 from pathlib import Path
 
 import zk
@@ -17,6 +18,7 @@ from model import CURRENT, RELEASES, TOP, Case, Outcome
 
 # The parts of an outcome that describe existing data, which no upgrade may change.
 DATA_KEYS = ("dataDir", "dataLogDir", "stored ID", "stored znode")
+ELECTION_S_MAX = 5
 MEMBERS = tuple(f"server.{n}=127.0.0.{n}:2888:3888;2181" for n in (1, 2, 3))
 STANDALONE = ("dataDir=/data", "clientPort=2181")
 JAVA_VARIABLES = ("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS", "JVMFLAGS", "SERVER_JVMFLAGS")
@@ -56,6 +58,26 @@ def has_reported_ready(manager: socket.socket) -> bool:
             if b"READY=1" in manager.recv(4096):
                 return True
     return False
+
+
+def await_election(port: int) -> None:
+    """Waits for an ensemble of one, which reports that it is ready before it accepts sessions."""
+    deadline_s = time.monotonic() + ELECTION_S_MAX
+    # A server that refuses the test's sessions for another reason only delays the comparison.
+    while time.monotonic() < deadline_s:
+        with contextlib.suppress(OSError), contextlib.closing(zk.Client(port)):
+            return
+        time.sleep(0.02)
+
+
+def access_znode(port: int, writes: bool) -> str:
+    """Creates or reads the test's znode. Returns "present", or why the request failed."""
+    try:
+        with contextlib.closing(zk.Client(port, seconds=10)) as client:
+            code, _, _ = client.call(*(zk.create("/kept") if writes else zk.read(zk.EXISTS, "/kept")))
+    except OSError as error:
+        return repr(error)
+    return "present" if code == 0 else f"error code {code}"
 
 
 class ServerRoot:
@@ -122,10 +144,12 @@ class ServerRoot:
         # A member without a quorum, or a server that requires a login, serves no znodes.
         if "server.2" not in meaning:
             port = int(meaning.get("clientPort", 0))
-            with contextlib.suppress(OSError), contextlib.closing(zk.Client(port, seconds=10)) as client:
-                code, _, _ = client.call(*(zk.create("/kept") if writes else zk.read(zk.EXISTS, "/kept")))
-                if code == 0:
-                    meaning["stored znode"] = "present"
+            if "server.1" in meaning:
+                await_election(port)
+            result = access_znode(port, writes)
+            # If the release could not store the znode, there is nothing to compare.
+            if result == "present" or not writes:
+                meaning["stored znode"] = result
         return meaning
 
 
