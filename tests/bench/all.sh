@@ -30,6 +30,8 @@ suites cloud --suites cloud
 suites jobs --suites 'jobs tls kafka' --job-rounds 3
 # Each of the two runs draws only its own panel, so draw the chart again from both results.
 tests/bench/run.sh --report "$target"/bench/{cloud,jobs}.txt > /dev/null || failed+=(chart)
+suites linearizable --suites cloud --systems 'ours etcd' --linearizable-reads --workloads 'single read|100 reads' \
+    --chart "$target/bench/linearizable.svg"
 suites neighbors --suites neighbors --job-rounds 3
 suites sweep --suites sweep
 suites trace --suites trace
