@@ -9,7 +9,7 @@ use zkclient::calls::Mode;
 use super::args::AddApplicationArgs;
 use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
 use super::client_settings::{
-    CERTIFICATE_DIR, ClientSettings, has_unrooted_clickhouse, with_servers,
+    CERTIFICATE_DIR, ClientSettings, has_unrooted_clickhouse, set_clickhouse_password, with_servers,
 };
 use super::credentials::{client_subject, stored_password};
 use super::issued_record::IssuedRecord;
@@ -202,11 +202,15 @@ fn write_settings(dir: &Path, settings: &ClientSettings<'_>) -> Result<()> {
     for (file, generated) in SETTINGS_FILES.into_iter().zip(texts) {
         let path = dir.join(file);
         let existing = std::fs::read_to_string(&path).unwrap_or_default();
-        // Deleting the password's file is how the operator asks for a new password.
-        let has_old_password = file == CLICKHOUSE_FILE && !existing.contains(&password);
-        let kept = with_servers(&existing, settings.servers).filter(|_| !has_old_password);
-        let text = kept.as_ref().unwrap_or(&generated);
-        if *text != generated {
+        let mut text = if existing.trim().is_empty() {
+            generated.clone()
+        } else {
+            with_servers(&existing, settings.servers).unwrap_or(existing)
+        };
+        if file == CLICKHOUSE_FILE {
+            set_clickhouse_password(&mut text, settings.name, &password);
+        }
+        if text != generated {
             print_notice(&format!(
                 "{} keeps its settings, which differ from this release's; to replace them, delete \
                  the file and repeat this job",
@@ -214,9 +218,9 @@ fn write_settings(dir: &Path, settings: &ClientSettings<'_>) -> Result<()> {
             ));
         }
         if file == CLICKHOUSE_FILE {
-            authority::write(&path, text, KEY_MODE, true)?;
+            authority::write(&path, &text, KEY_MODE, true)?;
         } else {
-            host::write(&path, text)?;
+            host::write(&path, &text)?;
         }
     }
     Ok(())

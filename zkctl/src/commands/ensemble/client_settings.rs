@@ -1,5 +1,7 @@
 //! Formats the settings with which an application connects to its subtree.
 
+use std::ops::Range;
+
 use zk_wire::ensemble::HostPort;
 
 use crate::base::failure::Result;
@@ -29,20 +31,15 @@ pub fn has_unrooted_clickhouse(session: &ClientSession, path: &str) -> Result<bo
         && (has_child("sessions")? || (has_child("task_queue")? && !has_child("clickhouse")?)))
 }
 
-/// Returns the text of a generated file with `servers` in place of its own, or `None` if the file
-/// has no list of servers.
+/// Returns the text of a generated file with `servers` in place of its own, or `None` if its
+/// list of servers is no longer in the generated form.
 ///
 /// Everything else stays, because the operator may have edited the file, or an earlier release may
 /// have generated other settings on which the application relies.
 pub fn with_servers(text: &str, servers: &[HostPort]) -> Option<String> {
     let mut updated = text.to_owned();
-    if let Some(section) = text.find("<zookeeper>") {
-        let start = section + text[section..].find("<node>")?;
-        let mut end = start;
-        while text[end..].trim_start().starts_with("<node>") {
-            end += text[end..].find("</node>")? + "</node>".len();
-        }
-        updated.replace_range(start..end, &clickhouse_nodes(servers));
+    if text.contains("<clickhouse>") {
+        updated.replace_range(find_clickhouse_nodes(text)?, &clickhouse_nodes(servers));
     } else {
         let prefixes = ["and connect to ", "hosts=\"", "options.servers = \""];
         let start = prefixes.iter().find_map(|prefix| Some(text.find(prefix)? + prefix.len()))?;
@@ -50,6 +47,30 @@ pub fn with_servers(text: &str, servers: &[HostPort]) -> Option<String> {
         updated.replace_range(start..end, &server_list(servers));
     }
     Some(updated)
+}
+
+/// Returns the position of the `node` elements, if they are all adjacent and outside any comment.
+fn find_clickhouse_nodes(text: &str) -> Option<Range<usize>> {
+    let section_start = text.find("<zookeeper>")?;
+    let section_end = section_start + text[section_start..].find("</zookeeper>")?;
+    let start = section_start + text[section_start..section_end].find("<node")?;
+    let mut end = start;
+    while text[end..section_end].trim_start().starts_with("<node>") {
+        end += text[end..section_end].find("</node>")? + "</node>".len();
+    }
+    let is_in_comment = text[..start].rfind("<!--") > text[..start].rfind("-->");
+    let has_other_nodes = text[end..section_end].contains("<node");
+    (!is_in_comment && !has_other_nodes).then_some(start..end)
+}
+
+/// Replaces the password in the identity that ClickHouse's file has for the application `name`.
+pub fn set_clickhouse_password(text: &mut String, name: &str, password: &str) {
+    let prefix = format!("<identity>{name}:");
+    if let Some(start) = text.find(&prefix).map(|index| index + prefix.len())
+        && let Some(length) = text[start..].find("</identity>")
+    {
+        text.replace_range(start..start + length, password);
+    }
 }
 
 fn server_list(servers: &[HostPort]) -> String {
@@ -229,7 +250,27 @@ mod tests {
         for (before, after) in edited_files(&old).iter().zip(edited_files(&new)) {
             assert_eq!(with_servers(before, &new), Some(after));
         }
-        assert_eq!(with_servers("", &new), None);
-        assert_eq!(with_servers("<zookeeper><node><host>", &new), None);
+    }
+
+    #[test]
+    fn an_edited_list_of_servers_is_not_replaced() {
+        let servers = [HostPort { host: "zk4".to_owned(), port: 1 }];
+        let generated = clickhouse("zk1", false);
+        for edited in [
+            generated.replacen("<node>", "<!-- <node>", 1).replacen("</node>", "</node> -->", 1),
+            generated.replacen("</node>", "</node> <!-- first -->", 1),
+            generated.replace("<node>", "<node index=\"1\">") + "<node>another ensemble</node>",
+            generated.replace("</node>", ""),
+            "hosts='zk1:1/a'".to_owned(),
+        ] {
+            assert_eq!(with_servers(&edited, &servers), None, "{edited}");
+        }
+    }
+
+    #[test]
+    fn a_new_password_leaves_the_rest_of_the_file_unchanged() {
+        let mut text = clickhouse("zk1", false);
+        set_clickhouse_password(&mut text, "clickhouse", "new");
+        assert_eq!(text, clickhouse("zk1", false).replace("PASSWORD", "new"));
     }
 }

@@ -52,24 +52,32 @@ fn update(
     let mut files = Vec::new();
     for file in SETTINGS_FILES {
         let path = settings_dir.join(file);
-        if let Ok(existing) = fs::read_to_string(&path)
-            && let Some(updated) = with_servers(&existing, servers)
-        {
-            files.push((path, existing, updated));
+        if let Ok(existing) = fs::read_to_string(&path) {
+            files.push((path, existing));
         }
     }
     // The directory may belong to another ensemble, or the application may use a load balancer.
-    if !files.iter().any(|(_, existing, _)| names_any_server(existing, servers)) {
+    if !files.iter().any(|(_, existing)| names_any_server(existing, servers)) {
         return Ok(());
     }
 
-    files.retain(|(_, existing, updated)| existing != updated);
-    if files.is_empty() {
+    let mut updates = Vec::new();
+    for (path, existing) in files {
+        match with_servers(&existing, servers) {
+            Some(updated) if updated == existing => {}
+            Some(updated) => updates.push((path, updated)),
+            None => checks::warn(
+                &path.display().to_string(),
+                "its list of servers has been edited, so update that list yourself",
+            ),
+        }
+    }
+    if updates.is_empty() {
         return Ok(());
     }
     let remedy = format!("to update it, run zkctl ensemble add-app {name} --dir {}", sh_path(dir));
     job.step(&settings_dir.display().to_string(), "update the servers in the settings", |_| {
-        for (path, _, updated) in &files {
+        for (path, updated) in &updates {
             // The membership has already changed, and the file may be managed by someone else.
             if let Err(failure) = host::write(path, updated) {
                 checks::warn(&failure.message, &remedy);
