@@ -1,6 +1,7 @@
 //! Implements `ensemble add-app`. An application logs in with a certificate, so no server reloads.
 
 use std::path::Path;
+use std::{fs, io};
 
 use zk_wire::Acl;
 use zk_wire::ensemble::HostPort;
@@ -9,13 +10,14 @@ use zkclient::calls::Mode;
 use super::args::AddApplicationArgs;
 use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
 use super::client_settings::{
-    CERTIFICATE_DIR, ClientSettings, has_unrooted_clickhouse, set_clickhouse_password, with_servers,
+    CERTIFICATE_DIR, ClientSettings, EDITED_SERVERS_WARNING, has_unrooted_clickhouse,
+    set_clickhouse_password, with_servers,
 };
 use super::credentials::{client_subject, stored_password};
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember};
-use super::{expiry, stores};
+use super::{checks, expiry, stores};
 use crate::base::failure::Result;
 use crate::base::host;
 use crate::commands::quota::{self, QuotaRecord};
@@ -201,20 +203,28 @@ fn write_settings(dir: &Path, settings: &ClientSettings<'_>) -> Result<()> {
         [settings.clickhouse(&password), settings.java(), settings.kazoo(), settings.libzkclient()];
     for (file, generated) in SETTINGS_FILES.into_iter().zip(texts) {
         let path = dir.join(file);
-        let existing = std::fs::read_to_string(&path).unwrap_or_default();
-        let mut text = if existing.trim().is_empty() {
-            generated.clone()
-        } else {
-            with_servers(&existing, settings.servers).unwrap_or(existing)
+        let name = path.display().to_string();
+        let mut text = match read_settings(&path) {
+            Ok(None) => generated.clone(),
+            Ok(Some(existing)) => with_servers(&existing, settings.servers).unwrap_or_else(|| {
+                checks::warn(&name, EDITED_SERVERS_WARNING);
+                existing
+            }),
+            Err(error) => {
+                checks::warn(&name, &format!("cannot be read, so it is not updated: {error}"));
+                continue;
+            }
         };
-        if file == CLICKHOUSE_FILE {
-            set_clickhouse_password(&mut text, settings.name, &password);
+        if file == CLICKHOUSE_FILE && set_clickhouse_password(&mut text, settings.name, &password) {
+            print_notice(&format!(
+                "the identity in {name} now has the password from {CLICKHOUSE_PASSWORD_FILE}; a \
+                 ClickHouse that already has tables must keep its earlier identity"
+            ));
         }
         if text != generated {
             print_notice(&format!(
-                "{} keeps its settings, which differ from this release's; to replace them, delete \
-                 the file and repeat this job",
-                path.display()
+                "{name} keeps its settings, which differ from this release's; to compare them, \
+                 rename the file and repeat this job"
             ));
         }
         if file == CLICKHOUSE_FILE {
@@ -226,9 +236,18 @@ fn write_settings(dir: &Path, settings: &ClientSettings<'_>) -> Result<()> {
     Ok(())
 }
 
+/// Reads a file of settings, or returns `None` if it is missing or blank.
+fn read_settings(path: &Path) -> io::Result<Option<String>> {
+    match fs::read_to_string(path) {
+        Ok(text) => Ok(Some(text).filter(|text| !text.trim().is_empty())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
 /// Returns whether the existing settings in `dir` give ClickHouse no root, or `None` if there are
 /// no such settings.
 fn lacks_clickhouse_root(dir: &Path) -> Option<bool> {
-    let existing = std::fs::read_to_string(dir.join(CLICKHOUSE_FILE)).ok()?;
+    let existing = read_settings(&dir.join(CLICKHOUSE_FILE)).ok().flatten()?;
     Some(!existing.contains("<root>"))
 }

@@ -10,6 +10,10 @@ use crate::session::client_session::ClientSession;
 /// The directory on the application's host in which the settings expect the certificates.
 pub const CERTIFICATE_DIR: &str = "/etc/zk-tls";
 
+/// The warning for a file that [`with_servers`] cannot update.
+pub const EDITED_SERVERS_WARNING: &str =
+    "its list of servers has been edited, so update that list yourself";
+
 /// The details that a client needs. The names contain no characters that need escaping.
 pub struct ClientSettings<'a> {
     pub name: &'a str,
@@ -41,12 +45,20 @@ pub fn with_servers(text: &str, servers: &[HostPort]) -> Option<String> {
     if text.contains("<clickhouse>") {
         updated.replace_range(find_clickhouse_nodes(text)?, &clickhouse_nodes(servers));
     } else {
-        let prefixes = ["and connect to ", "hosts=\"", "options.servers = \""];
-        let start = prefixes.iter().find_map(|prefix| Some(text.find(prefix)? + prefix.len()))?;
-        let end = start + text[start..].find(['/', '"', '\r', '\n'])?;
-        updated.replace_range(start..end, &server_list(servers));
+        updated.replace_range(find_server_list(text)?, &server_list(servers));
     }
     Some(updated)
+}
+
+/// Returns the position of the servers in a connection string, if the text has only one such
+/// string, and it continues with a chroot.
+fn find_server_list(text: &str) -> Option<Range<usize>> {
+    let prefixes = ["and connect to ", "hosts=\"", "options.servers = \""];
+    let mut matches = prefixes.into_iter().flat_map(|prefix| text.match_indices(prefix));
+    let (index, prefix) = matches.next()?;
+    let start = index + prefix.len();
+    let end = start + text[start..].find(['/', '"', '\r', '\n'])?;
+    (matches.next().is_none() && text[end..].starts_with('/')).then_some(start..end)
 }
 
 /// Returns the position of the `node` elements, if they are all adjacent and outside any comment.
@@ -64,13 +76,17 @@ fn find_clickhouse_nodes(text: &str) -> Option<Range<usize>> {
 }
 
 /// Replaces the password in the identity that ClickHouse's file has for the application `name`.
-pub fn set_clickhouse_password(text: &mut String, name: &str, password: &str) {
+/// Returns whether the text has changed.
+pub fn set_clickhouse_password(text: &mut String, name: &str, password: &str) -> bool {
     let prefix = format!("<identity>{name}:");
     if let Some(start) = text.find(&prefix).map(|index| index + prefix.len())
         && let Some(length) = text[start..].find("</identity>")
+        && text[start..start + length] != *password
     {
         text.replace_range(start..start + length, password);
+        return true;
     }
+    false
 }
 
 fn server_list(servers: &[HostPort]) -> String {
@@ -262,6 +278,8 @@ mod tests {
             generated.replace("<node>", "<node index=\"1\">") + "<node>another ensemble</node>",
             generated.replace("</node>", ""),
             "hosts='zk1:1/a'".to_owned(),
+            "# hosts=\"old:1/a\"\nhosts=\"zk1:1/a\"".to_owned(),
+            "options.servers = \"zk1:1,\" \"zk2:1/a\";".to_owned(),
         ] {
             assert_eq!(with_servers(&edited, &servers), None, "{edited}");
         }
@@ -270,7 +288,8 @@ mod tests {
     #[test]
     fn a_new_password_leaves_the_rest_of_the_file_unchanged() {
         let mut text = clickhouse("zk1", false);
-        set_clickhouse_password(&mut text, "clickhouse", "new");
+        assert!(!set_clickhouse_password(&mut text, "clickhouse", "PASSWORD"));
+        assert!(set_clickhouse_password(&mut text, "clickhouse", "new"));
         assert_eq!(text, clickhouse("zk1", false).replace("PASSWORD", "new"));
     }
 }

@@ -7,7 +7,7 @@ use zk_wire::ensemble::HostPort;
 
 use super::application::{APPS_DIR, SETTINGS_FILES};
 use super::checks;
-use super::client_settings::with_servers;
+use super::client_settings::{EDITED_SERVERS_WARNING, with_servers};
 use super::job::EnsembleJob;
 use super::members::ManagedMember;
 use crate::base::failure::Result;
@@ -66,10 +66,7 @@ fn update(
         match with_servers(&existing, servers) {
             Some(updated) if updated == existing => {}
             Some(updated) => updates.push((path, updated)),
-            None => checks::warn(
-                &path.display().to_string(),
-                "its list of servers has been edited, so update that list yourself",
-            ),
+            None => checks::warn(&path.display().to_string(), EDITED_SERVERS_WARNING),
         }
     }
     if updates.is_empty() {
