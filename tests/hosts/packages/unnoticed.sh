@@ -18,7 +18,11 @@ esac
 . "$packages_top/tests/hosts/systemd/hosts.sh"
 clients=${CLIENTS:-150}
 work=$(mktemp -d)
+client_pids=()
 finish() {
+    # The clients must end first. Without the hosts' network, they would reconnect through the machine's default route.
+    exec 4>&- 6>&-
+    for pid in "${client_pids[@]}"; do wait "$pid" || true; done
     hosts_down
     rm -r "$work"
 }
@@ -65,7 +69,9 @@ start_clients() {
     # Both end with their input.
     "${ZK_TEST:-$packages_target/debug/zk-test}" crowd "$clients" "${crowd_options[@]}" "${servers[@]}" \
         < "$work/to-crowd" > "$work/from-crowd" &
+    client_pids+=($!)
     "${libraries_command[@]}" "${servers[@]}" < "$work/to-libraries" > "$work/from-libraries" &
+    client_pids+=($!)
     exec 4> "$work/to-crowd" 5< "$work/from-crowd" 6> "$work/to-libraries" 7< "$work/from-libraries"
 }
 
