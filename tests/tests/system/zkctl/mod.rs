@@ -7,6 +7,7 @@
 
 mod admin;
 mod admission;
+mod application_jobs;
 mod bench;
 mod bundle;
 mod certificates;
@@ -25,6 +26,7 @@ mod hosts;
 mod in_place;
 mod jobs;
 mod keeper_source;
+mod maintenance_jobs;
 mod messages;
 mod recipes;
 mod safe;

@@ -302,6 +302,11 @@ impl SshHosts {
     }
 }
 
+#[track_caller]
+pub fn has(output: &str, text: &str) {
+    assert!(output.contains(text), "{text:?} is not in: {output}");
+}
+
 fn job_line(arguments: &str) -> String {
     format!("zkctl ensemble {arguments}")
 }
