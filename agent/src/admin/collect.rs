@@ -98,6 +98,8 @@ fn scalar_metrics(view: &mut ServerView<'_>) -> MetricReadings {
         .into_iter()
         .map(|check| (check.name, check.failure.is_none()))
         .collect();
+    let failures = view.peers.iter().flat_map(|peers| peers.reachability.failures(view.core));
+    metrics.unreachable = failures.map(|(sid, _)| sid).collect();
     metrics
 }
 
@@ -113,6 +115,7 @@ pub fn gauges_only(
         role: core.role(),
         checks: Vec::new(),
         overview: core.overview(),
+        unreachable: Vec::new(),
         logged: core.status().logged,
         now_ms,
         baseline: Arc::clone(&info.baseline),

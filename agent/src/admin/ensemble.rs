@@ -1,10 +1,12 @@
 //! Ensemble status and metrics, as reported to operators.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use zk_core::metrics::SizeStats;
-use zk_core::replica::{Replica, ServerRole};
+use zk_core::replica::{Replica, ServerRole, ZabPhase};
 use zk_core::{Config, EnsembleMembership};
+use zk_wire::status::phrases::{ELECTION_PORT, QUORUM_PORT};
 
 use crate::metrics::table::Metric;
 use crate::net::PeerConnections;
@@ -25,8 +27,6 @@ pub struct EnsembleInfo {
     pub epoch: i64,
     /// The number of voters in the ensemble.
     pub voters: usize,
-    /// The IDs and election addresses of the other voters.
-    pub other_voters: Vec<(i64, Vec<LookupTarget>)>,
     /// The ensemble settings in the output of `conf` that do not depend on the membership.
     limits: String,
     conf: String,
@@ -58,7 +58,6 @@ impl EnsembleInfo {
             my_id: ensemble.me,
             epoch,
             voters: 0,
-            other_voters: Vec::new(),
             limits,
             conf: String::new(),
             proposals: SizeStats::default(),
@@ -89,9 +88,6 @@ impl EnsembleInfo {
         };
 
         self.voters = members.voters().count();
-        let others = members.servers.iter().filter(|(id, _)| **id != self.my_id);
-        let others = others.filter(|(id, _)| members.is_voter(**id));
-        self.other_voters = others.map(|(id, server)| (*id, server.election.clone())).collect();
 
         let conf = &mut self.conf;
         conf.clone_from(&self.limits);
@@ -103,26 +99,6 @@ impl EnsembleInfo {
         conf.push_str(&members.text);
     }
 
-    /// Returns a message that lists the unreachable voters and the cause for each.
-    pub fn describe_unreachable(&self, core: &Replica, peers: &PeerConnections) -> String {
-        // A peer that has connected to this server is not dialed again, so its last recorded
-        // failure may be stale.
-        let linked = core.overview().map(|overview| overview.linked).unwrap_or_default();
-        let mut failures = Vec::new();
-        for (id, addresses) in self.other_voters.iter().filter(|(id, _)| !linked.contains(id)) {
-            if let Some(cause) =
-                addresses.iter().find_map(|address| peers.last_dial_failure(address))
-            {
-                failures.push(format!("server {id} ({cause})"));
-            }
-        }
-        if failures.is_empty() {
-            "the others accept connections, so see the log".to_owned()
-        } else {
-            failures.join(", ")
-        }
-    }
-
     /// Returns the ensemble section of the `conf` output, without a trailing newline.
     pub fn conf(&self) -> &str {
         &self.conf
@@ -132,6 +108,55 @@ impl EnsembleInfo {
     pub fn conf_read_only(&self) -> &str {
         self.conf.split_once(MEMBERSHIP).map_or(&self.conf, |(before, _)| before)
     }
+}
+
+/// Returns the leader from which this server is receiving the data that it has missed.
+pub fn catching_up_with(core: &Replica) -> Option<i64> {
+    let overview =
+        core.overview().filter(|overview| overview.phase == ZabPhase::Synchronization)?;
+    overview.leader.filter(|leader| *leader != overview.me)
+}
+
+/// Returns the members to which a recent connection attempt has failed, with the port and cause.
+pub fn dial_failures(
+    core: &Replica,
+    peers: &PeerConnections,
+    now_ms: i64,
+) -> BTreeMap<i64, String> {
+    let Some(overview) = core.overview() else { return BTreeMap::new() };
+    let failure = |port: &str, addresses: &[LookupTarget]| {
+        let cause = addresses.iter().find_map(|address| peers.recent_dial_failure(address, now_ms));
+        Some(format!("{port}{}", cause?.description()))
+    };
+    let mut failures = BTreeMap::new();
+    for (id, member) in &overview.members.servers {
+        // A port is not dialed again once the server has the link that it needs, so the last
+        // failure would then be stale.
+        let cause = if !overview.linked.contains(id) {
+            failure(ELECTION_PORT, &member.election)
+        } else if matches!(overview.phase, ZabPhase::Election | ZabPhase::Discovery) {
+            failure(QUORUM_PORT, &member.quorum)
+        } else {
+            None
+        };
+        failures.extend(cause.map(|cause| (*id, cause)));
+    }
+    failures
+}
+
+/// Explains why this server has no quorum, as far as it can tell by itself.
+pub fn describe_missing_quorum(core: &Replica, peers: &PeerConnections, now_ms: i64) -> String {
+    if let Some(leader) = catching_up_with(core) {
+        return format!("catching up with the leader, server {leader}");
+    }
+    let mut failures = dial_failures(core, peers, now_ms);
+    for (id, cause) in peers.reachability.failures(core) {
+        failures.entry(id).or_insert_with(|| cause.to_owned());
+    }
+    if failures.is_empty() {
+        return "no connection attempt has failed, so see the log".to_owned();
+    }
+    Vec::from_iter(failures.iter().map(|(id, cause)| format!("server {id} ({cause})"))).join(", ")
 }
 
 /// Returns the ensemble gauges that apply to the given role.
@@ -194,7 +219,6 @@ mod tests {
             my_id: 2,
             epoch: 7,
             voters: 3,
-            other_voters: Vec::new(),
             limits: String::new(),
             conf: String::new(),
             proposals: SizeStats::default(),

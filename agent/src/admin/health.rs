@@ -5,6 +5,7 @@
 
 use zk_core::replica::DataProblem;
 
+use crate::admin::ensemble::describe_missing_quorum;
 use crate::admin::queries::{QueryError, QueryHandle};
 use crate::admin::view::ServerView;
 
@@ -57,8 +58,8 @@ fn quorum_failure(view: &ServerView<'_>) -> Option<String> {
 
     let ensemble = view.info.ensemble.as_ref()?;
     let elapsed_s = (view.now.mono_ms - ensemble.since_ms) / 1000;
-    let unreachable = ensemble.describe_unreachable(view.core, view.peers?);
-    let mut message = format!("no quorum for {elapsed_s} s: {unreachable}");
+    let cause = describe_missing_quorum(view.core, view.peers?, view.now.mono_ms);
+    let mut message = format!("no quorum for {elapsed_s} s: {cause}");
     for warning in view.core.warnings(view.now) {
         message.push_str("; ");
         message.push_str(&warning);

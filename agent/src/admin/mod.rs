@@ -14,6 +14,7 @@ pub mod view;
 pub mod checksums;
 pub mod queries;
 pub mod health;
+pub mod member_status;
 pub mod collect;
 pub mod http;
 pub mod port;

@@ -5,6 +5,9 @@ use std::net::SocketAddr;
 use mio::net::TcpStream;
 use zk_core::replica::{DataProblem, ServerRole};
 use zk_core::{LoadedState, Now, Replica};
+use zk_wire::status::phrases::{
+    HIGH_MEMORY, NO_DISK_SPACE, SLOW_DISK, SLOW_WRITES, SNAPSHOT_FAILED,
+};
 
 use crate::admin::info::ServerInfo;
 use crate::disk::DiskService;
@@ -69,37 +72,45 @@ impl ServerView<'_> {
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.warnings_except_latency();
         if let Some(ms) = self.meters.slow_sync_ms() {
-            warnings.push(format!("the disk is slow: a log sync takes {ms} ms (p99)"));
+            warnings.push(format!("{SLOW_DISK}: a log sync takes {ms} ms (p99)"));
         } else if let Some(ms) = self.meters.slow_write_ms() {
-            warnings.push(format!("writes are slow: a write takes {ms} ms (p99)"));
+            warnings.push(format!("{SLOW_WRITES}: a write takes {ms} ms (p99)"));
         }
         warnings
     }
 
     /// Returns the warnings for the console, which words the latency warnings in its own language.
     pub fn warnings_except_latency(&self) -> Vec<String> {
-        let memory =
-            self.high_memory_percent.map(|percent| format!("MEMORY {percent} % of the limit"));
+        let memory = self
+            .high_memory_percent
+            .map(|percent| format!("{HIGH_MEMORY} {percent} % of the limit"));
         let mut warnings = Vec::from_iter(memory);
         warnings.extend(self.info.tls_metrics.warning(self.now));
         warnings.extend(self.clients.certificates.warning(self.now.wall_ms / 1000));
         warnings.extend(self.core.warnings(self.now));
+        let refusal = self.clients.refusals.recent_at_limit(self.now.mono_ms);
+        warnings.extend(refusal.map(|refusal| refusal.warning()));
         warnings.extend(crate::service::memory::tree_warning(self.core));
         warnings.extend(self.disk.snapshots.last_purge().obstacles.clone());
         if self.disk.waits_for_space() {
-            warnings.push(
-                "the disk is full, so the server cannot save its state; free some space".to_owned(),
-            );
+            warnings.push(format!(
+                "{NO_DISK_SPACE}, so the server cannot save its state; free some space"
+            ));
         }
         if let Some(error) = &self.meters.snapshots.last_error {
-            warnings.push(format!("the latest snapshot could not be written: {error}"));
+            warnings.push(format!("{SNAPSHOT_FAILED}: {error}"));
         }
         warnings
     }
 
     /// Returns the further warnings that only administrators may see.
     pub fn private_warnings(&self) -> Vec<String> {
-        self.clients.certificates.named_warnings(self.now.wall_ms / 1000)
+        let mut warnings = self.clients.certificates.named_warnings(self.now.wall_ms / 1000);
+        if let Some(refusal) = self.clients.refusals.recent_at_limit(self.now.mono_ms) {
+            let address = refusal.peer.ip();
+            warnings.push(format!("{} (the latest came from {address})", refusal.warning()));
+        }
+        warnings
     }
 
     /// Explains why the server cannot write its log, if that is the case.

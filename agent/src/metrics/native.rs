@@ -65,6 +65,13 @@ pub fn write(out: &mut PrometheusWriter, metrics: &MetricReadings) {
     if let (Some(overview), ServerRole::Leading(_)) = (&metrics.overview, metrics.role) {
         write_members(out, overview, metrics);
     }
+    if let Some(overview) = &metrics.overview {
+        out.begin(Metric::zk_agent_member_reachable);
+        for voter in &overview.peer_ports {
+            let is_reachable = !metrics.unreachable.contains(&voter.sid);
+            out.sample(&[("sid", &voter.sid.to_string())], f64::from(is_reachable));
+        }
+    }
 }
 
 fn distribution(metrics: &MetricReadings, metric: Metric, key: &str) -> HistogramSnapshot {

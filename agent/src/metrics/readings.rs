@@ -67,6 +67,8 @@ pub struct MetricReadings {
     pub checks: Vec<(&'static str, bool)>,
     /// The ensemble state, or `None` for a standalone server.
     pub overview: Option<EnsembleOverview>,
+    /// The voters whose ports this server cannot connect to.
+    pub unreachable: Vec<i64>,
     /// The zxid of the latest transaction in this server's log.
     pub logged: Zxid,
     /// The monotonic time at which the values were collected.

@@ -170,6 +170,9 @@ metrics! {
             "The current epoch, a number that increases with each new leader.";
         zk_agent_member_up: Gauge(sid, voter)
             "1 for each member that has caught up with the leader. Reported by the leader.";
+        zk_agent_member_reachable: Gauge(sid)
+            "0 for each voter whose quorum or election port this server cannot connect to, and \
+             otherwise 1. Reported by each voter.";
         zk_agent_member_lag_transactions: Gauge(sid)
             "The number of transactions that a follower has not yet acknowledged. Reported by the \
              leader.";

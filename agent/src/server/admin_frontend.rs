@@ -133,22 +133,7 @@ pub(super) fn answer_word(
     let now = view.now;
     let last_step_ms = view.last_step_ms;
     let space_warning = disk.snapshots.last_purge().obstacles.as_deref();
-    let failures = match &view.peers {
-        Some(peers) if word == Word::Itself => peers.reachability.failures(view.core),
-        _ => Vec::new(),
-    };
-    let unreachable = failures.into_iter().map(|(id, cause)| (id, cause.to_owned())).collect();
     let directory_sizes = &|| disk.sizes();
-    let checksums =
-        if word == Word::Itself { admin::checksums::from_view(view) } else { Default::default() };
-    let mut warnings = Vec::new();
-    if word == Word::Itself {
-        warnings = view.warnings();
-        // A serving server reports its disk through `srvr`.
-        if view.lacks_quorum() {
-            warnings.extend(view.disk_failure());
-        }
-    }
 
     let request = FourLetterRequest {
         word,
@@ -159,10 +144,7 @@ pub(super) fn answer_word(
         directory_sizes,
         space_warning,
         log_fault: disk.log_fault(),
-        unreachable,
-        checksums,
-        warnings,
-        has_private_warnings: word == Word::Itself && !view.private_warnings().is_empty(),
+        member_status: (word == Word::Itself).then(|| admin::member_status::from_view(view)),
     };
     let mut text = admin::answer(request, view.core, view.clients, view.info);
     if !whitelist.allows(word) {

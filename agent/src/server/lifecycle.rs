@@ -10,7 +10,7 @@ use zk_core::PeerPort;
 use zk_core::replica::{DataProblem, ServerRole};
 
 use super::SIGNAL_TOKEN;
-use crate::admin::ensemble::role_line;
+use crate::admin::ensemble::{describe_missing_quorum, role_line};
 use crate::admin::view::ServerView;
 use crate::net::socket_activation::{self, KEPT};
 use crate::net::{ClientListeners, PeerConnections};
@@ -161,11 +161,8 @@ pub(super) fn status_line(view: &ServerView<'_>, memory_percent: Option<u64>) ->
 
     let zxid = status.zxid;
     let line = if lacks_quorum {
-        let unreachable = match (&info.ensemble, *peers) {
-            (Some(ensemble), Some(peers)) => ensemble.describe_unreachable(core, peers),
-            _ => String::new(),
-        };
-        format!("{role}: {unreachable}; zxid {zxid}")
+        let cause = peers.map(|peers| describe_missing_quorum(core, peers, now.mono_ms));
+        format!("{role}: {}; zxid {zxid}", cause.unwrap_or_default())
     } else {
         format!(
             "{role}, zxid {zxid}, {} sessions, {} znodes; {} connections on {}",

@@ -611,10 +611,7 @@ fn answer_within(running: &Running, word: Word, output_bytes: usize) -> String {
         let asked = FourLetterRequest {
             word,
             mask: None,
-            warnings: Vec::new(),
-            has_private_warnings: false,
-            checksums: Default::default(),
-            unreachable: Default::default(),
+            member_status: None,
             whitelist: &whitelist,
             now: view.now,
             last_step_ms: view.last_step_ms,

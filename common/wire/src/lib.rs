@@ -26,6 +26,7 @@ pub mod ensemble;
 pub mod wording;
 pub mod duration;
 pub mod status;
+pub mod diagnosis;
 pub mod tool_output;
 
 pub use acl::{Acl, Id, perms};

@@ -154,7 +154,8 @@ async function beat(wanted) {
 /** The members have a poll of their own: the server takes seconds to find that one is silent, and is not late. */
 async function askMembers() {
   try {
-    Object.assign(live, { members: (await get('members')).members, membersError: null });
+    const answer = await get('members');
+    Object.assign(live, { members: answer.members, diagnosis: answer.findings ?? [], membersError: null });
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     // The heartbeat reports the errors that it has too.

@@ -41,15 +41,23 @@ const cause = (member) => word('cause', member.cause ?? 'not_connected');
 const lag = (member) => [t('behind', count(member.lag_txns)), member.lag_ms && duration(member.lag_ms)]
   .filter(Boolean).join(' · ');
 
-function memberFinding(member) {
-  const name = serverName(member.id);
-  const title = (member.state === 'missing' && t('isMissing', name, cause(member)))
-    || (member.state === 'looking' && t('isLooking', name))
-    || (member.state === 'syncing' && t('isSyncing', name))
-    || (lags(member) && t('isLagging', name, lag(member)));
-  const detail = ['refused', 'silent'].includes(member.cause) && word('why', member.cause);
-  return title && { level: 'warn', title, detail };
+/** The codes of the server's findings that the page derives from the status itself. */
+const SHOWN_ELSEWHERE = ['no_quorum', 'disk', 'failed_check', 'awaits_peers'];
+
+/** Gives one of the server's findings a title in the reader's language. */
+function titled(finding, members) {
+  const member = members.find((each) => each.id === finding.ids[0]);
+  const name = serverName(member?.id);
+  const title = (finding.code === 'broken_link' && t('hasBrokenLink', name))
+    || (finding.code === 'in_transition' && t('isSyncing', name))
+    || (member?.state === 'missing' && t('isMissing', name, cause(member)))
+    || (member?.state === 'looking' && t('isLooking', name))
+    || t('warns', name);
+  const why = ['refused', 'silent'].includes(member?.cause) ? word('why', member.cause) : `${finding.cause}.`;
+  return { level: 'warn', title, detail: `${why} ${t('remedy', finding.remedy)}` };
 }
+
+const lagFinding = (member) => ({ level: 'warn', title: t('isLagging', serverName(member.id), lag(member)) });
 
 /** A server's warnings, including those that it shows only to administrators. */
 const allWarnings = (status) => [...status.warnings, ...status.private_warnings ?? []];
@@ -67,7 +75,7 @@ function ownFindings(status, leaderless) {
 }
 
 /** What is wrong, the worst first, as {level, title, detail, summary}; or one finding that all is well. */
-export function findings({ status, error, members, membersError }) {
+export function findings({ status, error, members, diagnosis, membersError }) {
   const name = serverName(status?.id);
   if (error?.denied) return [{ level: 'info', title: t('needsLogin'), detail: error.message }];
   if (error?.status) return [{ level: 'bad', title: t('isNotReady', name), detail: error.message }];
@@ -82,8 +90,8 @@ export function findings({ status, error, members, membersError }) {
   const leaderless = ['looking', 'read-only'].includes(status.mode);
   const absent = leaderless ? ['missing'] : ['missing', 'looking', 'syncing'];
   const up = voters.filter((member) => !absent.includes(member.state)).length;
-  const others = members.filter((member) => !leaderless || member.state === 'missing');
-  const found = [...others.map(memberFinding).filter(Boolean), ...ownFindings(status, leaderless)]
+  const diagnosed = diagnosis.filter(({ code }) => !SHOWN_ELSEWHERE.includes(code)).map((each) => titled(each, members));
+  const found = [...diagnosed, ...members.filter(lags).map(lagFinding), ...ownFindings(status, leaderless)]
     .sort((a, b) => (b.level === 'bad') - (a.level === 'bad'));
   // A leader that has lost its followers keeps its role for a moment.
   if (leaderless || (status.mode === 'leader' && up < needed)) {

@@ -10,11 +10,7 @@ use std::fmt::Write;
 use zk_core::metrics::SizeStats;
 use zk_core::tree::watch_table::mark;
 use zk_core::{ConnId, Now, Replica};
-use zk_wire::ensemble::hosts_checksum;
-use zk_wire::status::{
-    AccessChecksums, MemberDiagnostics, MemberStatus, NOT_WHITELISTED, PlaintextPortExposure,
-    RequestLatency, ServerStatus,
-};
+use zk_wire::status::{MemberStatus, NOT_WHITELISTED, RequestLatency, ServerStatus};
 
 use crate::admin::ensemble::NOT_SERVING;
 use crate::admin::format::{average, connections, expiry_sets, groups, minimum, peer, session};
@@ -57,13 +53,8 @@ pub struct FourLetterRequest<'a> {
     pub space_warning: Option<&'a str>,
     /// The reason why writes are refused, if that is not a full disk.
     pub log_fault: Option<String>,
-    /// The voters that this server cannot connect to, with the cause. Only `self` reports them.
-    pub unreachable: BTreeMap<i64, String>,
-    /// The checksums of the users and trusted CAs. Only `self` reports them.
-    pub checksums: AccessChecksums,
-    /// The problems that need an operator's attention. Only `self` reports them.
-    pub warnings: Vec<String>,
-    pub has_private_warnings: bool,
+    /// The response to `self`. It is built only for that word.
+    pub member_status: Option<MemberStatus>,
 }
 
 /// Executes a four-letter word and returns its response.
@@ -82,8 +73,7 @@ pub fn answer(
         directory_sizes,
         space_warning,
         log_fault,
-        unreachable,
-        ..
+        member_status,
     } = request;
     if !whitelist.allows(word) {
         return format!("{word} {NOT_WHITELISTED}.\n");
@@ -143,13 +133,7 @@ pub fn answer(
         Word::Wchp => watches_by_path(core),
         Word::Itself => {
             record_backup(info, mask, now);
-            let diagnostics = MemberDiagnostics {
-                enforces_quota: core.config().enforce_quota,
-                admin_https_port: info.admin_https_port,
-                warnings: request.warnings,
-                has_private_warnings: request.has_private_warnings,
-            };
-            member_status(core, info, unreachable, request.checksums, diagnostics).to_string()
+            member_status.map(|status| status.to_string()).unwrap_or_default()
         }
         Word::Telnet => String::new(),
     }
@@ -182,61 +166,6 @@ fn watch_counts(core: &Replica, clients: &ClientTable) -> String {
     let paths = (0..table.entries()).filter(|entry| has_data_watch(table.entry(*entry).1)).count();
     let watches = core.status().data_watches;
     format!("{sessions} connections watching {paths} paths\nTotal watches:{watches}\n")
-}
-
-/// Builds the response to `self`.
-///
-/// zkctl uses it to identify members, to compare their data when there is no quorum, and to check
-/// the settings of a new member.
-fn member_status(
-    core: &Replica,
-    info: &ServerInfo,
-    unreachable: BTreeMap<i64, String>,
-    checksums: AccessChecksums,
-    diagnostics: MemberDiagnostics,
-) -> MemberStatus {
-    let plain_port = match info.plain_port() {
-        -1 => PlaintextPortExposure::Closed,
-        _ if info.address.ip().is_loopback() => PlaintextPortExposure::Loopback,
-        _ => PlaintextPortExposure::Open,
-    };
-
-    let overview = core.overview();
-    let zxid = core.status().logged;
-    let (id, epoch) = overview
-        .as_ref()
-        .map_or((0, zxid.epoch()), |overview| (overview.me, overview.accepted_epoch));
-    let last_txn = overview.as_ref().map_or(zxid, |overview| overview.last_txn);
-    let servers = overview.iter().flat_map(|overview| &overview.members.servers);
-    let hosts = hosts_checksum(servers.map(|(id, member)| (*id, &*member.quorum[0].0)));
-
-    let configured = core.config().ensemble.iter().map(|ensemble| &ensemble.members);
-    let memberships = configured.chain(overview.iter().map(|overview| &overview.members));
-    let learners =
-        overview.iter().flat_map(|overview| &overview.learners).map(|learner| &learner.sid);
-    let id_max =
-        memberships.flat_map(|members| members.servers.keys()).chain(learners).max().unwrap_or(&0);
-    let agreed = overview.as_ref().map(|overview| overview.id).filter(|ensemble| ensemble.agreed);
-
-    MemberStatus {
-        id,
-        mode: readings::server_mode(&core.role()),
-        zxid,
-        epoch,
-        znodes: core.client_znodes() as i64,
-        id_max: *id_max,
-        last_txn,
-        hosts: Some(hosts),
-        quorum_tls: info.quorum_tls,
-        quorum_sasl: info.quorum_sasl,
-        plain_port,
-        requires_login: !core.config().enforced_schemes.is_empty(),
-        checksums,
-        ensemble: agreed.map(|ensemble| format!("{:032x}", ensemble.id)),
-        directory: info.directory.map(|directory| directory.public_id()),
-        diagnostics: Some(diagnostics),
-        unreachable,
-    }
 }
 
 fn conf(
@@ -467,10 +396,7 @@ mod tests {
             directory_sizes,
             space_warning: None,
             log_fault: None,
-            unreachable: BTreeMap::new(),
-            checksums: AccessChecksums::default(),
-            warnings: Vec::new(),
-            has_private_warnings: false,
+            member_status: None,
         };
         let mut core = sample(&settings.core, now);
         let mut text = answer(request, &mut core, &mut clients, &mut info);

@@ -2,7 +2,8 @@
 //!
 //! A leader already knows the state of its learners. The server probes all other members by sending
 //! `srvr` to their client ports, which also works with ZooKeeper. If it cannot probe a member, it
-//! infers the state from its election connections.
+//! infers the state from its election connections. The response also has the findings that
+//! follow from these states.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -10,11 +11,13 @@ use std::time::{Duration, Instant};
 
 use zk_core::replica::{EnsembleOverview, ServerRole};
 use zk_wire::Zxid;
+use zk_wire::diagnosis::{EnsembleFacts, MemberFacts, MemberState, QuorumRule, diagnose};
 use zk_wire::ensemble::is_wildcard;
-use zk_wire::status::{ServerMode, ServerStatus};
+use zk_wire::status::{MemberStatus, ServerMode, ServerStatus};
 
 use super::ensemble::format_address;
 use super::shared::{AdminState, HandlerResult};
+use crate::admin::member_status;
 use crate::admin::queries::lock;
 use crate::admin::view::ServerView;
 use crate::json::{Json, object};
@@ -38,6 +41,7 @@ const NO_NAME: OutageCause = ("no_name", "the name of its host does not resolve"
 const SILENT: OutageCause =
     ("silent", "it does not answer: its host is down or cut off, or its process hangs");
 const NO_QUORUM: OutageCause = ("no_quorum", "it runs, and has no quorum");
+const CATCHING_UP: OutageCause = ("catching_up", "it is catching up with the leader");
 const NOT_CONNECTED: OutageCause = ("not_connected", "it is not connected to this server");
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -96,11 +100,32 @@ impl MemberReport {
         };
         MemberReport { cause: Some(cause), ..MemberReport::new(state) }
     }
+
+    /// Returns the state for a diagnosis by a server that has `own_role`.
+    fn member_state(&self, own_role: ServerRole) -> MemberState {
+        let has_quorum = !matches!(own_role, ServerRole::Looking | ServerRole::ReadOnly);
+        match (self.state, self.cause) {
+            (ObservedMemberState::Syncing, _) | (_, Some(CATCHING_UP)) => MemberState::CatchingUp,
+            (ObservedMemberState::Running(ServerMode::Looking), _) => MemberState::NotServing,
+            (ObservedMemberState::Running(mode), _) => MemberState::Serving(mode),
+            // A member that is linked to this server presumably shares its fate.
+            (ObservedMemberState::Connected, _) if has_quorum => {
+                MemberState::Serving(ServerMode::Follower)
+            }
+            (ObservedMemberState::Connected, _) => MemberState::NotServing,
+            (_, Some(REFUSED)) => MemberState::NotListening,
+            (_, Some(NOT_CONNECTED) | None) => {
+                MemberState::Unidentified("is not connected to this server".to_owned())
+            }
+            (_, Some((_, reason))) => MemberState::Unreachable(reason.to_owned()),
+        }
+    }
 }
 
 /// This server's own view of the ensemble, copied from the event loop.
 struct LocalEnsembleView {
     overview: EnsembleOverview,
+    own_status: MemberStatus,
     role: ServerRole,
     zxid: Zxid,
     now_ms: i64,
@@ -121,14 +146,17 @@ pub fn members(shared: &AdminState) -> HandlerResult<Json> {
     let (local, address, zxid) = shared.queries.ask(|view| {
         (LocalEnsembleView::capture(view), view.info.address, view.core.status().zxid)
     })?;
-    let rows = match local {
-        Some(local) => rows(&local),
+    let (rows, findings) = match local {
+        Some(local) => {
+            let reports = gather_reports(&local);
+            (rows(&local, &reports), findings(&local, &reports))
+        }
         None => {
             let report = MemberReport::running(ServerMode::Standalone, Some(zxid));
-            vec![row(0, address.to_string(), (true, true), report, None)]
+            (vec![row(0, address.to_string(), (true, true), report, None)], Vec::new())
         }
     };
-    let answer = object! { "members": Json::List(rows) };
+    let answer = object! { "members": Json::List(rows), "findings": Json::List(findings) };
     *cache = Some((Instant::now(), answer.clone()));
     Ok(answer)
 }
@@ -143,9 +171,10 @@ fn dial_failure_cause(failure: &DialFailure) -> OutageCause {
     }
 }
 
-fn rows(local: &LocalEnsembleView) -> Vec<Json> {
+/// Returns the state of each member, in the order of their IDs.
+fn gather_reports(local: &LocalEnsembleView) -> Vec<MemberReport> {
     let members = &local.overview.members;
-    let reports = std::thread::scope(|scope| {
+    std::thread::scope(|scope| {
         // Start all probes before waiting for any, so that their timeouts overlap.
         let mut probes = Vec::new();
         for (index, &sid) in members.servers.keys().enumerate() {
@@ -165,15 +194,53 @@ fn rows(local: &LocalEnsembleView) -> Vec<Json> {
             reports.push(local.known_state(sid).unwrap_or_else(|| local.reconcile(sid, probed)));
         }
         reports
-    });
+    })
+}
 
+fn findings(local: &LocalEnsembleView, reports: &[MemberReport]) -> Vec<Json> {
+    let membership = &local.overview.members;
+    let members = membership.servers.iter().zip(reports).map(|((&sid, member), report)| {
+        let port = |addresses: &[LookupTarget]| addresses.first().map(|(_, port)| *port);
+        let mut facts = MemberFacts {
+            id: Some(sid),
+            name: format!("server {sid}"),
+            is_observer: member.observer,
+            peer_ports: port(&member.quorum).zip(port(&member.election)).map(Into::into),
+            state: report.member_state(local.role),
+            ..MemberFacts::default()
+        };
+        if sid == local.overview.me {
+            facts.add_report(local.own_status.clone());
+            // `/api/status` has these.
+            facts.warnings.clear();
+        }
+        facts
+    });
+    let has_groups = membership.text.lines().any(|line| line.starts_with("group."));
+    let quorum_rule = if has_groups { QuorumRule::Hierarchical } else { QuorumRule::Majority };
+    let facts = EnsembleFacts { members: members.collect(), quorum_rule, ..Default::default() };
+    let findings = diagnose(&facts).into_iter().map(|finding| {
+        let at_fault = facts.members.iter().filter(|member| finding.members.contains(&member.name));
+        object! {
+            "code": finding.kind.code(),
+            "ids": Json::list(at_fault.filter_map(|member| member.id)),
+            "is_problem": finding.is_problem,
+            "cause": finding.cause,
+            "remedy": finding.remedy,
+        }
+    });
+    findings.collect()
+}
+
+fn rows(local: &LocalEnsembleView, reports: &[MemberReport]) -> Vec<Json> {
+    let members = &local.overview.members;
     let leader_zxid = reports
         .iter()
         .find(|report| report.state == ObservedMemberState::Running(ServerMode::Leader))
         .and_then(|leader| leader.zxid);
     let rows = members.servers.iter().zip(reports).map(|((sid, member), report)| {
         let address = member.quorum.first().map(format_address).unwrap_or_default();
-        row(*sid, address, (!member.observer, *sid == local.overview.me), report, leader_zxid)
+        row(*sid, address, (!member.observer, *sid == local.overview.me), *report, leader_zxid)
     });
     rows.collect()
 }
@@ -219,6 +286,7 @@ impl LocalEnsembleView {
         let failures = failures.collect();
         Some(LocalEnsembleView {
             overview,
+            own_status: member_status::from_view(view),
             role: view.core.role(),
             zxid: view.core.status().logged,
             now_ms: view.now.mono_ms,
@@ -232,7 +300,12 @@ impl LocalEnsembleView {
         if sid == self.overview.me {
             return Some(match self.role {
                 ServerRole::Looking | ServerRole::ReadOnly => {
-                    MemberReport { zxid: Some(self.zxid), ..MemberReport::unavailable(NO_QUORUM) }
+                    let own = self.own_status.diagnostics.as_ref();
+                    let is_catching_up = own.is_some_and(|own| own.catching_up_with.is_some());
+                    MemberReport {
+                        cause: Some(if is_catching_up { CATCHING_UP } else { NO_QUORUM }),
+                        ..MemberReport::running(ServerMode::Looking, Some(self.zxid))
+                    }
                 }
                 role => MemberReport::running(server_mode(&role), Some(self.zxid)),
             });

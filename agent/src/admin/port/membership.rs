@@ -12,6 +12,7 @@ use super::access::AdminCaller;
 use super::shared::{AdminState, HandlerResult};
 use crate::admin::http::body::RequestBody;
 use crate::admin::http::{HttpConnection, HttpRequest, HttpResponse};
+use crate::admin::member_status;
 use crate::admin::view::{self, ServerView};
 use crate::json::{Json, object};
 
@@ -95,6 +96,7 @@ fn describe(view: &mut ServerView<'_>) -> Json {
         "unreachable": unreachable,
         "trouble": view.core.data_problem().map(|(_, text)| text),
         "warnings": Json::list(view.warnings()),
+        "self": member_status::from_view(view).to_string(),
     }
 }
 

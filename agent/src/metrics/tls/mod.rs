@@ -10,6 +10,7 @@ use std::sync::Arc;
 use zk_core::Now;
 use zk_secure::certificate;
 use zk_secure::tls::TlsStats;
+use zk_wire::status::phrases::OWN_CERTIFICATE;
 
 use crate::net::certificates::days_left;
 use crate::settings::ServerSettings;
@@ -120,8 +121,8 @@ impl TlsMetrics {
         let (purpose, expires_s) = self.certificates().min_by_key(|(_, expires_s)| *expires_s)?;
         let day = certificate::format_date(expires_s);
         match days_left(expires_s, now.wall_ms / 1000) {
-            ..0 => Some(format!("CERTIFICATE for {purpose} expired on {day}")),
-            0..=WARNING_DAYS => Some(format!("CERTIFICATE for {purpose} expires on {day}")),
+            ..0 => Some(format!("{OWN_CERTIFICATE} {purpose} expired on {day}")),
+            0..=WARNING_DAYS => Some(format!("{OWN_CERTIFICATE} {purpose} expires on {day}")),
             _ => {
                 let refused =
                     self.clients.iter().chain(&self.servers).any(|stats| stats.files_refused());

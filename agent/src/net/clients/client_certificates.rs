@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use zk_secure::certificate::{self, MalformedField, format_date, printable};
 use zk_secure::tls::CertificateChain;
+use zk_wire::status::phrases::{CLIENT_CERTIFICATE, NAMES_OMITTED};
 
 const DAY_S: i64 = 86_400;
 /// A certificate expires soon in the last sixth of its lifetime, but at most for this long.
@@ -125,8 +126,8 @@ impl ClientCertificates {
             ),
         };
         Some(format!(
-            "{problem}; give the application a new certificate, and make it reconnect (only \
-             administrators see the names)"
+            "{problem}; give the application a new certificate, and make it reconnect \
+             {NAMES_OMITTED}"
         ))
     }
 
@@ -136,7 +137,7 @@ impl ClientCertificates {
         expiring.sort_by_key(|certificate| (certificate.expires_s, &certificate.serial));
         let describe = |certificate: &&Arc<ClientCertificate>| {
             format!(
-                "the client certificate of \"{}\" (serial {}) {}",
+                "{CLIENT_CERTIFICATE} \"{}\" (serial {}) {}",
                 printable(&certificate.subject),
                 printable(&certificate.serial),
                 certificate.describe_expiry(now_s)

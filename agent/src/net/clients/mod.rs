@@ -41,7 +41,7 @@ use crate::net::clients::conn::{ClientConnection, HandshakeStage, READ_DIRECT_BY
 use crate::net::clients::io_thread::ClientSlotId;
 use crate::net::clients::pause::ReadPauseReason;
 use crate::net::clients::queue::BufferPool;
-use crate::net::clients::refusals::RefusalLog;
+use crate::net::clients::refusals::{LimitRefusal, RefusalLog};
 use crate::net::ports::AcceptedClient;
 use crate::net::stream::reset_on_close;
 use crate::settings::{ClientLimits, PortTlsMode};
@@ -216,7 +216,7 @@ impl ClientTable {
             None
         };
         if let Some(reason) = limit {
-            self.refusals.add(peer, RefusalCause::Connections, reason);
+            self.refusals.add_at_limit(LimitRefusal { peer, reason, at_ms: now.mono_ms });
         }
         if limit.is_some() || !self.admits_handshake(kind, peer) {
             self.counters.rejected += 1;

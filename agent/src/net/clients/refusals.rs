@@ -11,11 +11,31 @@ use crate::log_events::OUTPUT_OVERFLOW;
 use crate::net::log_limit::RepeatedLogLimiter;
 use crate::sys::clock;
 
+/// How long the server warns after a connection limit has refused a client.
+const LIMIT_WARNING_MS: i64 = 60_000;
+
+/// A refusal because of a limit on the number of connections.
+#[derive(Clone, Copy, Debug)]
+pub struct LimitRefusal {
+    pub peer: SocketAddr,
+    /// The limit that was reached, and the remedy.
+    pub reason: &'static str,
+    pub at_ms: i64,
+}
+
+impl LimitRefusal {
+    /// Returns the warning, which does not name the client.
+    pub fn warning(&self) -> String {
+        format!("connections were refused in the last minute, because {}", self.reason)
+    }
+}
+
 /// The number of refusals since startup, and the rate limit for logging them.
 #[derive(Debug)]
 pub struct RefusalLog {
     counts: BTreeMap<RefusalCause, u64>,
     log_limit: RepeatedLogLimiter,
+    last_at_limit: Option<LimitRefusal>,
 }
 
 impl Default for RefusalLog {
@@ -23,6 +43,7 @@ impl Default for RefusalLog {
         RefusalLog {
             counts: RefusalCause::ALL.map(|cause| (cause, 0)).into(),
             log_limit: RepeatedLogLimiter::for_clients(),
+            last_at_limit: None,
         }
     }
 }
@@ -48,6 +69,18 @@ impl RefusalLog {
             _ => "net: client_refused",
         };
         log::log!(level, "{event} peer={peer} reason=\"{reason}\"");
+    }
+
+    /// Counts and logs a refusal at a connection limit, and remembers it for a warning.
+    #[cold]
+    pub fn add_at_limit(&mut self, refusal: LimitRefusal) {
+        self.add(refusal.peer, RefusalCause::Connections, refusal.reason);
+        self.last_at_limit = Some(refusal);
+    }
+
+    /// Returns the latest refusal at a connection limit, if it is recent enough for a warning.
+    pub fn recent_at_limit(&self, now_ms: i64) -> Option<LimitRefusal> {
+        self.last_at_limit.filter(|refusal| now_ms - refusal.at_ms < LIMIT_WARNING_MS)
     }
 
     /// Returns the name and the count of each cause.

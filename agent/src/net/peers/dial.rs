@@ -84,6 +84,15 @@ impl PeerConnections {
         self.unreachable.last_failure(endpoint)
     }
 
+    /// Like [`Self::last_dial_failure`], but only while this server is still trying the address.
+    pub fn recent_dial_failure(
+        &self,
+        endpoint: &(String, u16),
+        now_ms: i64,
+    ) -> Option<&DialFailure> {
+        self.unreachable.recent_failure(endpoint, now_ms)
+    }
+
     /// Records and logs a failed dial.
     pub(super) fn record_dial_failure(&mut self, peer: PeerId, failure: &DialFailure) {
         let Some(link) = self.links.get(&peer) else { return };

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use zk_core::Replica;
 use zk_core::replica::VoterAddresses;
+use zk_wire::status::phrases::{ELECTION_PORT, QUORUM_PORT};
 
 use super::unreachable::DialFailure;
 use crate::net::resolver::{self, LookupTarget};
@@ -73,9 +74,9 @@ fn voters(core: &Replica) -> Vec<VoterAddresses> {
 }
 
 fn check(voter: VoterAddresses) -> ReachabilityResult {
-    let ports = [("election", &voter.election), ("quorum", &voter.quorum)];
+    let ports = [(ELECTION_PORT, &voter.election), (QUORUM_PORT, &voter.quorum)];
     let cause = ports.into_iter().find_map(|(port, names)| {
-        connect_failure(names).map(|failure| format!("{port} port: {}", failure.description()))
+        connect_failure(names).map(|failure| format!("{port}{}", failure.description()))
     });
     (voter, cause)
 }

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
 
+use zk_wire::status::phrases;
+
 use crate::net::resolver::LookupTarget;
 
 /// The maximum number of tracked addresses, which is more than an ensemble needs. All entries are
@@ -20,6 +22,9 @@ const LOG_INTERVAL_MS_MAX: i64 = 600_000;
 /// The longest expected gap between attempts. A longer gap means that this server had stopped
 /// trying to reach the peer.
 const DIALS_GAP_MS: i64 = 5_000;
+
+/// The age at which a failure is no longer reported, because this server has stopped trying.
+const RECENT_MS: i64 = 30_000;
 
 /// The reason why a connection to another server could not be established.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,8 +51,8 @@ impl DialFailure {
     /// Returns the cause for status reports. Log lines use the shorter `Display` form.
     pub fn description(&self) -> String {
         match self {
-            DialFailure::Refused => "connection refused".to_owned(),
-            DialFailure::NoRoute => "no route to host".to_owned(),
+            DialFailure::Refused => phrases::REFUSED.to_owned(),
+            DialFailure::NoRoute => phrases::NO_ROUTE.to_owned(),
             other => other.to_string(),
         }
     }
@@ -56,9 +61,9 @@ impl DialFailure {
 impl fmt::Display for DialFailure {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {
-            DialFailure::UnknownHost => "no such host",
+            DialFailure::UnknownHost => phrases::UNKNOWN_HOST,
             DialFailure::Refused => "refused",
-            DialFailure::Timeout => "timeout",
+            DialFailure::Timeout => phrases::TIMEOUT,
             DialFailure::NoRoute => "unreachable",
             DialFailure::Other(message) => message.as_str(),
         })
@@ -84,6 +89,12 @@ impl UnreachablePeers {
     /// Returns the error from the last attempt to reach an address, if it failed.
     pub fn last_failure(&self, endpoint: &LookupTarget) -> Option<&DialFailure> {
         self.endpoints.get(endpoint).map(|failure| &failure.cause)
+    }
+
+    /// Like [`Self::last_failure`], but ignores an attempt that is older than [`RECENT_MS`].
+    pub fn recent_failure(&self, endpoint: &LookupTarget, now_ms: i64) -> Option<&DialFailure> {
+        let failure = self.endpoints.get(endpoint)?;
+        (now_ms - failure.last_ms < RECENT_MS).then_some(&failure.cause)
     }
 
     /// Records a failed dial. If it should be logged, returns the number of milliseconds for which

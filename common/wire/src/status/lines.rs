@@ -1,8 +1,10 @@
 //! Reads and writes `Label: value` lines.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
+use crate::wording::printable;
 use crate::zxid::Zxid;
 
 /// A status record whose values can be looked up by label.
@@ -23,6 +25,15 @@ impl<'a> LabeledLines<'a> {
         self.text(label)?.parse().ok()
     }
 
+    /// Collects the lines of the form `Label KEY: value`.
+    pub fn map<K: FromStr + Ord>(&self, label: &str) -> BTreeMap<K, String> {
+        let entries = self.entries().filter_map(|(name, value)| {
+            let key = printable(name.strip_prefix(label)?.strip_prefix(' ')?);
+            Some((key.parse().ok()?, printable(value)))
+        });
+        entries.collect()
+    }
+
     pub fn zxid(&self, label: &str) -> Option<Zxid> {
         Zxid::from_hex(self.text(label)?)
     }
@@ -38,4 +49,16 @@ pub fn write_optional(
         Some(value) => writeln!(out, "{label}: {value}"),
         None => Ok(()),
     }
+}
+
+/// Writes a `Label KEY: value` line for each entry.
+pub fn write_map(
+    out: &mut impl fmt::Write,
+    label: &str,
+    entries: &BTreeMap<impl fmt::Display, String>,
+) -> fmt::Result {
+    for (key, value) in entries {
+        writeln!(out, "{label} {key}: {}", printable(value))?;
+    }
+    Ok(())
 }

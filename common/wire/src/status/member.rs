@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::lines::{LabeledLines, write_optional};
+use super::lines::{LabeledLines, write_map, write_optional};
 use super::mode::ServerMode;
 use crate::wording::printable;
 use crate::zxid::Zxid;
@@ -56,6 +56,36 @@ pub struct MemberDiagnostics {
     pub warnings: Vec<String>,
     /// Whether the admin port has further warnings for administrators.
     pub has_private_warnings: bool,
+    /// The reason for each failing health check, by the name of the check.
+    pub failed_checks: BTreeMap<String, String>,
+    /// The members to which a recent connection attempt has failed, with the cause. Unlike the
+    /// checks behind [`MemberStatus::unreachable`], these attempts include TLS and SASL.
+    pub dial_failures: BTreeMap<i64, String>,
+    /// The leader from which the server is receiving the data that it has missed.
+    pub catching_up_with: Option<i64>,
+    /// The values in use of the settings that should be the same on all members.
+    pub settings: BTreeMap<String, String>,
+    pub platform: Option<Platform>,
+}
+
+/// The software that runs a server, which determines the commands that an operator needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Platform {
+    Systemd,
+    Container,
+    Kubernetes,
+}
+
+impl Platform {
+    const ALL: [Platform; 3] = [Platform::Systemd, Platform::Container, Platform::Kubernetes];
+
+    fn name(self) -> &'static str {
+        match self {
+            Platform::Systemd => "systemd",
+            Platform::Container => "container",
+            Platform::Kubernetes => "kubernetes",
+        }
+    }
 }
 
 impl MemberDiagnostics {
@@ -66,6 +96,13 @@ impl MemberDiagnostics {
             admin_https_port: lines.value("Admin HTTPS port"),
             warnings: warnings.map(|(_, warning)| printable(warning)).collect(),
             has_private_warnings: lines.value("Private warnings").unwrap_or(false),
+            failed_checks: lines.map("Failed check"),
+            dial_failures: lines.map("Dial failure"),
+            catching_up_with: lines.value("Catching up with"),
+            settings: lines.map("Setting"),
+            platform: Platform::ALL
+                .into_iter()
+                .find(|platform| lines.text("Platform") == Some(platform.name())),
         })
     }
 
@@ -76,7 +113,11 @@ impl MemberDiagnostics {
         for warning in &self.warnings {
             writeln!(out, "Warning: {}", printable(warning))?;
         }
-        Ok(())
+        write_map(out, "Failed check", &self.failed_checks)?;
+        write_map(out, "Dial failure", &self.dial_failures)?;
+        write_optional(out, "Catching up with", self.catching_up_with)?;
+        write_map(out, "Setting", &self.settings)?;
+        write_optional(out, "Platform", self.platform.map(Platform::name))
     }
 }
 
@@ -104,10 +145,6 @@ impl MemberStatus {
     /// Parses any release's response to the four-letter word `self`. Returns `None` for other text.
     pub fn parse(answer: &str) -> Option<MemberStatus> {
         let lines = LabeledLines(answer);
-        let unreachable = lines.entries().filter_map(|(label, cause)| {
-            let id: i64 = label.strip_prefix("Unreachable ")?.parse().ok()?;
-            Some((id, printable(cause)))
-        });
         Some(MemberStatus {
             id: lines.value("Id")?,
             mode: ServerMode::from_name(lines.text("Mode")?)?,
@@ -132,7 +169,7 @@ impl MemberStatus {
             },
             ensemble: lines.value("Ensemble"),
             directory: lines.value("Directory"),
-            unreachable: unreachable.collect(),
+            unreachable: lines.map("Unreachable"),
             diagnostics: MemberDiagnostics::parse(&lines),
         })
     }
@@ -170,10 +207,7 @@ impl fmt::Display for MemberStatus {
         if let Some(diagnostics) = &self.diagnostics {
             diagnostics.write(out)?;
         }
-        for (id, cause) in &self.unreachable {
-            writeln!(out, "Unreachable {id}: {cause}")?;
-        }
-        Ok(())
+        write_map(out, "Unreachable", &self.unreachable)
     }
 }
 
@@ -205,6 +239,20 @@ mod tests {
         assert_eq!(status.plain_port, PlaintextPortExposure::Open);
         assert_eq!(status.directory, None);
         assert_eq!(MemberStatus::parse("Zxid: 0x1\nMode: leader\n"), None);
+    }
+
+    #[test]
+    fn the_facts_for_a_diagnosis_keep_their_bytes() {
+        let answer = format!(
+            "{REQUIRED}Last txn: 0x1\nQuorum TLS: true\nQuorum SASL: false\nPlain port: none\n\
+             Login: true\nEnforces quota: true\nFailed check disk: full: a; b\n\
+             Dial failure 3: election port: timeout\nCatching up with: 1\n\
+             Setting jute.maxbuffer: 100\nPlatform: container\n"
+        );
+        let status = MemberStatus::parse(&answer).unwrap();
+        assert_eq!(status.to_string(), answer);
+        assert!(status.unreachable.is_empty());
+        assert_eq!(status.diagnostics.unwrap().failed_checks["disk"], "full: a; b");
     }
 
     #[test]

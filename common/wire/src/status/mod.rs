@@ -4,11 +4,14 @@
 //! of `Label: value` lines. Labels never change, because ZooKeeper or an earlier release defines
 //! them. Readers ignore unknown labels, so a release may add lines.
 
+pub mod phrases;
 mod lines;
 mod mode;
 mod server;
 mod member;
 
-pub use member::{AccessChecksums, MemberDiagnostics, MemberStatus, PlaintextPortExposure};
+pub use member::{
+    AccessChecksums, MemberDiagnostics, MemberStatus, PlaintextPortExposure, Platform,
+};
 pub use mode::ServerMode;
 pub use server::{NOT_SERVING, NOT_WHITELISTED, RequestLatency, ServerStatus, is_not_serving};

@@ -1,0 +1,107 @@
+//! Reports jobs that were left unfinished, missing protections and missing backups.
+
+use super::facts::{EnsembleFacts, MemberFacts, TimerState};
+use super::finding::{Finding, FindingKind, subject};
+use crate::status::PlaintextPortExposure;
+
+/// A daily backup that is older than this has been missed.
+const BACKUP_AGE_DAYS_MAX: i64 = 2;
+const DAY_S: i64 = 86_400;
+
+/// Recognizes an unfinished restore, which accounts for the members that it has stopped.
+pub(super) fn unfinished_restore(facts: &EnsembleFacts, known: &[Finding]) -> Option<Finding> {
+    let (holder, _) = facts.hosts().find(|(_, host)| host.has_unfinished_restore)?;
+    let has_other_fault = |member: &MemberFacts| {
+        let is_other = |kind| !matches!(kind, FindingKind::Stopped | FindingKind::AwaitsPeers);
+        known.iter().any(|finding| is_other(finding.kind) && finding.explains(member))
+    };
+    let out =
+        facts.members.iter().filter(|member| !member.is_in_quorum() && !has_other_fault(member));
+    let out = Vec::from_iter(out);
+    let cause = format!(
+        "a restore is unfinished, because {} has the file restore-in-progress",
+        holder.name
+    );
+    let remedy = if facts.has_quorum() {
+        "check whether the ensemble has the data that you expect. Repeating zkctl ensemble restore \
+         with the same backup finishes the job, but discards the writes since then unless every \
+         member already had the backup. To keep the present data, delete that file"
+    } else {
+        "unless that job is still running, repeat zkctl ensemble restore with the same backup. \
+         Leave the servers stopped, because some may still have the old data"
+    };
+    let finding = Finding::problem(FindingKind::UnfinishedRestore, &out, cause, remedy);
+    Some(Finding { is_problem: !out.is_empty(), ..finding })
+}
+
+pub(super) fn check(facts: &EnsembleFacts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if facts.is_rotating_ca {
+        findings.push(Finding::warning(
+            FindingKind::Access,
+            &[],
+            "a rotation of the CA is unfinished, so the members trust two CAs",
+            "once every client has its new files, run zkctl ensemble rotate-ca finish, which locks \
+             out the certificates of the old CA",
+        ));
+    }
+    findings.extend(open_access(facts));
+    findings.extend(missing_backup(facts));
+    findings
+}
+
+/// Reports the ways around TLS and logins on an ensemble that uses TLS on all of its ports.
+fn open_access(facts: &EnsembleFacts) -> Vec<Finding> {
+    let reports = facts.comparable().filter_map(|member| Some((member, member.report.as_ref()?)));
+    let reports = Vec::from_iter(reports);
+    if !reports.iter().any(|(_, report)| report.quorum_tls && report.checksums.client_cas.is_some())
+    {
+        return Vec::new();
+    }
+    let open =
+        reports.iter().filter(|(_, report)| report.plain_port == PlaintextPortExposure::Open);
+    let open = Vec::from_iter(open.map(|(member, _)| *member));
+    let mut findings = Vec::new();
+    if !open.is_empty() {
+        let cause = format!(
+            "{} clients without TLS on a plaintext port",
+            subject(&open, "accepts", "accept")
+        );
+        let remedy =
+            "once no client uses that port, remove clientPort from the configuration, and restart";
+        findings.push(Finding::warning(FindingKind::Access, &open, cause, remedy));
+    }
+    if facts.is_root_open {
+        findings.push(Finding::warning(
+            FindingKind::Access,
+            &[],
+            "the ACL of / lets every client create and delete top-level znodes",
+            "unless an application needs that, run zkctl acl set / world:anyone:r as an administrator",
+        ));
+    }
+    findings
+}
+
+fn missing_backup(facts: &EnsembleFacts) -> Option<Finding> {
+    let (member, _) = facts.hosts().max_by_key(|(member, _)| member.is_in_quorum())?;
+    let newest_s = facts.hosts().filter_map(|(_, host)| host.last_backup_s).max();
+    let has_timer = |state| facts.hosts().any(|(_, host)| host.backup_timer == state);
+    let awaits_first_run = has_timer(TimerState::AwaitsFirstRun) && !has_timer(TimerState::HasRun);
+    if awaits_first_run || newest_s >= Some(facts.now_s - BACKUP_AGE_DAYS_MAX * DAY_S) {
+        return None;
+    }
+    let advice = if has_timer(TimerState::HasRun) {
+        "see journalctl -u zk-agent-backup for the reason"
+    } else {
+        "check that zk-agent-backup.timer is enabled"
+    };
+    Some(Finding::warning(
+        FindingKind::Backup,
+        &[],
+        format!("no member has a backup from the last {BACKUP_AGE_DAYS_MAX} days"),
+        format!(
+            "to take one now, run systemctl start zk-agent-backup on {}, and {advice}",
+            member.name
+        ),
+    ))
+}

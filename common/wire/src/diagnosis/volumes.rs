@@ -1,0 +1,50 @@
+//! Recognizes a volume on which a server cannot write, whatever the server has noticed so far.
+
+use super::facts::{MemberFacts, VolumeFacts};
+
+/// A volume with less space than one log segment needs counts as full.
+const FREE_BYTES_MIN: u64 = 64 << 20;
+/// The number of files that a snapshot and a few log segments need.
+const FREE_INODES_MIN: u64 = 8;
+
+/// The state of a volume that keeps a server from writing, and the remedy.
+pub(super) struct VolumeFault {
+    /// A clause about "its volume", which must follow a mention of the member.
+    pub cause: String,
+    pub remedy: String,
+    pub is_read_only: bool,
+}
+
+pub(super) fn fault(member: &MemberFacts) -> Option<VolumeFault> {
+    member.host_facts()?.volumes.iter().find_map(|volume| fault_of(member, volume))
+}
+
+fn fault_of(member: &MemberFacts, volume: &VolumeFacts) -> Option<VolumeFault> {
+    let VolumeFacts { mount_point, is_read_only, free_bytes, free_inodes } = volume;
+    let name = &member.name;
+    let spare = "but do not delete the server's files";
+    let (state, remedy) = if *is_read_only {
+        (
+            "is mounted read-only".to_owned(),
+            format!(
+                "look for disk errors with journalctl -k on {name}, and make {mount_point} \
+                 writable again"
+            ),
+        )
+    } else if free_inodes.is_some_and(|count| count < FREE_INODES_MIN) {
+        (
+            "is full, because it has no free inodes".to_owned(),
+            format!("remove other files from {mount_point} on {name}, {spare}"),
+        )
+    } else if *free_bytes < FREE_BYTES_MIN {
+        let extent = if *free_bytes < FREE_BYTES_MIN / 8 { "full" } else { "almost full" };
+        (
+            format!("is {extent}, with {} MiB free", free_bytes >> 20),
+            format!("free some space in {mount_point} on {name} or enlarge it, {spare}"),
+        )
+    } else {
+        return None;
+    };
+    let cause = format!("its volume {mount_point} {state}");
+    Some(VolumeFault { cause, remedy, is_read_only: *is_read_only })
+}
