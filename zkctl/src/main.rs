@@ -85,6 +85,10 @@ fn run_command(cli: &Cli, out: &mut dyn Write) -> Result<()> {
         | CliCommand::Demo(_)
         | CliCommand::User(_)
         | CliCommand::Digest(_) => cli.globals.anonymous_target(),
+        // This command must also work if the credentials are the problem.
+        CliCommand::Ensemble(commands::ensemble::EnsembleCommand::Status(_)) => {
+            cli.globals.target().unwrap_or_else(|_| cli.globals.anonymous_target())
+        }
         CliCommand::Ensemble(ref job) if !job.needs_credentials() => cli.globals.anonymous_target(),
         _ => cli
             .globals

@@ -245,8 +245,7 @@ pub fn describe_connect_error(server: &str, error: &Error) -> String {
 /// Suggests what to do when no server is reachable. `option` is the option that selects the
 /// servers.
 pub fn unreachable_hint(option: &str, is_default_server: bool) -> String {
-    let is_denied = |error: std::io::Error| error.kind() == ErrorKind::PermissionDenied;
-    if is_default_server && UnixStream::connect(SERVICE_SOCKET).is_err_and(is_denied) {
+    if is_default_server && is_admin_socket_denied() {
         return format!(
             "select a server with {option}, or use sudo for commands such as cluster status and \
              health, which can use the admin socket of this host's server"
@@ -256,6 +255,12 @@ pub fn unreachable_hint(option: &str, is_default_server: bool) -> String {
         "check that the server is running (systemctl status zk-agent), start one with zkctl demo \
          up, or select another with {option}"
     )
+}
+
+/// Returns whether this host has a server whose admin socket the user may not open.
+pub fn is_admin_socket_denied() -> bool {
+    UnixStream::connect(SERVICE_SOCKET)
+        .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
 }
 
 #[cfg(test)]

@@ -66,6 +66,9 @@ fn dispatch(ctx: &mut CommandContext<'_>, command: &CliCommand) -> Result<()> {
         CliCommand::Health(args) if checks::targets_secured_member(ctx) => {
             checks::health_of_secured_member(ctx, args)
         }
+        CliCommand::Health(args) if checks::needs_sudo(ctx) => {
+            checks::health_without_sudo(ctx, args)
+        }
         CliCommand::Health(args) => health::health(ctx, args),
         CliCommand::Cluster(command) => cluster::run(ctx, command),
         CliCommand::Ensemble(command) => ensemble::run(ctx, command),

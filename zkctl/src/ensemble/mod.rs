@@ -10,6 +10,7 @@ pub mod tls_stores;
 pub mod member_tls;
 pub mod reachability;
 pub mod member_states;
+pub mod member_facts;
 pub mod remote;
 pub mod remote_config;
 pub mod rollout;

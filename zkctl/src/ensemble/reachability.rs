@@ -5,14 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use zk_wire::status::phrases::{ELECTION_PORT, UNREACHABLE_FROM_PEER};
+
 use crate::ensemble::admin::EnsembleReport;
 use crate::ensemble::member_probe::ObservedMember;
-
-/// The start of the cause that a server reports for a peer whose election port is unreachable.
-const ELECTION_PORT_CAUSE: &str = "election port:";
-/// Starts the description of a fault. The ensemble jobs look for it in the output of `cluster
-/// status`, which may come from another release, so it must never be reworded.
-pub const UNREACHABLE_FROM_PEER: &str = "cannot be reached by server";
 
 /// The unreachable peers and the causes, keyed by the ID of the reporting server.
 #[derive(Debug, Default)]
@@ -37,7 +33,8 @@ impl PeerReachability {
         PeerReachability(reports)
     }
 
-    /// Describes why a member is unreachable, in a phrase that follows the member's name.
+    /// Describes why a member is unreachable, in a phrase that follows the member's name. The
+    /// ensemble jobs of all releases look for this phrase in the output of `cluster status`.
     pub fn fault(&self, id: i64) -> Option<String> {
         self.fault_among(id, |_| true)
     }
@@ -54,7 +51,7 @@ impl PeerReachability {
     /// Returns the voters whose election ports server `witness` cannot reach, with the causes.
     pub fn unreachable_election_ports(&self, witness: i64) -> BTreeMap<i64, String> {
         let mut peers = self.0.get(&witness).cloned().unwrap_or_default();
-        peers.retain(|_, cause| cause.starts_with(ELECTION_PORT_CAUSE));
+        peers.retain(|_, cause| cause.starts_with(ELECTION_PORT));
         peers
     }
 

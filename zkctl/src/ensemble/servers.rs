@@ -16,7 +16,7 @@ pub const CONFIG_ZNODE: &str = "/zookeeper/config";
 
 /// Returns the addresses to query. These are the servers in `-s`, or every member if `all` is true.
 pub fn servers(ctx: &mut CommandContext<'_>, all: bool) -> Result<Vec<String>> {
-    let (targets, members) = locate_members(ctx, all)?;
+    let LocatedServers { targets, members, .. } = locate_members(ctx, all)?;
     for ObservedMember { id, status, .. } in
         members.iter().filter(|member| member.address.is_none())
     {
@@ -28,25 +28,36 @@ pub fn servers(ctx: &mut CommandContext<'_>, all: bool) -> Result<Vec<String>> {
     Ok(targets)
 }
 
-/// Returns the same addresses as [`servers`], and also each member's state if `all` is true.
-pub fn locate_members(
-    ctx: &mut CommandContext<'_>,
-    all: bool,
-) -> Result<(Vec<String>, Vec<ObservedMember>)> {
+/// The servers that a command queries.
+#[derive(Default)]
+pub struct LocatedServers {
+    /// The same addresses as [`servers`] returns.
+    pub targets: Vec<String>,
+    /// The state of each member, if the command asks for all of them and they are known.
+    pub members: Vec<ObservedMember>,
+    pub membership: Option<Ensemble>,
+}
+
+/// Finds the servers in `-s`, or every member if `all` is true.
+pub fn locate_members(ctx: &mut CommandContext<'_>, all: bool) -> Result<LocatedServers> {
     let named = addresses(&ctx.target.servers)?;
     if !all {
-        return Ok((named, Vec::new()));
+        return Ok(LocatedServers { targets: named, ..LocatedServers::default() });
     }
     if quorum_is_lost(&ctx.target.endpoints(&named), request_timeout(ctx)) {
         eprintln!(
             "zkctl: the members are unknown without a quorum; querying only the servers \
              listed in -s"
         );
-        return Ok((named, Vec::new()));
+        return Ok(LocatedServers { targets: named, ..LocatedServers::default() });
     }
-    let members = MemberProber::new(ctx)?.members(&configuration(ctx)?.unwrap_or_default());
+    let prober = MemberProber::new(ctx)?;
+    let membership = configuration(ctx)?;
+    let members =
+        membership.as_ref().map(|membership| prober.members(membership)).unwrap_or_default();
     let targets: Vec<String> = members.iter().filter_map(|member| member.address.clone()).collect();
-    Ok((if targets.is_empty() { named } else { targets }, members))
+    let targets = if targets.is_empty() { named } else { targets };
+    Ok(LocatedServers { targets, members, membership })
 }
 
 /// Reads the membership from the servers in `-s`. Returns `None` for a standalone server.

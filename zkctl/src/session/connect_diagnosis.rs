@@ -3,11 +3,12 @@
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
+use zk_wire::diagnosis::{EnsembleFacts, MemberFacts, diagnose};
 use zk_wire::status::{ServerMode, ServerStatus};
 
-use crate::base::error_messages::{RESETS_CONNECTIONS, describe_connect_error};
+use crate::base::error_messages::describe_connect_error;
 use crate::base::parallel::in_parallel;
-use crate::session::four_letter::{DISK_IS_FULL, Endpoint, FourLetterError, connect};
+use crate::session::four_letter::{Endpoint, connect};
 use crate::session::server_condition::{ServerCondition, query_status};
 
 /// The maximum time to wait for a server's response.
@@ -69,50 +70,67 @@ fn is_lost_now(servers: &[Endpoint]) -> bool {
     answers.contains(&Some(true)) && !answers.contains(&Some(false))
 }
 
-fn reason(condition: ServerCondition) -> String {
-    match condition {
-        ServerCondition::NoQuorum | ServerCondition::ReadOnly => {
-            "is running but has no quorum".to_owned()
-        }
-        ServerCondition::DiskFull(_) => format!("is running, but {DISK_IS_FULL}"),
-        ServerCondition::DataProblem(problem) => format!("is running but unhealthy ({problem})"),
-        ServerCondition::Unreachable(FourLetterError::Reset(_)) => RESETS_CONNECTIONS.to_owned(),
-        ServerCondition::Unreachable(cause) => format!("is unreachable ({cause})"),
-        ServerCondition::Serving(_) | ServerCondition::NoMode | ServerCondition::Forbidden => {
-            "is running but does not accept sessions; its log has the reason".to_owned()
-        }
-    }
+/// Explains in one line why the servers are not accepting sessions.
+pub fn reasons(servers: &[Endpoint]) -> String {
+    let answers = in_parallel(servers, query_briefly);
+    describe(servers.iter().map(|server| server.address.as_str()).zip(answers))
 }
 
-/// Explains in one line why each server is not accepting sessions.
-pub fn reasons(servers: &[Endpoint]) -> String {
-    let explain =
-        |server: &Endpoint| format!("{} {}", server.address, reason(query_briefly(server).0));
-    in_parallel(servers, explain).join("; ")
+fn describe<'a>(
+    answers: impl IntoIterator<Item = (&'a str, (ServerCondition, ServerStatus))>,
+) -> String {
+    let mut facts = EnsembleFacts::default();
+    for (address, (condition, status)) in answers {
+        let state = condition.member_state(&status);
+        let mut member = MemberFacts { name: address.to_owned(), state, ..Default::default() };
+        member.add_status(&status);
+        facts.members.push(member);
+    }
+    // The attempt may have spent all of its time on one server, so the others are not blamed.
+    let mut causes = Vec::from_iter(diagnose(&facts).into_iter().map(|finding| finding.cause));
+    if causes.is_empty() {
+        let addresses = Vec::from_iter(facts.members.into_iter().map(|member| member.name));
+        let verb = if addresses.len() == 1 { "is running but does" } else { "are running but do" };
+        causes.push(format!(
+            "{} {verb} not accept sessions; the log has the reason",
+            addresses.join(", ")
+        ));
+    }
+    causes.join("; ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::session::four_letter::FourLetterResponse;
+    use crate::session::four_letter::{FourLetterError, FourLetterResponse};
     use crate::session::server_condition::classify;
+
+    fn text(text: &str) -> FourLetterResponse {
+        FourLetterResponse::Text(text.to_owned())
+    }
 
     #[test]
     fn each_state_has_its_words() {
-        let text = |text: &str| FourLetterResponse::Text(text.to_owned());
+        let refused = FourLetterError::Refused("refused".to_owned());
         for (response, words) in [
             (FourLetterResponse::NotServing, "is running but has no quorum"),
             (text("Zxid: 0x1\nMode: read-only\n"), "is running but has no quorum"),
             (text("Mode: standalone\nDisk: full\n"), "the disk is full: writes and new sessions"),
-            (text("Mode: standalone\n"), "its log has the reason"),
-            (FourLetterResponse::Forbidden, "its log has the reason"),
-            (
-                FourLetterResponse::Unreachable(FourLetterError::Other("refused".to_owned())),
-                "is unreachable (refused)",
-            ),
+            (text("Mode: standalone\n"), "the log has the reason"),
+            (FourLetterResponse::Forbidden, "forbids srvr"),
+            (FourLetterResponse::Unreachable(refused), "refuses connections"),
         ] {
-            let reason = reason(classify(&response).0);
+            let reason = describe([("a", classify(&response))]);
             assert!(reason.contains(words), "{response:?}: {reason}");
         }
+    }
+
+    #[test]
+    fn healthy_servers_are_not_blamed_for_one_that_hangs() {
+        let silent = FourLetterResponse::Unreachable(FourLetterError::Silent(Duration::ZERO));
+        let answers =
+            [("zk1", text("Mode: leader")), ("zk2", silent), ("zk3", text("Mode: follower"))];
+        let reason = describe(answers.map(|(name, response)| (name, classify(&response))));
+        assert_eq!(reason, "zk2 is running but does not answer, so it hangs or is overloaded");
     }
 }

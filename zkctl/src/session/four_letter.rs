@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use zk_wire::status::{NOT_WHITELISTED, ServerStatus, is_not_serving};
 use zk_wire::wording::without_errno;
@@ -17,6 +17,9 @@ use zkclient::transport::BlockingStream;
 
 /// The maximum response size. `cons` and `dump` produce a lot of output on a busy server.
 const RESPONSE_BYTES_MAX: u64 = 256 << 20;
+
+/// The part of a timeout after which a failure counts as that timeout. A socket's timer is coarse.
+const TIMER_SLACK: f32 = 0.9;
 
 /// All four-letter words that servers support.
 pub const WORDS: [&str; 19] = [
@@ -59,6 +62,12 @@ pub enum FourLetterError {
     UnknownHost(String),
     /// The server accepted the connection and then reset it. Contains the error message.
     Reset(String),
+    /// The host answered, but nothing listens on the port. Contains the error message.
+    Refused(String),
+    /// The host did not answer. Contains the error message.
+    NoContact(String),
+    /// The server accepted the connection, but did not answer within this time.
+    Silent(Duration),
     Other(String),
 }
 
@@ -72,8 +81,12 @@ impl FourLetterError {
         let message = without_errno(&error.to_string()).into_owned();
         match error.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => {
-                FourLetterError::Other(format!("no answer within {} ms", timeout.as_millis()))
+                FourLetterError::NoContact(format!("no answer within {} ms", timeout.as_millis()))
             }
+            ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => {
+                FourLetterError::NoContact(message)
+            }
+            ErrorKind::ConnectionRefused => FourLetterError::Refused(message),
             ErrorKind::ConnectionReset => FourLetterError::Reset(message),
             _ => FourLetterError::Other(message),
         }
@@ -84,9 +97,13 @@ impl fmt::Display for FourLetterError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             FourLetterError::UnknownHost(host) => write!(out, "unknown host {host}"),
-            FourLetterError::Reset(message) | FourLetterError::Other(message) => {
-                out.write_str(message)
+            FourLetterError::Silent(timeout) => {
+                write!(out, "no answer within {} ms", timeout.as_millis())
             }
+            FourLetterError::Reset(message)
+            | FourLetterError::Refused(message)
+            | FourLetterError::NoContact(message)
+            | FourLetterError::Other(message) => out.write_str(message),
         }
     }
 }
@@ -128,7 +145,15 @@ pub fn open(
     security: &ClientSecurity,
     timeout: Duration,
 ) -> std::io::Result<BlockingStream> {
-    let socket = connect(server, timeout)?;
+    secure(connect(server, timeout)?, server, security, timeout)
+}
+
+fn secure(
+    socket: TcpStream,
+    server: &str,
+    security: &ClientSecurity,
+    timeout: Duration,
+) -> std::io::Result<BlockingStream> {
     socket.set_read_timeout(Some(timeout))?;
     socket.set_write_timeout(Some(timeout))?;
     BlockingStream::new(socket, security.seal(host(server))?)
@@ -146,10 +171,18 @@ fn exchange(
     security: &ClientSecurity,
     timeout: Duration,
 ) -> std::io::Result<String> {
-    let mut stream = open(server, security, timeout)?;
-    stream.write_all(word.as_bytes())?;
+    let socket = connect(server, timeout)?;
+    let connected = Instant::now();
     let mut bytes = Vec::new();
-    stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut bytes)?;
+    let result = secure(socket, server, security, timeout).and_then(|mut stream| {
+        stream.write_all(word.as_bytes())?;
+        stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut bytes)
+    });
+    // The kernel accepts connections for a process that hangs.
+    if result.is_err() && bytes.is_empty() && connected.elapsed() >= timeout.mul_f32(TIMER_SLACK) {
+        return Err(std::io::Error::other(FourLetterError::Silent(timeout)));
+    }
+    result?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
@@ -198,8 +231,6 @@ pub fn parse_hex(text: &str) -> Option<i64> {
     let digits = text.strip_prefix("0x")?;
     u64::from_str_radix(digits, 16).ok().map(|zxid| zxid as i64)
 }
-
-pub const DISK_IS_FULL: &str = "the disk is full: writes and new sessions are refused";
 
 /// A connection in the output of `cons`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -3,9 +3,11 @@
 //! Commands match [`ServerCondition`] without a wildcard, so that a new condition forces each of
 //! them to decide how to treat it.
 
+use zk_wire::diagnosis::MemberState;
 use zk_wire::status::{ServerMode, ServerStatus};
 use zk_wire::wording::printable;
 
+use crate::base::error_messages::RESETS_CONNECTIONS;
 use crate::session::four_letter::{Endpoint, FourLetterError, FourLetterResponse, ask};
 
 /// The condition of a server. If several apply, the one that is declared last is reported.
@@ -24,6 +26,44 @@ pub enum ServerCondition {
     /// The server's whitelist forbids `srvr`.
     Forbidden,
     Unreachable(FourLetterError),
+}
+
+impl ServerCondition {
+    /// Returns the state for a diagnosis.
+    pub fn member_state(&self, status: &ServerStatus) -> MemberState {
+        let unidentified = |reason: &str| MemberState::Unidentified(reason.to_owned());
+        match self {
+            ServerCondition::Serving(mode) | ServerCondition::DiskFull(mode) => {
+                MemberState::Serving(*mode)
+            }
+            ServerCondition::DataProblem(_) if status.mode == Some(ServerMode::Standalone) => {
+                MemberState::Serving(ServerMode::Standalone)
+            }
+            ServerCondition::ReadOnly
+            | ServerCondition::NoQuorum
+            | ServerCondition::DataProblem(_) => MemberState::NotServing,
+            ServerCondition::NoMode => unidentified("does not report its role"),
+            ServerCondition::Forbidden => {
+                unidentified("is running, but its whitelist forbids srvr")
+            }
+            ServerCondition::Unreachable(cause) => unreachable_state(cause),
+        }
+    }
+}
+
+/// Returns the state of a server that has not answered.
+pub fn unreachable_state(cause: &FourLetterError) -> MemberState {
+    match cause {
+        FourLetterError::Refused(_) => MemberState::NotListening,
+        FourLetterError::Silent(_) => MemberState::Silent,
+        FourLetterError::UnknownHost(_) | FourLetterError::NoContact(_) => {
+            MemberState::Unreachable(cause.to_string())
+        }
+        FourLetterError::Reset(_) => MemberState::Unidentified(RESETS_CONNECTIONS.to_owned()),
+        FourLetterError::Other(reason) => {
+            MemberState::Unidentified(format!("cannot be asked ({})", printable(reason)))
+        }
+    }
 }
 
 /// Sends `srvr`, and classifies the response.

@@ -151,7 +151,7 @@ fn health_warns_of_members_with_other_users_or_cas() {
     std::fs::write(&files[2].ca, &cas[2]).unwrap();
     ensemble.servers[2].signal("HUP");
     for subject in ["users or superusers", "trusted CAs for clients"] {
-        let warning = format!("the {subject} differ between servers 1, 2 and server 3;");
+        let warning = format!("the {subject} on {} differ from those on ", ensemble.address(2));
         wait::until("the warning", || health().error.contains(&warning));
     }
     assert_eq!(health().exit, 0);

@@ -7,16 +7,17 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
+use zk_wire::diagnosis::{Finding, certificate_remark, diagnose};
 use zk_wire::ensemble::Ensemble;
 use zk_wire::status::ServerMode;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::parallel::in_parallel;
 use crate::base::{host, zoo_cfg};
-use crate::commands::health::certificate_remark;
-use crate::ensemble::admin::local_report;
+use crate::ensemble::admin::{EnsembleReport, local_report};
 use crate::ensemble::client_addresses::ClientAddressResolver;
-use crate::ensemble::member_probe::{ObservedMember, ServingState, serving};
+use crate::ensemble::member_facts::{ensemble_facts, member_facts};
+use crate::ensemble::member_probe::{ObservedMember, ProbeReply, ServingState, serving};
 use crate::ensemble::member_states::{member_prober, role, standalone_failure, states};
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{configuration, request_timeout};
@@ -79,21 +80,30 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
     let all = match &membership {
         Some(membership) => states(&prober, membership, report.as_ref()),
         None => in_parallel(&named, |address| {
-            let status = prober.probe(address).status;
-            ObservedMember { id: 0, address: Some(address.clone()), status, info: None }
+            let ProbeReply { status, info, .. } = prober.probe(address);
+            ObservedMember { id: 0, address: Some(address.clone()), status, info }
         }),
     };
     ctx.check_interrupt()?;
 
     let reachability = PeerReachability::from_reports(&all, report.as_ref());
+    // A member that is cut off would make the healthy ones look unreachable.
+    let witnessed =
+        PeerReachability::from_reports(&all, report.as_ref().filter(|own| own.is_serving));
     let columns = ["id", "role", "client", "mode", "zxid", "may_stop", "remark"];
     ctx.printer.rows(
         &columns,
-        all.iter().map(|server| row(server, &all, membership.as_ref(), &reachability)).collect(),
+        all.iter()
+            .map(|server| row(server, &all, membership.as_ref(), &reachability, &witnessed))
+            .collect(),
     )?;
     ctx.printer.flush()?;
     for warning in report.iter().flat_map(|report| &report.warnings) {
         print_notice(warning);
+    }
+    // The jobs of earlier releases take any line without this prefix for one of those warnings.
+    for finding in findings(&all, membership.as_ref(), report.as_ref()) {
+        print_notice(&format!("cluster: {}: {finding}", finding.severity()));
     }
 
     let serving = all.iter().filter(|member| member.status.mode().is_some()).count();
@@ -130,6 +140,34 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
     ))
 }
 
+/// Diagnoses the members. The local server's own warnings are left out.
+fn findings(
+    all: &[ObservedMember],
+    membership: Option<&Ensemble>,
+    own: Option<&EnsembleReport>,
+) -> Vec<Finding> {
+    let members = all.iter().map(|member| {
+        let name = match membership {
+            Some(membership) => {
+                format!(
+                    "server {} ({})",
+                    member.id, membership.servers[&member.id].addresses[0].host
+                )
+            }
+            None => member.address.clone().unwrap_or_default(),
+        };
+        let Some(own) = own.filter(|own| own.id == member.id) else {
+            return member_facts(name, member);
+        };
+        let info = own.own_status.clone().or_else(|| member.info.clone());
+        let mut facts = member_facts(name, &ObservedMember { info, ..member.clone() });
+        facts.unreachable.clone_from(&own.unreachable);
+        facts.warnings.retain(|warning| !own.warnings.contains(warning));
+        facts
+    });
+    diagnose(&ensemble_facts(members.collect(), membership))
+}
+
 fn describe_missing_quorum(running: usize, all: usize, membership: Option<&Ensemble>) -> String {
     match membership {
         None => {
@@ -141,16 +179,7 @@ fn describe_missing_quorum(running: usize, all: usize, membership: Option<&Ensem
         Some(membership) => {
             let needed =
                 membership.servers.values().filter(|server| !server.observer).count() / 2 + 1;
-            let cause = if running < needed {
-                ""
-            } else {
-                "; a member without data votes only after all members have answered, so start the \
-                 others, or see zkctl cluster recover"
-            };
-            format!(
-                "{running} of {all} members are running, and {needed} voters are \
-                     needed{cause}"
-            )
+            format!("{running} of {all} members are running, and {needed} voters are needed")
         }
     }
 }
@@ -160,6 +189,7 @@ fn row(
     all: &[ObservedMember],
     membership: Option<&Ensemble>,
     reachability: &PeerReachability,
+    witnessed: &PeerReachability,
 ) -> Vec<Value> {
     let mut others = serving(all);
     others.remove(&member.id);
@@ -179,8 +209,9 @@ fn row(
     let (zxid, remark) = match &member.status {
         // The zxid is unknown if the member's status came only from the leader.
         ServingState::Serving { zxid, reported, .. } => {
-            let certificate = reported.as_deref().and_then(certificate_remark);
-            let remark = reachability.fault(member.id).or(certificate);
+            let certificate =
+                reported.as_ref().and_then(|own| certificate_remark(&own.certificate_days));
+            let remark = witnessed.fault(member.id).or(certificate);
             (json!(reported.is_some().then(|| hex(zxid.0))), json!(remark))
         }
         other => (Value::Null, json!(other.fault())),

@@ -19,6 +19,7 @@ use super::debug::collect::{DiagnosticsSource, PortDiagnostics, ReportedMode, co
 use crate::base::durable_file::{FileAccess, IfExists, write_file};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::admin::client::AdminClient;
+use crate::ensemble::admin::local_report;
 use crate::ensemble::member_tls::{TlsConnectTarget, with_route};
 use crate::output::printer::table;
 use crate::session::context::CommandContext;
@@ -31,6 +32,9 @@ const ADDRESS_CHARS_MAX: usize = 36;
 pub enum DebugCommand {
     /// Collect the configuration, metrics, health, log and status in one archive for a bug report
     Bundle(BundleArgs),
+    /// Print what this host's server reports about itself, as ensemble status reads it
+    #[command(name = "self")]
+    OwnStatus,
 }
 
 /// Creates a debug bundle.
@@ -47,10 +51,24 @@ struct DebugBundle {
     sources: Vec<PortDiagnostics>,
 }
 
-pub fn debug(
-    ctx: &mut CommandContext<'_>,
-    DebugCommand::Bundle(args): &DebugCommand,
-) -> Result<()> {
+pub fn debug(ctx: &mut CommandContext<'_>, command: &DebugCommand) -> Result<()> {
+    match command {
+        DebugCommand::Bundle(args) => bundle(ctx, args),
+        DebugCommand::OwnStatus => print_own_status(ctx),
+    }
+}
+
+/// Asks through the admin socket, which works even if the certificates have expired. An earlier
+/// release of the server gives no answer there.
+fn print_own_status(ctx: &mut CommandContext<'_>) -> Result<()> {
+    let status = local_report(ctx)?.and_then(|(_, report)| report.own_status);
+    let status = status.ok_or_else(|| {
+        CommandFailure::usage("debug self: this needs the admin socket of a server of this release")
+    })?;
+    ctx.printer.bytes(status.to_string().as_bytes())
+}
+
+fn bundle(ctx: &mut CommandContext<'_>, args: &BundleArgs) -> Result<()> {
     let time = Timestamp::now();
     let path = args.file.clone().unwrap_or_else(|| format!("{}.tar.gz", archive_name(time)).into());
     let is_piped = path == Path::new("-");

@@ -9,13 +9,13 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use zk_wire::properties::PropertiesDocument;
+use zk_wire::status::phrases::UNREACHABLE_FROM_PEER;
 
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember, command_line, query, zkctl};
 use crate::base::error_messages::describe_connect_error;
 use crate::base::failure::Result;
 use crate::ensemble::client_addresses::join_host_port;
-use crate::ensemble::reachability::UNREACHABLE_FROM_PEER;
 use crate::ensemble::remote::RemoteHost;
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::output::printer::print_notice;
@@ -149,7 +149,7 @@ pub fn unreachable_members(remote: &RemoteHost) -> Result<BTreeMap<i64, String>>
 }
 
 /// Returns what `cluster status` warns about on a host.
-pub fn server_warnings(remote: &RemoteHost) -> Result<BTreeSet<String>> {
+fn server_warnings(remote: &RemoteHost) -> Result<BTreeSet<String>> {
     let script = format!("{} 2>&1 > /dev/null || true", zkctl(&["cluster", "status"]));
     let output = remote.run(&script, b"")?;
     let output = String::from_utf8_lossy(&output);

@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use zk_secure::certificate::{self, CertificateInfo};
+use zk_wire::diagnosis::{CertificateFacts, EnsembleFacts, Renewal, diagnose};
 
 use super::checks;
 use super::issued_record::IssuedRecord;
@@ -13,54 +14,34 @@ use crate::base::failure::Result;
 use crate::commands::tls::authority::{self, now_s};
 use crate::commands::tls::crl::CrlFile;
 use crate::ensemble::remote_config::RemoteConfig;
+use crate::output::printer::print_notice;
 
-/// A certificate is due for renewal when less than one of this many parts of its lifetime is left.
-const LIFETIME_PARTS: i64 = 6;
-
-/// A certificate on which a member or a client depends.
-pub struct CertificateInUse {
-    /// The host or client, or `the CA`.
-    pub holder: String,
-    not_before_s: i64,
-    pub not_after_s: i64,
-    remedy: String,
-}
-
-impl CertificateInUse {
-    fn new(holder: &str, info: &CertificateInfo, job_arguments: &str) -> CertificateInUse {
-        let remedy = remedy(info, job_arguments);
-        let CertificateInfo { not_before, not_after, .. } = *info;
-        CertificateInUse {
-            holder: holder.to_owned(),
-            not_before_s: not_before,
-            not_after_s: not_after,
-            remedy,
-        }
-    }
-
-    pub fn is_due(&self) -> bool {
-        (self.not_after_s - now_s()) * LIFETIME_PARTS < self.not_after_s - self.not_before_s
-    }
-
-    /// Names the date of expiry and the remedy.
-    pub fn describe(&self) -> String {
-        let verb = if self.not_after_s < now_s() { "expired" } else { "expires" };
-        let date = certificate::format_date(self.not_after_s);
-        format!("its certificate {verb} on {date}; {}", self.remedy)
-    }
-}
-
-/// Describes how to replace a certificate. The job applies only to a CA that zkctl has created.
-pub fn remedy(info: &CertificateInfo, job_arguments: &str) -> String {
-    if authority::is_zkctl_ca(&info.issuer) {
-        format!("run zkctl ensemble {job_arguments}")
+/// Describes a certificate for a diagnosis. A job can replace it only if zkctl has created its CA.
+pub fn facts_of(holder: &str, info: &CertificateInfo) -> CertificateFacts {
+    let renewal = if !authority::is_zkctl_ca(&info.issuer) {
+        Renewal::OtherCa
+    } else if info.is_ca {
+        Renewal::RotateCa
     } else {
-        "get a new one from your CA".to_owned()
+        Renewal::Renew(info.subject.trim_start_matches("CN=").to_owned())
+    };
+    facts(holder, info.not_before, info.not_after, renewal)
+}
+
+fn facts(holder: &str, not_before_s: i64, not_after_s: i64, renewal: Renewal) -> CertificateFacts {
+    CertificateFacts {
+        holder: holder.to_owned(),
+        not_before_s,
+        not_after_s,
+        expiry_date: certificate::format_date(not_after_s),
+        renewal,
+        own_file: None,
+        rejection: None,
     }
 }
 
 /// Returns the certificates of the members, their CA and the clients, the first to expire first.
-pub fn certificates_in_use(hosts: &[RemoteConfig]) -> Result<Vec<CertificateInUse>> {
+pub fn certificates_in_use(hosts: &[RemoteConfig]) -> Result<Vec<CertificateFacts>> {
     let mut in_use = Vec::new();
     let mut own = None;
     for conf in hosts {
@@ -68,8 +49,7 @@ pub fn certificates_in_use(hosts: &[RemoteConfig]) -> Result<Vec<CertificateInUs
             // A relative path or a systemd credential is left to the server's own warnings.
             let installed = stores::read_certificates(&conf.remote, &path).unwrap_or_default();
             let Some(info) = installed.into_iter().next() else { continue };
-            let renew = format!("renew {}", info.subject.trim_start_matches("CN="));
-            in_use.push(CertificateInUse::new(&conf.remote.name, &info, &renew));
+            in_use.push(facts_of(&conf.remote.name, &info));
             own = Some((conf, info));
         }
     }
@@ -81,7 +61,7 @@ pub fn certificates_in_use(hosts: &[RemoteConfig]) -> Result<Vec<CertificateInUs
     }
     trusted.retain(|ca| ca.subject_der == own.issuer_der);
     if let Some(ca) = trusted.iter().max_by_key(|ca| ca.not_after) {
-        in_use.push(CertificateInUse::new("the CA", ca, "rotate-ca start"));
+        in_use.push(facts_of("the CA", ca));
     }
 
     let mut record = IssuedRecord::new(&own.issuer);
@@ -91,23 +71,20 @@ pub fn certificates_in_use(hosts: &[RemoteConfig]) -> Result<Vec<CertificateInUs
         revoked = stores::with_revocations_of(conf, revoked)?;
     }
     for client in record.newest_of_clients().filter(|client| !revoked.has_serial(&client.serial)) {
-        in_use.push(CertificateInUse {
-            holder: client.name.clone(),
-            not_before_s: client.not_before_s,
-            not_after_s: client.not_after_s,
-            remedy: format!("run zkctl ensemble renew {}", client.name),
-        });
+        let renewal = Renewal::Renew(client.name.clone());
+        in_use.push(facts(&client.name, client.not_before_s, client.not_after_s, renewal));
     }
     in_use.sort_by_key(|certificate| certificate.not_after_s);
     Ok(in_use)
 }
 
-/// Warns about each certificate that is due for renewal.
+/// Warns about the certificates that are due for renewal.
 pub fn warn(hosts: &[RemoteConfig]) {
     match certificates_in_use(hosts) {
-        Ok(in_use) => {
-            for certificate in in_use.iter().filter(|certificate| certificate.is_due()) {
-                checks::warn(&certificate.holder, &certificate.describe());
+        Ok(certificates) => {
+            let facts = EnsembleFacts { certificates, now_s: now_s(), ..Default::default() };
+            for finding in diagnose(&facts) {
+                print_notice(&format!("warning: {finding}"));
             }
         }
         Err(failure) => checks::warn("cannot check when the certificates expire", &failure.message),

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use serde_json::json;
 
+use crate::base::error_messages::is_admin_socket_denied;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::commands::health::{self, HealthArgs, warnings};
 use crate::ensemble::admin::client::{AdminClient, ServerRows};
@@ -97,6 +98,27 @@ pub fn targets_secured_member(ctx: &CommandContext<'_>) -> bool {
     ctx.target.servers == DEFAULT_SERVERS
         && connect(DEFAULT_SERVERS, request_timeout(ctx)).is_err()
         && AdminClient::only_tls_port(ctx).is_some()
+}
+
+/// Returns whether a command without options can only mean this host's server, whose admin socket
+/// is closed to the user.
+pub fn needs_sudo(ctx: &CommandContext<'_>) -> bool {
+    ctx.target.servers == DEFAULT_SERVERS
+        && is_admin_socket_denied()
+        && connect(DEFAULT_SERVERS, request_timeout(ctx)).is_err()
+}
+
+/// Runs `health` for a user who can reach the local server only through its health socket.
+pub fn health_without_sudo(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
+    let socket = Path::new(HEALTH_SOCKET);
+    if args.all || args.synced || !socket.exists() {
+        return health::health(ctx, args).map_err(|mut failure| {
+            failure.message += "; use sudo to check this host's server through its admin socket";
+            failure
+        });
+    }
+    let client = AdminClient::for_socket(socket, request_timeout(ctx));
+    print_checks(ctx, args, &[client])
 }
 
 /// Runs `health` without options on the host of a server that accepts only TLS.

@@ -2,34 +2,34 @@
 
 mod warnings;
 pub mod checks;
-mod differences;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use zk_wire::Zxid;
+use zk_wire::diagnosis::{MemberFacts, MemberState, certificate_remark, diagnose};
+use zk_wire::ensemble::Ensemble;
+use zk_wire::status::phrases::DISK_IS_FULL;
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::diagnostics;
+use crate::ensemble::member_facts::{ensemble_facts, member_facts};
 use crate::ensemble::member_probe::ObservedMember;
 use crate::ensemble::reachability::PeerReachability;
-use crate::ensemble::servers::locate_members;
+use crate::ensemble::servers::{LocatedServers, locate_members};
 use crate::output::printer::{self, OutputFormat};
 use crate::output::table_labels::StatusLabel;
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{DISK_IS_FULL, forbidden_message};
+use crate::session::four_letter::forbidden_message;
 use crate::session::server_condition::{ServerCondition, query_status};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A server with more outstanding requests than this is considered unhealthy.
 const OUTSTANDING_MAX: i64 = 1000;
-
-/// A certificate that expires within this many days triggers a warning.
-const EXPIRY_WARNING_DAYS: i64 = 30;
 
 /// Checks each server, and exits with code 7, 10, 12 or 13 if any of them is unhealthy.
 #[derive(Clone, Debug, clap::Args)]
@@ -73,25 +73,14 @@ impl HealthState {
 }
 
 /// The result of checking one server.
-struct HealthFinding {
+struct ServerHealth {
     server: String,
     state: HealthState,
     status: ServerStatus,
     remark: String,
     /// The server's own warnings, or `None` if they are unknown.
     warnings: Option<Vec<String>>,
-}
-
-impl HealthFinding {
-    fn unreachable(server: &str, remark: &str) -> HealthFinding {
-        HealthFinding {
-            server: server.to_owned(),
-            state: HealthState::Unreachable,
-            status: ServerStatus::default(),
-            remark: remark.to_owned(),
-            warnings: None,
-        }
-    }
+    facts: MemberFacts,
 }
 
 /// Runs `work` in a new session with one server.
@@ -107,7 +96,7 @@ fn with_session(
 }
 
 /// Checks a server's health. If `synced` is set, the server must also catch up with the leader.
-fn examine(ctx: &CommandContext<'_>, server: &str, synced: bool) -> HealthFinding {
+fn examine(ctx: &CommandContext<'_>, server: &str, synced: bool) -> ServerHealth {
     let mut finding = probe(ctx, server);
     if synced && finding.state == HealthState::Healthy {
         // A sync completes only after the server has received the leader's earlier transactions.
@@ -123,11 +112,18 @@ fn examine(ctx: &CommandContext<'_>, server: &str, synced: bool) -> HealthFindin
     finding
 }
 
-fn probe(ctx: &CommandContext<'_>, server: &str) -> HealthFinding {
+fn probe(ctx: &CommandContext<'_>, server: &str) -> ServerHealth {
     let (condition, status) = query_status(&ctx.target.endpoint(server));
     let try_session = || with_session(ctx, server, |conn| conn.stat("/").map(drop));
+    let name = server.to_owned();
+    let mut facts =
+        MemberFacts { name, state: condition.member_state(&status), ..Default::default() };
     let (state, remark) = assess(condition, &status, try_session);
-    HealthFinding { server: server.to_owned(), state, status, remark, warnings: None }
+    if state == HealthState::Healthy && status.mode.is_none() {
+        // The server forbids `srvr`, but has opened a session, so it has some role.
+        facts.state = MemberState::Serving(ServerMode::Follower);
+    }
+    ServerHealth { server: server.to_owned(), state, status, remark, warnings: None, facts }
 }
 
 /// Returns a server's health, and a remark that may be empty. If `srvr` is forbidden, `try_session`
@@ -170,40 +166,34 @@ fn assess(
         // znodes.
         ServerCondition::Serving(_) => {
             let warning = status.memory_warning.as_ref().or(status.space_warning.as_ref());
-            let remark = warning.cloned().or_else(|| certificate_remark(status));
+            let remark = warning.cloned().or_else(|| certificate_remark(&status.certificate_days));
             (HealthState::Healthy, remark.unwrap_or_default())
         }
     }
 }
 
-/// Returns a warning about the certificate that expires first, if it expires soon or has expired.
-pub fn certificate_remark(status: &ServerStatus) -> Option<String> {
-    let (purpose, days) = status.certificate_days.iter().min_by_key(|(_, days)| *days)?;
-    let expiry = match *days {
-        ..0 => "has expired".to_owned(),
-        0..=EXPIRY_WARNING_DAYS => format!("expires in {days} days"),
-        _ => return None,
-    };
-    Some(format!(
-        "its certificate for {purpose} {expiry}: put a new one in its place, for example with \
-         zkctl ensemble renew"
-    ))
-}
-
 /// Adds a finding for each member whose address belongs to a different server, and marks members as
 /// unhealthy if a peer cannot reach them.
-fn add_member_faults(findings: &mut Vec<HealthFinding>, members: &[ObservedMember]) {
+fn add_member_faults(findings: &mut Vec<ServerHealth>, members: &[ObservedMember]) {
     let reachability = PeerReachability::from_reports(members, None);
-    for ObservedMember { id, address, status, .. } in members {
+    for member @ ObservedMember { id, address, status, .. } in members {
         let Some(address) = address else {
-            let fault = status.fault().unwrap_or_default();
-            findings.push(HealthFinding::unreachable(&format!("server.{id}"), &fault));
+            let server = format!("server.{id}");
+            findings.push(ServerHealth {
+                facts: member_facts(server.clone(), member),
+                server,
+                state: HealthState::Unreachable,
+                status: ServerStatus::default(),
+                remark: status.fault().unwrap_or_default(),
+                warnings: None,
+            });
             continue;
         };
-        let healthy = findings
-            .iter_mut()
-            .find(|finding| finding.server == *address && finding.state == HealthState::Healthy);
-        if let Some(finding) = healthy
+        let is_unclaimed =
+            |finding: &&mut ServerHealth| finding.server == *address && finding.facts.id.is_none();
+        let Some(finding) = findings.iter_mut().find(is_unclaimed) else { continue };
+        finding.facts.id = Some(*id);
+        if finding.state == HealthState::Healthy
             && let Some(fault) = reachability.fault(*id)
         {
             finding.state = HealthState::Unhealthy;
@@ -212,45 +202,54 @@ fn add_member_faults(findings: &mut Vec<HealthFinding>, members: &[ObservedMembe
     }
 }
 
-/// Fetches a server's warnings, and prints each warning that its remark does not already contain.
-fn report_warnings(ctx: &CommandContext<'_>, finding: &mut HealthFinding) {
+/// Asks a server for its warnings and its other facts.
+fn ask_for_details(ctx: &CommandContext<'_>, finding: &mut ServerHealth) {
     if finding.state == HealthState::Unreachable {
         return;
     }
-    let server = &finding.server;
-    finding.warnings = warnings::query(ctx, server, &finding.status);
+    let ServerHealth { server, status, facts, .. } = finding;
+    finding.warnings = warnings::add_report(ctx, server, status, facts);
+    facts.add_status(status);
     if finding.warnings.is_none() && ctx.printer.output == OutputFormat::Table {
         printer::print_notice(&format!(
             "{server} cannot report warnings: {}, or it did not answer",
             diagnostics::UNSUPPORTED
         ));
     }
-    for warning in finding.warnings.iter().flatten() {
-        if !finding.remark.contains(warning) {
-            warnings::print(server, warning);
-        }
+}
+
+/// Prints what is wrong with the servers, except for a warning that a remark already contains.
+fn print_diagnosis(servers: &[ServerHealth], membership: Option<&Ensemble>) {
+    let members = servers.iter().map(|server| {
+        let mut facts = server.facts.clone();
+        facts.warnings.retain(|warning| !server.remark.contains(warning));
+        facts
+    });
+    for finding in diagnose(&ensemble_facts(members.collect(), membership)) {
+        printer::print_notice(&format!("{}: {finding}", finding.severity()));
     }
 }
 
 pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
-    let (servers, members) = locate_members(ctx, args.all).inspect_err(|failure| {
-        // Reading the membership needs a session, and a warning may explain why that timed out.
+    let located = locate_members(ctx, args.all).inspect_err(|failure| {
+        // Reading the membership needs a session, and the servers may explain why that timed out.
         if failure.exit_code == exit::TIMEOUT {
-            for server in addresses(&ctx.target.servers).unwrap_or_default() {
-                report_warnings(ctx, &mut probe(ctx, &server));
+            let servers = addresses(&ctx.target.servers).unwrap_or_default();
+            let mut servers = Vec::from_iter(servers.iter().map(|server| probe(ctx, server)));
+            for server in &mut servers {
+                ask_for_details(ctx, server);
             }
+            print_diagnosis(&servers, None);
         }
-    })?;
-    let mut findings: Vec<HealthFinding> =
-        servers.iter().map(|server| examine(ctx, server, args.synced)).collect();
+    });
+    let LocatedServers { targets, members, membership } = located?;
+    let mut findings: Vec<ServerHealth> =
+        targets.iter().map(|server| examine(ctx, server, args.synced)).collect();
     add_member_faults(&mut findings, &members);
     if !args.alive {
         for finding in &mut findings {
-            report_warnings(ctx, finding);
+            ask_for_details(ctx, finding);
         }
-    }
-    for warning in differences::warnings(&members) {
-        printer::print_notice(&warning);
     }
     ctx.check_interrupt()?;
 
@@ -263,7 +262,7 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
         }
     }
 
-    let is_leader = |finding: &&mut HealthFinding| finding.status.mode == Some(ServerMode::Leader);
+    let is_leader = |finding: &&mut ServerHealth| finding.status.mode == Some(ServerMode::Leader);
     let epochs = findings.iter_mut().filter(is_leader).filter_map(|finding| finding.status.zxid);
     // Count epochs rather than leaders, because the same leader may be listed under two addresses.
     if BTreeSet::from_iter(epochs.map(Zxid::epoch)).len() > 1 {
@@ -280,7 +279,7 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
     let passes = |state: HealthState| {
         state == HealthState::Healthy || args.alive && state != HealthState::Unreachable
     };
-    let unhealthy: Vec<&HealthFinding> =
+    let unhealthy: Vec<&ServerHealth> =
         findings.iter().filter(|finding| !passes(finding.state)).collect();
     let verdict = verdict(&unhealthy);
 
@@ -311,6 +310,10 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
         row
     });
     print(ctx, rows.collect())?;
+    if !args.alive {
+        ctx.printer.flush()?;
+        print_diagnosis(&findings, membership.as_ref());
+    }
     verdict
 }
 
@@ -354,7 +357,7 @@ pub fn short_version(version: &str) -> &str {
 }
 
 /// Fails with the exit code that all unhealthy servers share, or with 10 if they differ.
-fn verdict(unhealthy: &[&HealthFinding]) -> Result<()> {
+fn verdict(unhealthy: &[&ServerHealth]) -> Result<()> {
     let Some(first) = unhealthy.first() else { return Ok(()) };
     let same = unhealthy.iter().all(|finding| finding.state == first.state);
     let code = if same { first.state.exit() } else { exit::CHECK_FAILED };
@@ -370,7 +373,7 @@ pub fn first_unhealthy(
     synced: bool,
 ) -> Option<(String, String)> {
     let findings = pending.drain(..).map(|server| examine(ctx, &server, synced));
-    let unhealthy: Vec<HealthFinding> =
+    let unhealthy: Vec<ServerHealth> =
         findings.filter(|finding| finding.state != HealthState::Healthy).collect();
     pending.extend(unhealthy.iter().map(|finding| finding.server.clone()));
     unhealthy.into_iter().next().map(|first| (first.server, first.remark))
@@ -407,8 +410,9 @@ mod tests {
 
     #[test]
     fn a_certificate_that_ends_soon_is_remarked() {
-        let remark =
-            |line: &str| certificate_remark(&ServerStatus::parse(line)).unwrap_or_default();
+        let remark = |line: &str| {
+            certificate_remark(&ServerStatus::parse(line).certificate_days).unwrap_or_default()
+        };
         for quiet in ["Mode: leader", "Certificate days left: clients 31, servers 400"] {
             assert_eq!(remark(quiet), "", "{quiet}");
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use zk_wire::diagnosis::MemberFacts;
 use zk_wire::status::ServerStatus;
 
 use crate::ensemble::admin::AdminClient;
@@ -12,18 +13,23 @@ use crate::session::context::CommandContext;
 /// How long to wait for the admin port, which a firewall may block.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Returns the warnings of a running server, or `None` if it cannot report any.
-pub fn query(ctx: &CommandContext<'_>, server: &str, status: &ServerStatus) -> Option<Vec<String>> {
+/// Adds a running server's report to `facts`. Returns its warnings, or `None` if it cannot report
+/// any.
+pub fn add_report(
+    ctx: &CommandContext<'_>,
+    server: &str,
+    status: &ServerStatus,
+    facts: &mut MemberFacts,
+) -> Option<Vec<String>> {
     // ZooKeeper would log the unknown four-letter word as an invalid request.
     if status.version.is_some() && !status.is_zk_agent() {
         return None;
     }
-    let diagnostics = diagnostics::query(&ctx.target.endpoint(server))?;
-    let mut warnings = diagnostics.warnings;
-    if diagnostics.has_private_warnings {
-        warnings.extend(query_private(ctx, server).unwrap_or_default());
+    facts.add_report(diagnostics::query_status(&ctx.target.endpoint(server))?);
+    if facts.report.as_ref()?.diagnostics.as_ref()?.has_private_warnings {
+        facts.warnings.extend(query_private(ctx, server).unwrap_or_default());
     }
-    Some(warnings)
+    Some(facts.warnings.clone())
 }
 
 /// Returns the warnings for administrators, if this user is one and can reach the admin port.

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use zk_config::packaged_unit::SERVICE_SOCKET;
 use zk_wire::ensemble::Ensemble;
-use zk_wire::status::ServerMode;
+use zk_wire::status::{MemberStatus, ServerMode};
 
 use super::address::AdminAddress;
 use super::client::AdminClient;
@@ -50,6 +50,8 @@ pub struct EnsembleReport {
     pub warnings: Vec<String>,
     /// The voters that the server cannot connect to, with the cause.
     pub unreachable: BTreeMap<i64, String>,
+    /// The server's response to `self`, which earlier releases omit.
+    pub own_status: Option<MemberStatus>,
 }
 
 impl EnsembleReport {
@@ -80,6 +82,7 @@ impl EnsembleReport {
                 .filter_map(|peer| Some((peer["id"].as_i64()?, printable(peer["cause"].as_str()?))))
                 .collect(),
             warnings: items("warnings").filter_map(Value::as_str).map(printable).collect(),
+            own_status: json["self"].as_str().and_then(MemberStatus::parse),
         })
     }
 
