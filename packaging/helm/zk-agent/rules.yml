@@ -45,8 +45,7 @@ groups:
             The ensemble has had no leader for 30 seconds, or none of its servers has responded in that time. Clients
             cannot write.
 
-            Request `/health/ready?verbose` on a running server to see which voters it cannot reach. Start those servers
-            or fix the network. Do not delete any data.
+            Run `zkctl ensemble status` or `zkctl cluster status`, and follow its advice. Do not delete any data.
           manual: docs/guides/troubleshoot-the-quorum.md
 
       - alert: ZkAgentSeveralLeaders
@@ -98,8 +97,26 @@ groups:
           description: >-
             A member has been out of sync with the leader for 1 minute.
 
-            Start the member if it is stopped. If it is running, it may still be catching up. If the alert persists,
-            look for `peers: not_reached` or `peers: refused` in the logs of the member and the leader.
+            Run `zkctl ensemble status` or `zkctl cluster status`, and follow its advice.
+          manual: docs/guides/troubleshoot-the-quorum.md
+
+      # A follower dials its leader, so it can be in sync although nobody can connect to it. A server that is not
+      # ready may be the one that is partitioned, so its view is ignored.
+      - alert: ZkAgentMemberUnreachable
+        expr: |
+          min by (namespace, job, ensemble, sid)
+            (zk_agent_member_reachable and on (namespace, job, instance) zk_agent_ready == 1) == 0
+          unless on (namespace, job, ensemble, sid) zk_agent_member_up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Server {{ $labels.sid }} of {{ $labels.job }} is serving, but another voter cannot connect to it"
+          description: >-
+            For 5 minutes, a voter has been unable to connect to the quorum or election port of a running voter. The
+            ensemble may be unable to elect a new leader.
+
+            Run `zkctl ensemble status` or `zkctl cluster status` to see the hosts and the port. Then check the
+            firewall and the name resolution.
           manual: docs/guides/troubleshoot-the-quorum.md
 
       - alert: ZkAgentNotReady

@@ -40,6 +40,24 @@ tests:
         eval_time: 12m
         exp_samples: []
 
+  - name: a serving voter cannot be reached, unlike one that is missing or that only a partitioned server misses
+    interval: 1m
+    input_series:
+      - {series: 'zk_agent_ready{job="a", instance="a1"}', values: 1x30}
+      - {series: 'zk_agent_member_reachable{job="a", instance="a1", sid="2"}', values: 0x30}
+      - {series: 'zk_agent_member_reachable{job="a", instance="a1", sid="3"}', values: 0x30}
+      - {series: 'zk_agent_member_up{job="a", instance="a1", sid="2", voter="true"}', values: 1x30}
+      - {series: 'zk_agent_member_up{job="a", instance="a1", sid="3", voter="true"}', values: 0x30}
+      - {series: 'zk_agent_ready{job="b", instance="b1"}', values: 0x30}
+      - {series: 'zk_agent_member_reachable{job="b", instance="b1", sid="2"}', values: 0x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="ZkAgentMemberUnreachable", severity="warning", job="a", sid="2"}', value: 1}
+          - {labels: '{alertname="ZkAgentMemberMissing", severity="warning", job="a", sid="3"}', value: 1}
+          - {labels: '{alertname="ZkAgentNotReady", severity="warning", job="b", instance="b1"}', value: 1}
+
   - name: four voters without one have no spare voter, and one voter never has
     interval: 1m
     input_series:
