@@ -8,6 +8,7 @@ mod core_limits;
 mod core_model;
 mod core_restart;
 mod core_slices;
+mod diagnosis;
 mod fuzz_smoke;
 mod history;
 mod conventions;

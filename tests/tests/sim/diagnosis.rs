@@ -1,0 +1,435 @@
+//! The diagnosis of an ensemble in which two members are sick at once.
+//!
+//! Goal: each cause is named once, no healthy member is blamed, and no remedy does harm.
+//! Method: a seed gives two of three or five voters a sickness each. A model derives what all
+//! members would then report, with and without the facts about their hosts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use zk_tests::rng::Rng;
+use zk_tests::search_size::search_size;
+use zk_wire::diagnosis::{
+    CertificateFacts, ConfiguredMember, EnsembleFacts, Finding, FindingKind, HostFacts,
+    MemberFacts, MemberState, QuorumRule, Renewal, TimerState, UnitState, VolumeFacts, diagnose,
+};
+use zk_wire::status::{MemberStatus, Platform, ServerMode};
+
+const NOW_S: i64 = 1_000_000_000;
+const DAY_S: i64 = 86_400;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Sickness {
+    Stopped,
+    HostDown,
+    Hung,
+    BadSetting,
+    ReadOnlyVolume,
+    OutOfMemory,
+    Reinstalled,
+    DiskFull,
+    DamagedLog,
+    Firewalled,
+    ExpiredCertificate,
+    PlaintextLinks,
+}
+
+use Sickness::*;
+
+/// Each sickness, and the words with which the diagnosis names it.
+const SICKNESSES: [(Sickness, &str); 12] = [
+    (Stopped, "is stopped"),
+    (HostDown, "cannot be reached (no route)"),
+    (Hung, "does not answer"),
+    (BadSetting, "syncLimit=5s"),
+    (ReadOnlyVolume, "mounted read-only"),
+    (OutOfMemory, "out of memory"),
+    (Reinstalled, "standalone"),
+    (DiskFull, "/data is full"),
+    (DamagedLog, "damaged data"),
+    (Firewalled, "port 3888: timeout"),
+    (ExpiredCertificate, "expired"),
+    (PlaintextLinks, "sslQuorum=false"),
+];
+
+struct Model {
+    voters: i64,
+    sick: BTreeMap<i64, Sickness>,
+}
+
+impl Model {
+    fn draw(rng: &mut Rng) -> Model {
+        let voters = *rng.pick(&[3, 5]);
+        let mut sick = BTreeMap::new();
+        while sick.len() < 2 {
+            sick.insert(1 + rng.below(voters as usize) as i64, rng.pick(&SICKNESSES).0);
+        }
+        // These two would form a quorum, and the third member would be the odd one out.
+        if voters == 3 && sick.values().all(|sickness| *sickness == PlaintextLinks) {
+            return Model::draw(rng);
+        }
+        Model { voters, sick }
+    }
+
+    fn healthy(voters: i64) -> Model {
+        Model { voters, sick: BTreeMap::new() }
+    }
+
+    fn leader(&self) -> Option<i64> {
+        let healthy = Vec::from_iter((1..=self.voters).filter(|id| !self.sick.contains_key(id)));
+        healthy.last().copied().filter(|_| healthy.len() as i64 > self.voters / 2)
+    }
+
+    /// Returns why `from` cannot connect to `to`.
+    fn link_failure(&self, from: i64, to: i64) -> Option<&'static str> {
+        let sickness = |id| self.sick.get(&id).copied();
+        match (sickness(from), sickness(to)) {
+            (Some(Firewalled), _) | (_, Some(Firewalled | HostDown)) => Some("timeout"),
+            (_, Some(Stopped | BadSetting | ReadOnlyVolume | OutOfMemory | Reinstalled)) => {
+                Some("connection refused")
+            }
+            (Some(PlaintextLinks), _) => None,
+            (_, Some(Hung | PlaintextLinks)) => Some("the TLS handshake took too long"),
+            (Some(ExpiredCertificate), _) | (_, Some(ExpiredCertificate)) => Some("alert 45"),
+            _ => None,
+        }
+    }
+
+    fn report(&self, id: i64, mode: ServerMode) -> MemberStatus {
+        let sickness = self.sick.get(&id).copied();
+        let mut text = format!(
+            "Id: {id}\nMode: {mode}\nZxid: 0x100000005\nEpoch: 1\nZnodes: 3\nHighest id: 5\n\
+             Quorum TLS: {}\nPlain port: none\nEnforces quota: true\nSetting tickTime: 2000\n",
+            sickness != Some(PlaintextLinks)
+        );
+        for peer in (1..=self.voters).filter(|peer| *peer != id) {
+            if let Some(cause) = self.link_failure(id, peer) {
+                text += &format!("Dial failure {peer}: election port: {cause}\n");
+            }
+        }
+        text += match sickness {
+            Some(DiskFull) => "Failed check disk: the log's disk is full; free some space\n",
+            Some(DamagedLog) => "Failed check repair: damaged; see `zkctl cluster recover`\n",
+            _ => "",
+        };
+        MemberStatus::parse(&text).unwrap()
+    }
+
+    fn host(&self, sickness: Option<Sickness>) -> HostFacts {
+        let failed = |message: Option<&str>, result: &str| UnitState::Failed {
+            message: message.map(str::to_owned),
+            result: result.to_owned(),
+        };
+        let line = |id| {
+            let host = format!("zk{id}");
+            (id, ConfiguredMember { is_observer: false, host, peer_ports: [2888, 3888] })
+        };
+        let address = |id| (id, BTreeSet::from([IpAddr::from([127, 0, 2, id as u8])]));
+        let is_new = sickness == Some(Reinstalled);
+        HostFacts {
+            installed_version: Some("1.0.0".to_owned()),
+            runs_installed_version: true,
+            unit: match sickness {
+                Some(Stopped) => UnitState::Stopped,
+                Some(BadSetting) => {
+                    failed(Some("syncLimit=5s: not a number; use digits"), "exit-code")
+                }
+                Some(ReadOnlyVolume) => {
+                    failed(Some("cannot write; set ReadWritePaths="), "exit-code")
+                }
+                Some(OutOfMemory) => failed(None, "oom-kill"),
+                _ => UnitState::Running,
+            },
+            configured: Some((1..=self.voters).filter(|_| !is_new).map(line).collect()),
+            resolved: (1..=self.voters).map(address).collect(),
+            volumes: vec![VolumeFacts {
+                mount_point: "/data".to_owned(),
+                is_read_only: sickness == Some(ReadOnlyVolume),
+                free_bytes: if sickness == Some(DiskFull) { 0 } else { 1 << 30 },
+                free_inodes: None,
+            }],
+            users: Some([("shop".to_owned(), 7)].into_iter().filter(|_| !is_new).collect()),
+            last_backup_s: Some(NOW_S),
+            ..HostFacts::default()
+        }
+    }
+
+    fn member(&self, id: i64, has_ssh: bool) -> MemberFacts {
+        let sickness = self.sick.get(&id).copied();
+        let mode = match (sickness, self.leader()) {
+            (None, Some(leader)) if leader == id => ServerMode::Leader,
+            (None, Some(_)) => ServerMode::Follower,
+            _ => ServerMode::Looking,
+        };
+        let mut member = MemberFacts {
+            id: Some(id),
+            name: format!("zk{id}"),
+            peer_ports: Some([2888, 3888]),
+            ..MemberFacts::default()
+        };
+        member.state = match sickness {
+            Some(Hung) => MemberState::Silent,
+            Some(Reinstalled) if has_ssh => MemberState::Serving(ServerMode::Standalone),
+            Some(HostDown) if !has_ssh => MemberState::Unreachable("no route".to_owned()),
+            Some(Stopped | BadSetting | ReadOnlyVolume | OutOfMemory | Reinstalled | HostDown) => {
+                if has_ssh {
+                    MemberState::Unknown
+                } else {
+                    MemberState::NotListening
+                }
+            }
+            _ => {
+                member.add_report(self.report(id, mode));
+                if mode == ServerMode::Looking {
+                    MemberState::NotServing
+                } else {
+                    MemberState::Serving(mode)
+                }
+            }
+        };
+        member.host = has_ssh.then(|| match sickness {
+            Some(HostDown) => Err("no route; check that the host is up".to_owned()),
+            _ => Ok(self.host(sickness)),
+        });
+        member
+    }
+
+    fn facts(&self, has_ssh: bool) -> EnsembleFacts {
+        let expired =
+            self.sick.iter().filter(|(_, sickness)| has_ssh && **sickness == ExpiredCertificate);
+        EnsembleFacts {
+            members: (1..=self.voters).map(|id| self.member(id, has_ssh)).collect(),
+            quorum_rule: QuorumRule::Majority,
+            certificates: expired.map(|(id, _)| certificate(&format!("zk{id}"), -1)).collect(),
+            now_s: NOW_S,
+            ..EnsembleFacts::default()
+        }
+    }
+}
+
+fn certificate(holder: &str, days_left: i64) -> CertificateFacts {
+    CertificateFacts {
+        holder: holder.to_owned(),
+        not_before_s: NOW_S + (days_left - 365) * DAY_S,
+        not_after_s: NOW_S + days_left * DAY_S,
+        expiry_date: "DATE".to_owned(),
+        renewal: Renewal::Renew(holder.to_owned()),
+        own_file: None,
+        rejection: None,
+    }
+}
+
+fn host(facts: &mut EnsembleFacts, index: usize) -> &mut HostFacts {
+    facts.members[index].host.as_mut().unwrap().as_mut().unwrap()
+}
+
+/// Returns each finding as the commands print it.
+fn lines(facts: &EnsembleFacts) -> Vec<String> {
+    diagnose(facts).iter().map(|finding| format!("{}: {finding}", finding.severity())).collect()
+}
+
+fn check(model: &Model, has_ssh: bool) -> Result<(), String> {
+    let findings = diagnose(&model.facts(has_ssh));
+    let require = |holds: bool, rule: &str| {
+        if holds { Ok(()) } else { Err(format!("{rule}: {findings:#?}")) }
+    };
+    let count = |sicknesses: &[Sickness]| {
+        model.sick.values().filter(|one| sicknesses.contains(one)).count()
+    };
+    let advises =
+        |command: &str| findings.iter().filter(|finding| finding.remedy.contains(command)).count();
+
+    for id in 1..=model.voters {
+        let name = format!("zk{id}");
+        let own = Vec::from_iter(findings.iter().filter(|finding| finding.members.contains(&name)));
+        // If no link works, each of the running members could be at fault.
+        let is_undecided = |finding: &&Finding| {
+            finding.kind == FindingKind::BrokenLink && finding.members.len() > 1
+        };
+        let Some(sickness) = model.sick.get(&id) else {
+            require(
+                own.iter().all(is_undecided) && (own.is_empty() || model.voters == 3),
+                "a healthy member is blamed",
+            )?;
+            continue;
+        };
+        let (_, words) = SICKNESSES.iter().find(|(known, _)| known == sickness).unwrap();
+        require(own.len() == 1 && own[0].is_problem, "a cause is not exactly one problem")?;
+        require(!has_ssh || own[0].cause.contains(words), "the cause is not named")?;
+    }
+
+    let is_lost = model.leader().is_none();
+    let last_problem = findings.iter().rfind(|finding| finding.is_problem);
+    require(
+        is_lost == (last_problem.unwrap().kind == FindingKind::NoQuorum),
+        "the quorum is misjudged",
+    )?;
+    require(
+        findings.iter().all(|finding| finding.is_problem),
+        "a consequence is repeated as a warning",
+    )?;
+    require(
+        advises("systemctl start") == count(&[Stopped]) * usize::from(has_ssh),
+        "the wrong servers are started",
+    )?;
+    require(
+        advises("remove-user") == 0 && (!is_lost || advises("remove-member") == 0),
+        "a removal is unsafe",
+    )?;
+    require(
+        advises("cluster recover") == 0
+            || is_lost && count(&[HostDown, Reinstalled, DamagedLog]) == 2,
+        "a recovery is offered although a repair would do",
+    )
+}
+
+#[test]
+fn two_sicknesses_at_once_are_both_named() {
+    for seed in 0..search_size(500, 10_000) {
+        let model = Model::draw(&mut Rng::new(seed));
+        for has_ssh in [true, false] {
+            if let Err(fault) = check(&model, has_ssh) {
+                panic!("seed {seed}, {:?} of {}, SSH {has_ssh}: {fault}", model.sick, model.voters);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_healthy_ensemble_has_no_findings() {
+    for has_ssh in [true, false] {
+        assert_eq!(diagnose(&Model::healthy(3).facts(has_ssh)), []);
+    }
+}
+
+#[test]
+fn a_remedy_fits_the_platform() {
+    let mut facts = Model { voters: 3, sick: [(1, Hung)].into() }.facts(false);
+    for (platform, words) in [
+        (Some(Platform::Systemd), "systemctl restart"),
+        (Some(Platform::Container), "restart its container"),
+        (Some(Platform::Kubernetes), "delete its pod, but not its volume"),
+        (None, "restart it"),
+    ] {
+        facts.members[1].report.as_mut().unwrap().diagnostics.as_mut().unwrap().platform = platform;
+        let remedy = &diagnose(&facts)[0].remedy;
+        assert!(remedy.contains(words), "{remedy}");
+        assert_eq!(remedy.contains("systemctl"), platform == Some(Platform::Systemd), "{remedy}");
+    }
+}
+
+#[test]
+fn an_approaching_expiry_is_one_line_with_one_command() {
+    let mut facts = Model::healthy(3).facts(true);
+    facts.certificates = ["zk1", "zk2", "admin"].map(|holder| certificate(holder, 5)).into();
+    facts.certificates.push(certificate("zk3", 300));
+    facts.certificates.push(CertificateFacts {
+        own_file: Some("admin.pem".to_owned()),
+        ..certificate("admin", 5)
+    });
+    for member in &mut facts.members[..2] {
+        member.warnings.push("CERTIFICATE for clients expires on DATE".to_owned());
+    }
+    assert_eq!(
+        lines(&facts),
+        [
+            "problem: the certificates of admin, zk1 and zk2 expire soon, the first on DATE; run zkctl \
+          ensemble renew admin zk1 zk2"
+        ]
+    );
+
+    // Another administrator has renewed all but the caller's copy.
+    let own = facts.certificates.split_off(4);
+    let facts = EnsembleFacts { certificates: own, ..Model::healthy(3).facts(true) };
+    assert_eq!(
+        lines(&facts),
+        ["warning: your certificate admin.pem expires on DATE; run zkctl ensemble renew admin"]
+    );
+}
+
+#[test]
+fn a_missing_backup_is_excused_only_before_the_first_run_of_a_timer() {
+    use TimerState::{AwaitsFirstRun, HasRun, Off};
+    for (timers, warns) in
+        [([AwaitsFirstRun, Off], false), ([Off, Off], true), ([AwaitsFirstRun, HasRun], true)]
+    {
+        let mut facts = Model::healthy(2).facts(true);
+        for (index, timer) in timers.into_iter().enumerate() {
+            host(&mut facts, index).backup_timer = timer;
+            host(&mut facts, index).last_backup_s = None;
+        }
+        assert_eq!(
+            diagnose(&facts).iter().any(|finding| finding.kind == FindingKind::Backup),
+            warns,
+            "{timers:?}"
+        );
+    }
+}
+
+#[test]
+fn a_fault_that_leaves_all_members_serving_is_one_finding() {
+    type Change = fn(&mut EnsembleFacts);
+    let cases: [(Change, &str); 9] = [
+        (
+            |facts| host(facts, 0).skips_acls = true,
+            "warning: the setting skipACL is false on zk2 and zk3, but true on zk1",
+        ),
+        (|facts| host(facts, 0).clock_offset_s = -900, "warning: the clock of zk1 is 900 s behind"),
+        (
+            |facts| host(facts, 0).volumes[0].free_inodes = Some(0),
+            "warning: zk1: its volume /data is full, because it has no free inodes",
+        ),
+        (
+            |facts| host(facts, 0).config_error = Some("bad".to_owned()),
+            "warning: zk1 would not start again",
+        ),
+        (|facts| host(facts, 0).has_unfinished_restore = true, "warning: a restore is unfinished"),
+        (|facts| facts.is_rotating_ca = true, "warning: a rotation of the CA is unfinished"),
+        (
+            |facts| host(facts, 0).users = Some([].into()),
+            "problem: the user shop exists only on zk2 and zk3; run zkctl ensemble add-user",
+        ),
+        (
+            |facts| host(facts, 0).installed_version = Some("0.9.0".to_owned()),
+            "problem: the installed version is 1.0.0 on zk2 and zk3, but 0.9.0 on zk1, so an upgrade or a rollback",
+        ),
+        (
+            |facts| {
+                facts.members[0].warnings.push("writes are slow: 900 ms".to_owned());
+                facts.members[2].warnings.push("the disk is slow: 900 ms".to_owned());
+            },
+            "warning: zk3: the disk is slow: 900 ms; find out what else uses that disk. Meanwhile, run zkctl cluster move-leader 1",
+        ),
+    ];
+    for (change, start) in cases {
+        let mut facts = Model::healthy(3).facts(true);
+        change(&mut facts);
+        let lines = lines(&facts);
+        assert!(lines.len() == 1 && lines[0].starts_with(start), "{start}: {lines:#?}");
+    }
+}
+
+#[test]
+fn an_interrupted_restore_keeps_the_servers_stopped() {
+    let mut facts =
+        Model { voters: 3, sick: [(1, Stopped), (2, Stopped), (3, Stopped)].into() }.facts(true);
+    host(&mut facts, 0).has_unfinished_restore = true;
+    let lines = lines(&facts);
+    assert!(lines[0].starts_with("problem: a restore is unfinished"), "{lines:#?}");
+    assert!(!lines.concat().contains("systemctl start"), "{lines:#?}");
+}
+
+#[test]
+fn a_member_that_is_catching_up_is_left_alone() {
+    let mut facts = Model::healthy(3).facts(true);
+    facts.members[0].state = MemberState::NotServing;
+    assert!(lines(&facts)[0].starts_with("problem: zk1 is running but has no quorum, unlike"));
+    facts.members[0].report.as_mut().unwrap().diagnostics.as_mut().unwrap().catching_up_with =
+        Some(3);
+    assert_eq!(
+        lines(&facts),
+        [
+            "problem: zk1 is catching up with the leader; wait, because a restart would make it begin again"
+        ]
+    );
+}
