@@ -1,7 +1,7 @@
 //! The `sessions` command, which lists the connected sessions or ends a session.
 //!
 //! It uses the local admin socket if possible, and otherwise the four-letter words `cons` and
-//! `dump`. The server's HTTPS admin port replaces forbidden words, and adds logins and byte counts.
+//! `dump`. The server's HTTPS admin port replaces forbidden words, and adds the [`DETAILS`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,9 +35,12 @@ const FIELDS: [(&str, &str, &str); 6] = [
 ];
 
 /// The columns that only an administrator can see. They match the fields of [`DETAILS_PATH`].
-const DETAILS: [&str; 4] = ["bytes_in", "bytes_out", "login", "certificate"];
+///
+/// The `server` column is the address at which zkctl has asked, so it may have another port than
+/// `server_port`.
+const DETAILS: [&str; 6] = ["server_port", "tls", "bytes_in", "bytes_out", "login", "certificate"];
 const DETAILS_PATH: &str = "/api/clients";
-/// How long to wait for logins and bytes if the sessions are already known.
+/// How long to wait for the details if the sessions are already known.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(3);
 
 const NEEDS_ADMIN_PORT: &str = "run this as root on the server's host, or connect with TLS to a \
@@ -273,7 +276,7 @@ pub fn sessions(ctx: &mut CommandContext<'_>, args: &SessionsArgs) -> Result<()>
         }
         for (server, answer) in servers.iter().zip(&answers) {
             if let Ok(SessionList { missing_details: Some(reason), .. }) = answer {
-                print_notice(&format!("{server}: logins and bytes are not shown: {reason}"));
+                print_notice(&format!("{server}: ports, logins and bytes are not shown: {reason}"));
             }
         }
     }

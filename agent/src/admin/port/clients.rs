@@ -1,9 +1,10 @@
-//! Reports who each connected client is, and how many bytes it transfers.
+//! Reports who each connected client is, how it is connected, and how many bytes it transfers.
 //!
 //! Only administrators may see logins. Clients choose their own `digest` names, so a login is
 //! untrusted text, and always starts with its scheme.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use zk_core::ConnId;
@@ -33,7 +34,7 @@ const BUSY_BYTES_MIN: u64 = 64 << 10;
 /// order of the busiest clients.
 const LOAD_BYTES_MIN: u64 = 1 << 20;
 /// The number of JSON fields for each client in `/api/clients`.
-const CLIENT_FIELDS: usize = 8;
+const CLIENT_FIELDS: usize = 10;
 /// The approximate size of a client's JSON text without its names.
 const CLIENT_BYTES: usize = 256;
 
@@ -42,6 +43,9 @@ pub struct ConnectedClient {
     key: ClientKey,
     pub logins: Vec<String>,
     certificate: Option<Arc<ClientCertificate>>,
+    /// The client port in use, or `None` for a session that the admin port has opened.
+    server_port: Option<NonZeroU16>,
+    uses_tls: bool,
     pub bytes: ByteCounts,
     /// The bytes within the window of the traffic meter.
     pub recent_bytes: ByteCounts,
@@ -55,6 +59,8 @@ impl ConnectedClient {
             key: (status.session, Some(conn.peer)),
             logins: logins(status.ids),
             certificate: conn.certificate.clone(),
+            server_port: conn.server_port.filter(|_| !conn.is_internal),
+            uses_tls: conn.owner.tls_version().is_some(),
             bytes: conn.bytes,
             recent_bytes: view.meters.client_bytes.recent(slot, conn.generation, conn.bytes),
         })
@@ -80,29 +86,29 @@ impl BusyClient {
 /// Builds the response to `/api/clients`. The caller must be an administrator.
 pub fn list(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     let mut rows = Vec::new();
-    for_each_client(
-        shared,
-        |ConnectedClient { key: (session, _), logins, certificate, bytes, .. }| {
-            let subject = certificate.iter().map(|certificate| &certificate.subject);
-            let name_bytes: usize = logins.iter().chain(subject).map(String::len).sum();
-            if caller.rights.reserve(CLIENT_FIELDS + logins.len(), CLIENT_BYTES + name_bytes) {
-                let certificate = certificate.map(|certificate| {
-                    object! {
-                        "subject": certificate.subject.clone(),
-                        "serial": certificate.serial.clone(),
-                        "expires": certificate.expires_s,
-                    }
-                });
-                rows.push(object! {
-                    "session": Json::hex(session),
-                    "login": Json::list(logins),
-                    "bytes_in": bytes.received,
-                    "bytes_out": bytes.sent,
-                    "certificate": certificate,
-                });
-            }
-        },
-    )?;
+    for_each_client(shared, |client| {
+        let ConnectedClient { key: (session, _), logins, certificate, bytes, .. } = client;
+        let subject = certificate.iter().map(|certificate| &certificate.subject);
+        let name_bytes: usize = logins.iter().chain(subject).map(String::len).sum();
+        if caller.rights.reserve(CLIENT_FIELDS + logins.len(), CLIENT_BYTES + name_bytes) {
+            let certificate = certificate.map(|certificate| {
+                object! {
+                    "subject": certificate.subject.clone(),
+                    "serial": certificate.serial.clone(),
+                    "expires": certificate.expires_s,
+                }
+            });
+            rows.push(object! {
+                "session": Json::hex(session),
+                "server_port": client.server_port.map(|port| u32::from(port.get())),
+                "tls": client.uses_tls,
+                "login": Json::list(logins),
+                "bytes_in": bytes.received,
+                "bytes_out": bytes.sent,
+                "certificate": certificate,
+            });
+        }
+    })?;
     Ok(object! { "clients": Json::List(rows) })
 }
 

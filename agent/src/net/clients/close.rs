@@ -89,7 +89,7 @@ impl ClientTable {
         }
         self.input_bytes -= conn.input.len();
         self.output_bytes -= conn.queue.len();
-        self.large_bytes -= conn.large_bytes;
+        self.large_bytes -= conn.large_bytes as usize;
         self.open_count -= 1;
         let ip = conn.peer.ip();
         if let Some(count) = self.per_ip.get_mut(&ip) {

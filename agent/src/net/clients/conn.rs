@@ -5,6 +5,7 @@
 //! never on the length that a frame claims to have.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU16;
 use std::os::fd::{AsRawFd, RawFd};
 use std::sync::Arc;
 
@@ -138,6 +139,8 @@ pub struct ClientConnection {
     pub certificate: Option<Arc<ClientCertificate>>,
     /// The client's address. An IPv4-mapped IPv6 address is stored as IPv4.
     pub peer: SocketAddr,
+    /// The port that the client has connected to.
+    pub server_port: Option<NonZeroU16>,
     /// Distinguishes this connection from an earlier one in the same slot.
     pub generation: u32,
     pub framing: FrameDecoder,
@@ -151,7 +154,7 @@ pub struct ClientConnection {
     /// The wall-clock time at which the connection was accepted.
     pub accepted_wall_ms: i64,
     /// The bytes that this client's incomplete request has reserved under `largeRequestMaxBytes`.
-    pub large_bytes: usize,
+    pub large_bytes: u32,
     /// The socket's readiness. A handed-off socket is marked readable only after end of stream.
     pub io: SocketReadiness,
     pub pause: ReadPauseReasons,
@@ -186,6 +189,7 @@ impl ClientConnection {
     ) -> ClientConnection {
         ClientConnection {
             raw_socket: socket.as_raw_fd(),
+            server_port: socket.local_addr().ok().and_then(|own| NonZeroU16::new(own.port())),
             owner: SocketOwner::EventLoop(SocketStream::new(socket, keepalive)),
             stage: HandshakeStage::Done,
             certificate: None,

@@ -371,7 +371,7 @@ impl ClientTable {
         conn.frames_received += batch.frames as u64;
         self.counters.packets_received += batch.frames as u64;
         if batch.frames > 0 {
-            self.large_bytes -= std::mem::take(&mut conn.large_bytes);
+            self.large_bytes -= std::mem::take(&mut conn.large_bytes) as usize;
         }
 
         conn.has_backlog = unprocessed > 0 && batch.missing == 0;
@@ -428,7 +428,7 @@ impl ClientTable {
         if length <= threshold {
             return true;
         }
-        let reserved = self.get_mut(slot).map_or(0, |conn| conn.large_bytes);
+        let reserved = self.get_mut(slot).map_or(0, |conn| conn.large_bytes as usize);
         let admitted = self.large_bytes - reserved + length <= self.limits.large_requests_bytes_max;
         if !admitted {
             self.refuse_large(slot);
@@ -478,7 +478,7 @@ impl ClientTable {
             return false;
         }
 
-        conn.large_bytes = length;
+        conn.large_bytes = length as u32;
         self.large_bytes += length;
         true
     }

@@ -65,7 +65,7 @@ impl ClientTable {
         conn.pause.insert(reason);
         conn.pause.begin_wait(now_ms);
         // The request has been received, so it must not keep other large requests out.
-        self.large_bytes -= std::mem::take(&mut conn.large_bytes);
+        self.large_bytes -= std::mem::take(&mut conn.large_bytes) as usize;
         self.monitor_liveness(slot);
     }
 

@@ -11,5 +11,6 @@ mod listeners;
 mod metrics;
 mod reconnect;
 mod separate_stores;
+mod session_ports;
 mod stores;
 mod tls_families;
