@@ -81,10 +81,13 @@ pub fn get(ctx: &mut CommandContext<'_>, args: &GetAclArgs) -> Result<()> {
 
     if args.recursive {
         let mut rows = Vec::new();
-        for path in walk::paths(&conn, &path)? {
+        for listed in walk::paths(&conn, &path)? {
             ctx.check_interrupt()?;
-            let (acl, _) = conn.get_acl(&path)?;
-            rows.push(vec![json!(path), acl_text::to_json(&acl)]);
+            match conn.get_acl(&listed) {
+                Ok((acl, _)) => rows.push(vec![json!(listed), acl_text::to_json(&acl)]),
+                Err(failure) if failure.is_no_node() && listed != path => {}
+                Err(failure) => return Err(failure),
+            }
         }
         return ctx.printer.rows(&["path", "acl"], rows);
     }

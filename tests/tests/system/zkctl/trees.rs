@@ -308,6 +308,45 @@ fn a_move_keeps_what_is_written_meanwhile() {
     });
 }
 
+/// Goal: a command that walks a subtree succeeds if another client deletes a znode in it.
+/// Method: a proxy deletes the znode at each of the command's requests and replies in turn.
+#[test]
+fn recursive_commands_skip_a_znode_that_is_deleted_meanwhile() {
+    let server = server(ServerKind::Ours);
+    let other = zkclient::Client::connect_to(&server.address().to_string()).unwrap();
+    for (number, line) in [
+        "acl get -R ROOT",
+        "acl set -R ROOT world:anyone:cdrwa",
+        "ls -R -l ROOT",
+        "tree --data ROOT",
+        "tree --data -o json ROOT",
+        "find --data x ROOT",
+        "du ROOT",
+        "ephemerals ROOT",
+        "export ROOT",
+        "cp ROOT ROOT-copy",
+        "rm -R ROOT",
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        for_each_message(false, |chosen| {
+            let root = format!("/walk{number}-{}", chosen.first().map_or(0, |point| point + 1));
+            let item = format!("{root}/item");
+            other.create_all(&root).unwrap();
+            other.create(&item, b"x", zkclient::Mode::Persistent).unwrap();
+            let other = other.clone();
+            let delete = ProxyFault::Call(Arc::new(move || drop(other.delete(&item, -1))));
+            let proxy = LossyProxy::start(&[server.address()], chosen, delete);
+            let line = line.replace("ROOT", &root);
+            let ran = zkctl(proxy.address, &Vec::from_iter(line.split(' ')));
+            assert_eq!(ran.exit, 0, "{line}: {ran:?}");
+            // The last two messages close the session.
+            proxy.count() - 2
+        });
+    }
+}
+
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_copy_to_apaches_server_names_the_parents_at_risk() {
