@@ -13,6 +13,10 @@ use crate::runtime::reactor::Reactor;
 
 /// A client whose I/O and callbacks are driven by the caller's event loop.
 ///
+/// Dropping the driver closes the connection, and leaves the session to expire. If a recipe or a
+/// clone of the client still exists, the client is closed: its locks are lost, its calls fail, and
+/// their callbacks run during the drop.
+///
 /// ```
 /// # let (doc, _) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
 /// # let servers = doc.servers.as_str();
@@ -94,6 +98,17 @@ impl Driver {
         match self.reactor.turn(wait_ms) {
             Ok(_) => Ok(()),
             Err(error) => Err(Error::io("waiting for events", &error)),
+        }
+    }
+}
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        if self.client.has_clones() && self.client.check_same_process().is_ok() {
+            self.client.close_locally();
+            if let Err(error) = self.process(0) {
+                log::error!("session: cannot report the close of a dropped driver: {error}");
+            }
         }
     }
 }

@@ -537,6 +537,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         Ok(())
     }
 
+    /// Ends the session at once without notifying the server, which lets it expire.
+    pub(crate) fn close_locally(&mut self) {
+        if self.state != State::Closed {
+            self.finish_close();
+        }
+    }
+
     /// Fails all unanswered requests, as ZooKeeper's C client does before it closes.
     pub fn abandon(&mut self, error: &Error) {
         self.fail_all(|_| error.clone());

@@ -46,6 +46,16 @@ impl Client {
         let done = Some(ReplyHandler::Then(Box::new(move |_| then())));
         self.shared.handle.change(|now, session| session.close(now, CLOSE_WAIT_MS, done))
     }
+
+    /// Returns whether a clone of this client exists, for example in a recipe.
+    pub(crate) fn has_clones(&self) -> bool {
+        Arc::strong_count(&self.shared) > 1
+    }
+
+    /// Closes the client in its reactor's next turn, without notifying the server.
+    pub(crate) fn close_locally(&self) {
+        self.shared.handle.change(|_, session| session.close_locally());
+    }
 }
 
 impl Drop for ClientShared {

@@ -139,6 +139,23 @@ fn an_event_loop_gets_callbacks_only_while_it_processes() {
 }
 
 #[test]
+fn a_lock_is_lost_when_its_driver_is_dropped() {
+    let server = SecuredServer::start();
+    let mut driver = Driver::open(server.settings()).unwrap();
+    let client = driver.client().clone();
+    let (contender, states) = contend(&client, LOCK);
+    wait::until("the lock is held", || {
+        driver.process(100).unwrap();
+        matches!(contender.state(), ContenderState::Held(_))
+    });
+
+    drop(driver);
+    assert!(!matches!(contender.state(), ContenderState::Held(_)));
+    assert_eq!(states.try_iter().last(), Some(contender.state()));
+    assert_eq!(client.state(), zkclient::State::Closed);
+}
+
+#[test]
 fn a_registration_outlasts_a_conflict_an_expiry_a_deletion_and_an_outage() {
     let mut server = SecuredServer::start();
     let other = server.connect();
