@@ -196,7 +196,7 @@ impl std::fmt::Display for Error {
                 };
                 write!(f, "{meaning}the server answered {code}")
             }
-            Error::SessionExpired => write!(f, "the session has expired; open a new one"),
+            Error::SessionExpired => write!(f, "the session has expired"),
             Error::AuthFailed => {
                 write!(
                     f,

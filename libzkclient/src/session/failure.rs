@@ -22,6 +22,9 @@ pub(super) const RESPONSE_BYTES_MAX: usize = 1024;
 /// request. The protocol provides no way to query a server's actual limit.
 pub const REQUEST_BYTES_DEFAULT: u32 = 0xf_ffff;
 
+/// How long an attempt may stay unanswered before that is worth reporting as a problem.
+const NORMAL_ATTEMPT_MS_MAX: u64 = 250;
+
 /// Another possible cause of [`ConnectFailure::Closed`] for a client that has seen a zxid.
 const REBUILT_SERVER_HINT: &str =
     "a server that has lost its data also does this (see give_up_after_ms)";
@@ -141,6 +144,13 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         }
         let is_connecting = self.address == Some(address) && !self.state.is_connected();
         is_connecting.then(|| self.stall_reason())
+    }
+
+    /// Returns whether the first attempt to connect to this address has only just begun.
+    pub(crate) fn has_just_dialed(&self, now_ms: u64, address: SocketAddr) -> bool {
+        self.address == Some(address)
+            && now_ms < self.attempt_started_ms + NORMAL_ATTEMPT_MS_MAX
+            && self.failures.by_address.iter().all(|(other, _)| *other != address)
     }
 
     /// Returns whether the session ended because a login was missing, rather than rejected.

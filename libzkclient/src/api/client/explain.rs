@@ -62,6 +62,7 @@ impl Client {
             Error::AuthFailed if self.shared.handle.with(|session| session.lacks_login()) => {
                 return LOGIN_REQUIRED.to_owned();
             }
+            Error::SessionExpired if !self.recreates() => Some("open a new one".to_owned()),
             Error::Timeout { .. } => self.why_not_connected(),
             Error::ConnectionLoss { maybe_executed: true } => {
                 self.shared.handle.with(|session| session.oversized_bytes()).map(|bytes| {

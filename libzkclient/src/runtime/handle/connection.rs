@@ -8,6 +8,7 @@ use mio::{Registry, Token};
 use zk_secure::sasl::ClientStep;
 
 use super::{ApiFrontend, Handle, HandleState, ReadWriteServerProbe};
+use crate::runtime::clock::now_ms;
 use crate::runtime::reactor::{SaslStepResult, TaskContext, WakeReason};
 use crate::runtime::threads;
 use crate::runtime::transport::Transport;
@@ -188,10 +189,14 @@ impl<K: ApiFrontend> Handle<K> {
 
         let reasons = inner.servers.iter().map(|server| {
             let mut reasons: Vec<String> = Vec::new();
-            for failure in
-                server.addresses.iter().filter_map(|address| inner.session.failure(*address))
-            {
-                let reason = failure.to_string();
+            for address in &server.addresses {
+                let reason = match inner.session.failure(*address) {
+                    None => continue,
+                    Some(_) if inner.session.has_just_dialed(now_ms(), *address) => {
+                        "connecting".to_owned()
+                    }
+                    Some(failure) => failure.to_string(),
+                };
                 if !reasons.contains(&reason) {
                     reasons.push(reason);
                 }

@@ -335,6 +335,12 @@ impl<K: ApiFrontend> Handle<K> {
                 continue;
             }
 
+            // The session may have left this connection, and begun an attempt that has no socket
+            // yet. The end of the old connection must not count as the failure of that attempt.
+            let state = inner.session.state();
+            if state != State::Associating && !state.is_connected() {
+                return;
+            }
             let Some(transport) = &mut inner.transport else { return };
             let read = transport.read(turn.buffer);
             let is_drained = match read {
