@@ -53,7 +53,7 @@ pub struct ServerView<'a> {
     pub disk: &'a DiskService,
     /// The connections to other members, or `None` for a standalone server.
     pub peers: Option<&'a PeerConnections>,
-    /// The most recently loaded settings, formatted as text.
+    /// The settings in use, formatted as text.
     pub settings: &'a str,
     /// The SASL settings that the client port uses, including reloaded users.
     pub sasl: Option<&'a SaslSettings>,

@@ -26,7 +26,6 @@ struct EffectiveSettingEntry {
     key: SettingKey,
     value: EffectiveValue,
     is_set: bool,
-    is_printed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,15 +65,7 @@ impl EffectiveSettings {
                     }
                     Some(text) => EffectiveValue::Text(escaped(&text)),
                 };
-                let is_printed =
-                    is_set || (key.is_always_printed && components.contains(&key.component));
-                entries.push(EffectiveSettingEntry {
-                    name: escaped(name),
-                    key,
-                    value,
-                    is_set,
-                    is_printed,
-                });
+                entries.push(EffectiveSettingEntry { name: escaped(name), key, value, is_set });
             }
         }
         EffectiveSettings { entries, components }
@@ -108,35 +99,39 @@ impl EffectiveSettings {
         reloadable_values(self) == reloadable_values(other)
     }
 
-    /// Adopts the reloadable values from `new`, and returns all differences outside `ignored_keys`.
+    /// Adopts the reloadable values and the `ignored_keys` from `new`, and returns all differences
+    /// outside `ignored_keys`.
     ///
     /// A setting that requires a restart keeps its old value, so every later reload reports it
     /// again.
     pub fn reload(&mut self, new: &EffectiveSettings, ignored_keys: &[&str]) -> Vec<SettingChange> {
         for entry in &new.entries {
             if self.entry(&entry.name).is_none() {
-                self.entries
-                    .push(EffectiveSettingEntry { value: EffectiveValue::Unset, ..entry.clone() });
+                let value = EffectiveValue::Unset;
+                self.entries.push(EffectiveSettingEntry { value, is_set: false, ..entry.clone() });
             }
         }
 
         let mut changes = Vec::new();
-        for entry in self.entries.iter_mut().filter(|entry| !ignored_keys.contains(&&*entry.name)) {
-            let value = new.entry(&entry.name).map_or(&EffectiveValue::Unset, |entry| &entry.value);
-            if *value == entry.value {
-                continue;
-            }
-            let text = match value {
-                EffectiveValue::Text(text) => format!("{}={text}", entry.name),
-                _ => entry.name.clone(),
-            };
+        for entry in &mut self.entries {
+            let (value, is_set) = new
+                .entry(&entry.name)
+                .map_or((&EffectiveValue::Unset, false), |entry| (&entry.value, entry.is_set));
+            let is_reported = *value != entry.value && !ignored_keys.contains(&&*entry.name);
             let component = entry.key.component;
             let is_applied =
                 entry.key.reloads && self.components.contains(&component) && new.has(component);
-            if is_applied {
+            if is_applied || !is_reported {
                 entry.value = value.clone();
+                entry.is_set = is_set;
             }
-            changes.push(SettingChange { text, is_applied });
+            if is_reported {
+                let text = match value {
+                    EffectiveValue::Text(text) => format!("{}={text}", entry.name),
+                    _ => entry.name.clone(),
+                };
+                changes.push(SettingChange { text, is_applied });
+            }
         }
         changes
     }
@@ -159,8 +154,10 @@ fn escaped(text: &str) -> String {
 impl fmt::Display for EffectiveSettings {
     /// Writes the settings in `zoo.cfg` syntax.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for EffectiveSettingEntry { name, key, value, .. } in
-            self.entries.iter().filter(|entry| entry.is_printed)
+        let is_printed = |entry: &&EffectiveSettingEntry| {
+            entry.is_set || (entry.key.is_always_printed && self.has(entry.key.component))
+        };
+        for EffectiveSettingEntry { name, key, value, .. } in self.entries.iter().filter(is_printed)
         {
             match value {
                 EffectiveValue::Secret(_) => writeln!(f, "# {name} is set")?,

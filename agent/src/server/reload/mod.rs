@@ -29,7 +29,7 @@ const MEMBERSHIP_KEYS: [&str; 3] = ["peerType", "clientPort", "clientPortAddress
 /// Reads new settings in the background and tracks how they differ from the active ones.
 pub struct SettingsReloader {
     source: SettingsSource,
-    /// The most recently read settings, formatted as text.
+    /// The text that [`SettingsReloader::settings`] returns.
     current: String,
     active: ActiveSettings,
     admission: AdmissionFingerprint,
@@ -65,7 +65,8 @@ impl SettingsReloader {
         }
     }
 
-    /// Returns the most recently read settings, formatted as text.
+    /// Returns the settings in use in `zoo.cfg` syntax. Comments at the end list the reloaded
+    /// changes that need a restart.
     pub fn settings(&self) -> &str {
         &self.current
     }
@@ -109,10 +110,11 @@ impl SettingsReloader {
 
     /// Records `new` as the active settings, and returns a description of each change.
     pub(super) fn adopt(&mut self, new: &ServerSettings) -> Vec<String> {
-        let changes = self.active.reload(new).into_iter().map(log_change).collect();
+        let changes = self.active.reload(new);
+        self.current = self.active.describe(&changes);
+        let changes = changes.into_iter().map(log_change).collect();
         self.admission.on_reloaded(&AdmissionFingerprint::of(new));
         logging::set_level(new.log_level);
-        self.current = new.to_string();
         changes
     }
 
@@ -151,7 +153,7 @@ fn log_change(SettingChange { text, is_applied }: SettingChange) -> String {
 /// The settings of the running server.
 struct ActiveSettings {
     keys: EffectiveSettings,
-    /// The most recently read membership entries.
+    /// The most recently read membership entries, except for changes that need a restart.
     members: Vec<String>,
 }
 
@@ -186,18 +188,45 @@ impl ActiveSettings {
             changes.push(SettingChange { text, is_applied: false });
         }
 
-        let previous = std::mem::replace(&mut self.members, new.membership_lines());
-        let own_prefix =
-            new.core.ensemble.as_ref().map(|ensemble| format!("server.{}=", ensemble.me));
-        let own_prefix = own_prefix.filter(|own_prefix| {
-            stays_member && previous.iter().any(|line| line.starts_with(own_prefix))
-        });
-        for line in self.members.iter().filter(|line| !is_dynamic && !previous.contains(line)) {
-            let is_applied =
-                own_prefix.as_ref().is_some_and(|own_prefix| !line.starts_with(own_prefix));
-            changes.push(SettingChange { text: line.clone(), is_applied });
+        if is_dynamic {
+            self.members = new.membership_lines();
+        } else {
+            changes.extend(self.reload_members(new, stays_member));
         }
         changes
+    }
+
+    /// Returns the changed membership entries, and adopts those that do not require a restart.
+    fn reload_members(&mut self, new: &ServerSettings, stays_member: bool) -> Vec<SettingChange> {
+        let own_prefix =
+            new.core.ensemble.as_ref().map(|ensemble| format!("server.{}=", ensemble.me));
+        let is_own = |line: &str| own_prefix.as_ref().is_some_and(|own| line.starts_with(own));
+        let own_line = self.members.iter().find(|line| stays_member && is_own(line));
+
+        let lines = new.membership_lines();
+        let changed = lines.iter().filter(|line| !self.members.contains(line));
+        let changes = changed
+            .map(|line| SettingChange {
+                text: line.clone(),
+                is_applied: own_line.is_some() && !is_own(line),
+            })
+            .collect();
+        if let Some(own_line) = own_line {
+            // A role can change at run time, but this server's addresses cannot.
+            let addresses = |line: &str| line.replace(":participant", "").replace(":observer", "");
+            let has_moved = |line: &str| is_own(line) && addresses(line) != addresses(own_line);
+            let in_use = |line: String| if has_moved(&line) { own_line.clone() } else { line };
+            self.members = lines.into_iter().map(in_use).collect();
+        }
+        changes
+    }
+
+    /// Formats these settings like [`ServerSettings`], with a comment for each pending change.
+    fn describe(&self, changes: &[SettingChange]) -> String {
+        let pending = changes.iter().filter(|change| !change.is_applied);
+        let comments = pending.map(|change| format!("# needs a restart: {}", change.text));
+        let lines = self.members.iter().cloned().chain(comments);
+        lines.fold(self.keys.to_string(), |text, line| text + &line + "\n")
     }
 }
 

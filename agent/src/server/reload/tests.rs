@@ -137,6 +137,30 @@ fn only_the_own_line_of_the_list_needs_a_restart() {
 }
 
 #[test]
+fn the_report_has_the_values_in_use_and_comments_for_the_others() {
+    let host = ConfigDirectory::new();
+    let load = |text: &str| host.load(text).expect(text);
+    let wake: WakeFn = std::sync::Arc::new(|| ());
+    let initial = format!("{MEMBER}maxCnxns=7\nskipACL=yes\n");
+    let mut reloader = SettingsReloader::new(SettingsSource::default(), &load(&initial), &wake);
+
+    let applied = format!("{}enforceQuota=true\n", MEMBER.replace(":5:6", ":5:12"));
+    let edited = applied.replace(":3:4", ":3:11") + "agent.linearizableReads=true";
+    let in_use = load(&format!("{applied}skipACL=yes")).to_string();
+    for _ in 0..2 {
+        reloader.adopt(&load(&edited));
+        let comments = reloader.settings().strip_prefix(&in_use).expect(reloader.settings());
+        let pending = comments.lines().filter_map(|line| line.strip_prefix("# needs a restart: "));
+        let mut keys = Vec::from_iter(pending.map(|text| text.split('=').next().unwrap()));
+        keys.sort_unstable();
+        assert_eq!(keys, ["agent.linearizableReads", "server.1", "skipACL"]);
+    }
+
+    reloader.adopt(&load(&initial));
+    assert_eq!(reloader.settings(), load(&initial).to_string());
+}
+
+#[test]
 fn beside_a_dynamic_file_only_ports_of_the_list_change_without_a_word() {
     let host = ConfigDirectory::new();
     let load = |client: &str, more: &str| {
