@@ -41,11 +41,28 @@ pub struct TestAuthority {
 impl TestAuthority {
     /// Creates a CA and writes its certificate to `NAME.pem` in `dir`.
     pub fn new(dir: &Path, name: &str) -> TestAuthority {
-        let mut params = params(name);
+        TestAuthority::create(dir, name, params(name), None)
+    }
+
+    /// Creates an intermediate CA with the name and the validity period in `spec`.
+    pub fn intermediate(&self, spec: &CertificateSpec) -> TestAuthority {
+        TestAuthority::create(&self.dir, &spec.name, dated_params(spec), Some(&self.issuer))
+    }
+
+    fn create(
+        dir: &Path,
+        name: &str,
+        mut params: CertificateParams,
+        parent: Option<&Issuer<'_, KeyPair>>,
+    ) -> TestAuthority {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key = key();
-        let certificate = params.self_signed(&key).expect("cannot sign the CA certificate");
+        let certificate = match parent {
+            Some(parent) => params.signed_by(&key, parent),
+            None => params.self_signed(&key),
+        };
+        let certificate = certificate.expect("cannot sign the CA certificate");
         let authority = TestAuthority {
             dir: dir.to_owned(),
             name: name.to_owned(),
@@ -78,7 +95,7 @@ impl TestAuthority {
 
     /// Issues a certificate, writes it and its private key to `NAME.pem`, and returns the path.
     pub fn issue(&self, spec: CertificateSpec) -> PathBuf {
-        let mut params = params(&spec.name);
+        let mut params = dated_params(&spec);
         let subject_alt_name = |host: &String| match host.parse::<IpAddr>() {
             Ok(address) => SanType::IpAddress(address),
             Err(_) if host.contains("://") => {
@@ -94,15 +111,6 @@ impl TestAuthority {
         }
         if spec.usage.1 {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
-        }
-        if let Some(days) = spec.days {
-            params.not_after = (SystemTime::now() + days * DAY + DAY / 2).into();
-        }
-        if let Some(days) = spec.age_days {
-            params.not_before = (SystemTime::now() - days * DAY).into();
-        }
-        if spec.expired {
-            params.not_after = (SystemTime::now() - DAY).into();
         }
 
         let key = key();
@@ -144,6 +152,20 @@ impl TestAuthority {
             .expect("cannot write to the test directory");
         path
     }
+}
+
+fn dated_params(spec: &CertificateSpec) -> CertificateParams {
+    let mut params = params(&spec.name);
+    if let Some(days) = spec.days {
+        params.not_after = (SystemTime::now() + days * DAY + DAY / 2).into();
+    }
+    if let Some(days) = spec.age_days {
+        params.not_before = (SystemTime::now() - days * DAY).into();
+    }
+    if spec.expired {
+        params.not_after = (SystemTime::now() - DAY).into();
+    }
+    params
 }
 
 fn params(name: &str) -> CertificateParams {

@@ -65,7 +65,7 @@ impl ClientCertificateMetrics {
     pub fn read(clients: &ClientTable, now: Now) -> ClientCertificateMetrics {
         ClientCertificateMetrics {
             earliest_expiry_s: clients.certificates.earliest_expiry_s(),
-            expiring: clients.certificates.expiring(now.wall_ms / 1000).count(),
+            expiring: clients.certificates.expiring_count(now.wall_ms / 1000),
         }
     }
 

@@ -6,8 +6,9 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
-use zk_secure::certificate::{self, MalformedField, format_date, printable};
+use zk_secure::certificate::{self, CertificateInfo, MalformedField, format_date, printable};
 use zk_secure::tls::CertificateChain;
 use zk_wire::status::phrases::{CLIENT_CERTIFICATE, NAMES_OMITTED};
 
@@ -31,11 +32,51 @@ pub struct ClientCertificate {
     pub serial: String,
     /// The end of the leaf's validity period, as a Unix timestamp.
     pub expires_s: i64,
-    lifetime_s: i64,
+    /// The first expiry of the leaf or its issuer, or `None` if neither is long-lived.
+    reported_expiry: Option<CertificateExpiry>,
+}
+
+/// The end of a long-lived certificate in a client's chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct CertificateExpiry {
+    at_s: i64,
+    /// The time after which the certificate needs an operator's attention.
+    warning_from_s: i64,
+    is_issuer: bool,
+}
+
+impl CertificateExpiry {
+    /// Returns the end of a validity period, or `None` if the period is short.
+    fn new(not_before_s: i64, not_after_s: i64, is_issuer: bool) -> Option<CertificateExpiry> {
+        let lifetime_s = not_after_s - not_before_s;
+        (lifetime_s > SHORT_LIFETIME_S_MAX).then(|| CertificateExpiry {
+            at_s: not_after_s,
+            warning_from_s: not_after_s - WARNING_S_MAX.min(lifetime_s / 6),
+            is_issuer,
+        })
+    }
+
+    fn describe(self, now_s: i64) -> String {
+        let subject = if self.is_issuer { "is from an intermediate CA that " } else { "" };
+        let verb = if self.at_s < now_s { "expired" } else { "expires" };
+        format!("{subject}{verb} on {}", format_date(self.at_s))
+    }
+}
+
+/// Returns the intermediate CA that has issued `leaf`, if the client has sent it and depends on it.
+///
+/// The client has been admitted, so it does not depend on a certificate that has already expired.
+/// CAs further up are skipped, because chains often end in a cross-certificate that nobody needs.
+fn sent_issuer(leaf: &CertificateInfo, chain: &CertificateChain) -> Option<CertificateInfo> {
+    let now_s = UNIX_EPOCH.elapsed().map_or(0, |elapsed| elapsed.as_secs() as i64);
+    let sent = chain.iter().skip(1).filter_map(|der| certificate::read(der).ok());
+    sent.filter(|ca| ca.subject_der == leaf.issuer_der && ca.subject_der != ca.issuer_der)
+        .filter(|ca| ca.not_after >= now_s)
+        .max_by_key(|ca| ca.not_after)
 }
 
 impl ClientCertificate {
-    /// Reads the leaf of a chain.
+    /// Reads the chain of a client that has been admitted.
     ///
     /// # Errors
     /// Fails if the chain is empty or its leaf is malformed.
@@ -44,28 +85,18 @@ impl ClientCertificate {
         id: Option<String>,
     ) -> Result<ClientCertificate, MalformedField> {
         let leaf = certificate::read(chain.first().ok_or(MalformedField { field: "chain" })?)?;
+        let own_expiry = CertificateExpiry::new(leaf.not_before, leaf.not_after, false);
+        let issuer_expiry = sent_issuer(&leaf, &chain)
+            .and_then(|issuer| CertificateExpiry::new(issuer.not_before, issuer.not_after, true));
+        let expiries = own_expiry.into_iter().chain(issuer_expiry);
         Ok(ClientCertificate {
             chain,
             id,
             subject: leaf.subject,
             serial: format!("{:0>1}", leaf.serial.trim_start_matches('0')),
             expires_s: leaf.not_after,
-            lifetime_s: leaf.not_after - leaf.not_before,
+            reported_expiry: expiries.min_by_key(|expiry| expiry.at_s),
         })
-    }
-
-    fn is_short_lived(&self) -> bool {
-        self.lifetime_s <= SHORT_LIFETIME_S_MAX
-    }
-
-    /// Returns whether the certificate needs an operator's attention, which includes having expired.
-    fn expires_soon(&self, now_s: i64) -> bool {
-        !self.is_short_lived() && self.expires_s - now_s < WARNING_S_MAX.min(self.lifetime_s / 6)
-    }
-
-    fn describe_expiry(&self, now_s: i64) -> String {
-        let verb = if self.expires_s < now_s { "expired" } else { "expires" };
-        format!("{verb} on {}", format_date(self.expires_s))
     }
 }
 
@@ -106,20 +137,29 @@ impl ClientCertificates {
 
     /// Returns the earliest expiry time among the certificates that are not short-lived.
     pub fn earliest_expiry_s(&self) -> Option<i64> {
-        let long_lived = self.iter().filter(|certificate| !certificate.is_short_lived());
-        long_lived.map(|certificate| certificate.expires_s).min()
+        self.iter().filter_map(|certificate| Some(certificate.reported_expiry?.at_s)).min()
     }
 
     /// Returns the certificates that expire soon or have expired, in no particular order.
-    pub fn expiring(&self, now_s: i64) -> impl Iterator<Item = &Arc<ClientCertificate>> {
-        self.iter().filter(move |certificate| certificate.expires_soon(now_s))
+    fn expiring(
+        &self,
+        now_s: i64,
+    ) -> impl Iterator<Item = (&ClientCertificate, CertificateExpiry)> {
+        self.iter()
+            .filter_map(|certificate| Some((&**certificate, certificate.reported_expiry?)))
+            .filter(move |(_, expiry)| now_s > expiry.warning_from_s)
+    }
+
+    /// Returns the number of certificates that expire soon or have expired.
+    pub fn expiring_count(&self, now_s: i64) -> usize {
+        self.expiring(now_s).count()
     }
 
     /// Returns a warning about the expiring certificates that anyone may see.
     pub fn warning(&self, now_s: i64) -> Option<String> {
-        let first = self.expiring(now_s).min_by_key(|certificate| certificate.expires_s)?;
-        let expiry = first.describe_expiry(now_s);
-        let problem = match self.expiring(now_s).count() {
+        let (_, first) = self.expiring(now_s).min_by_key(|(_, expiry)| expiry.at_s)?;
+        let expiry = first.describe(now_s);
+        let problem = match self.expiring_count(now_s) {
             1 => format!("a connected client's certificate {expiry}"),
             count => format!(
                 "{count} certificates of connected clients need renewal, and the first {expiry}"
@@ -134,13 +174,13 @@ impl ClientCertificates {
     /// Returns warnings that name the expiring certificates. Only administrators may see them.
     pub fn named_warnings(&self, now_s: i64) -> Vec<String> {
         let mut expiring = Vec::from_iter(self.expiring(now_s));
-        expiring.sort_by_key(|certificate| (certificate.expires_s, &certificate.serial));
-        let describe = |certificate: &&Arc<ClientCertificate>| {
+        expiring.sort_by_key(|&(certificate, expiry)| (expiry.at_s, &certificate.serial));
+        let describe = |(certificate, expiry): &(&ClientCertificate, CertificateExpiry)| {
             format!(
                 "{CLIENT_CERTIFICATE} \"{}\" (serial {}) {}",
                 printable(&certificate.subject),
                 printable(&certificate.serial),
-                certificate.describe_expiry(now_s)
+                expiry.describe(now_s)
             )
         };
         expiring.iter().take(NAMED_MAX).map(describe).collect()
@@ -154,13 +194,15 @@ mod tests {
     const NOW_S: i64 = 1000 * DAY_S;
 
     fn certificate(number: u8, lifetime_days: i64, days_left: i64) -> Arc<ClientCertificate> {
+        let expires_s = NOW_S + days_left * DAY_S;
+        let issued_s = expires_s - lifetime_days * DAY_S;
         Arc::new(ClientCertificate {
             chain: Arc::new([vec![number].into()]),
             id: None,
             subject: format!("CN=app{number}"),
             serial: number.to_string(),
-            expires_s: NOW_S + days_left * DAY_S,
-            lifetime_s: lifetime_days * DAY_S,
+            expires_s,
+            reported_expiry: CertificateExpiry::new(issued_s, expires_s, false),
         })
     }
 
@@ -175,7 +217,9 @@ mod tests {
             (7, 0, false),
             (1, -400, false),
         ] {
-            let expires_soon = certificate(1, lifetime_days, days_left).expires_soon(NOW_S);
+            let mut certificates = ClientCertificates::default();
+            certificates.add(certificate(1, lifetime_days, days_left));
+            let expires_soon = certificates.expiring_count(NOW_S) == 1;
             assert_eq!(expires_soon, is_reported, "{days_left} of {lifetime_days} days");
         }
     }

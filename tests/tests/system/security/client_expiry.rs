@@ -1,9 +1,10 @@
 //! The expiring certificates of connected clients, in `zkctl health`, the console's API and the
 //! metrics.
 
+use std::fs;
 use std::process::Command;
 
-use zk_tests::certificates::CertificateSpec;
+use zk_tests::certificates::{CertificateSpec, TestAuthority};
 use zk_tests::credentials::TestCredentials;
 use zk_tests::fixture::RawSession;
 use zk_tests::program::{run, zkctl_binary};
@@ -82,4 +83,33 @@ fn an_expiring_client_certificate_is_reported_while_it_is_connected() {
 
     drop(orders);
     wait::until("the warning ends", || !health(&[]).contains("warning"));
+}
+
+/// Goal: the CA that has issued a client's certificate is reported, but no CA further up, which the
+/// server may not need.
+#[test]
+fn an_expiring_issuer_of_a_client_certificate_is_reported() {
+    let files = TestCredentials::new();
+    let (options, secure) = files.enable_tls(options(&[]));
+    let server = TestServer::start(options);
+    let admin = Admin::of(&server);
+    let connect = |name: &str, issuers: &[&TestAuthority]| {
+        let certificate = issuers[0].issue_client(name);
+        let parts = issuers.iter().map(|issuer| issuer.path());
+        let parts = [certificate.clone()].into_iter().chain(parts);
+        let chain: String = parts.map(|path| fs::read_to_string(path).unwrap()).collect();
+        fs::write(&certificate, chain).unwrap();
+        let tunnel = TlsTunnel::new(secure, &settings(&files.ca, Some(&certificate)));
+        RawSession::with_handshake(tunnel.address(), &new_session(30_000)).expect("a session")
+    };
+    let named = |name: &str| CertificateSpec { name: name.into(), ..Default::default() };
+    let ending = CertificateSpec { age_days: Some(360), days: Some(5), ..named("ending") };
+    let ending = files.authority.intermediate(&ending);
+
+    let _indirect = connect("indirect", &[&ending.intermediate(&named("lasting")), &ending]);
+    assert_eq!(admin.metric("zk_agent_tls_client_certificates_expiring"), Some(0.0));
+    let _direct = connect("direct", &[&ending]);
+    assert_eq!(admin.metric("zk_agent_tls_client_certificates_expiring"), Some(1.0));
+    let status = admin.get("/api/status").text();
+    assert!(status.contains("certificate is from an intermediate CA that expires on"), "{status}");
 }
