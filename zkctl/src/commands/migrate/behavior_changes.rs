@@ -9,6 +9,7 @@ use super::discovered_settings::ResolvedSettings;
 /// The first ZooKeeper release that limits a multiRead by default.
 const RELEASE_3_9_7: &[u32] = &[3, 9, 7];
 /// The first ZooKeeper release that closes its admin port and deletes unused containers by default.
+/// It also has new names for its Prometheus metrics.
 const RELEASE_3_10: &[u32] = &[3, 10];
 
 /// Returns whether `old` makes zk-agent open an admin port that ZooKeeper has kept closed.
@@ -38,6 +39,9 @@ pub fn for_settings(old: &ResolvedSettings, release: &[u32]) -> Vec<(&'static st
     let purge_interval = old.get("autopurge.purgeInterval");
     let clients_tls = has("secureClientPort") || has_value("client.portUnification", "true");
     let servers_tls = has_value("sslQuorum", "true") || has_value("portUnification", "true");
+    let has_prometheus = old
+        .get("metricsProvider.className")
+        .is_some_and(|class| class.ends_with("PrometheusMetricsProvider"));
     let versions = "TLS 1.2 is accepted as well as 1.3; set it to TLSv1.3 to reject 1.2";
     let ipv4_only =
         "0.0.0.0 no longer accepts IPv6 clients; set it to :: to accept both IPv4 and IPv6";
@@ -90,6 +94,12 @@ pub fn for_settings(old: &ResolvedSettings, release: &[u32]) -> Vec<(&'static st
             "a container znode that never had a child is kept; set it to 300000 to delete such a \
              znode after 5 minutes",
         ),
+        (
+            release >= RELEASE_3_10 && has_prometheus && !has("metricsProvider.naming"),
+            "metricsProvider.naming",
+            "the Prometheus metrics get the names of ZooKeeper 3.9, whose counters do not end in \
+             _total; set it to 3.10 to keep your dashboards and alerts working",
+        ),
         (clients_tls && !has("ssl.enabledProtocols"), "ssl.enabledProtocols", versions),
         (
             servers_tls
@@ -124,6 +134,22 @@ mod tests {
             changed(&[3, 10, 0]),
             ["multiRead.maxOps", "znode.container.maxNeverUsedIntervalMs"]
         );
+    }
+
+    #[test]
+    fn renamed_metrics_are_reported_only_for_the_prometheus_provider_of_3_10() {
+        let prometheus = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
+        let default = "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider";
+        for (class, release, is_reported) in [
+            (prometheus, [3, 10, 0], true),
+            (prometheus, [3, 9, 5], false),
+            (default, [3, 10, 0], false),
+        ] {
+            let old = [("metricsProvider.className".to_owned(), class.to_owned())].into();
+            let changes = for_settings(&old, &release);
+            let has_row = changes.iter().any(|(key, _)| *key == "metricsProvider.naming");
+            assert_eq!(has_row, is_reported, "{class} {release:?}");
+        }
     }
 
     #[test]
