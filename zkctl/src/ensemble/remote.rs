@@ -30,6 +30,8 @@ const OUTPUT_MARKER: &str = "zkctl-script-begins";
 const ERROR_MARKER: &str = "zkctl-errors-begin";
 /// The exit code of ssh when it cannot connect or log in.
 const SSH_FAILED: i32 = 255;
+/// What OpenSSH prints if a host's key is unknown or has changed. It has no exit code for this.
+const HOST_KEY_REJECTED: &str = "Host key verification failed";
 /// Limits the wait for a failed host.
 const TIMEOUT_OPTIONS: &str = "-o ConnectTimeout=20 -o ServerAliveInterval=20";
 /// Overrides the settings for interactive logins, with which a script would hang or be refused.
@@ -215,7 +217,13 @@ impl RemoteHost {
             parts.push(status.to_string());
         }
         let has_ssh_failed = self.transport.is_some() && status.code() == Some(SSH_FAILED);
-        if has_ssh_failed && self.sudo {
+        if has_ssh_failed && parts.iter().any(|line| line == HOST_KEY_REJECTED) {
+            parts.push(format!(
+                "log in once with ssh {name}, and accept the host key if its fingerprint is right; \
+                 if the host was reinstalled, first remove its old key with ssh-keygen -R {name}",
+                name = self.name
+            ));
+        } else if has_ssh_failed && self.sudo {
             parts.push("check that the host is up and that ssh logs in with a key".to_owned());
         } else if has_ssh_failed {
             parts.push(format!(
@@ -317,6 +325,8 @@ mod tests {
         );
         let denied = message("seq 3000 >&2; echo Permission denied >&2; exit 255; :", "true");
         assert!(denied.contains("Permission denied") && denied.len() < 300, "{denied}");
+        let unknown = message("echo Host key verification failed. >&2; exit 255; :", "true");
+        assert!(unknown.contains("fingerprint") && !unknown.contains("host is up"), "{unknown}");
     }
 
     #[test]
