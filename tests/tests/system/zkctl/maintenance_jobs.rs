@@ -31,6 +31,32 @@ fn an_upgrade_leaves_every_member_running_the_new_program() {
     has(&hosts.job(10, "status"), "127.0.0.1 is not running the installed version");
 }
 
+/// Finds nothing new. Like apt, it reports an unreachable repository only on request.
+const APT_GET_WITHOUT_NEWS: &str = r#"#!/bin/sh
+case $* in update*Error-Mode=any*) [ ! -e "$HOME/offline" ] || { echo 'E: Failed to fetch' >&2; exit 100; } ;; esac
+"#;
+
+/// Like dnf on RHEL, it fails for an unreachable repository unless it may skip that repository.
+const DNF_WITHOUT_REPOSITORY: &str = r#"#!/bin/sh
+case $* in *skip_if_unavailable=1*) ;; *) echo 'Error: Failed to download metadata'; exit 1 ;; esac
+"#;
+
+#[test]
+fn an_unreachable_repository_is_reported_and_does_not_stop_an_upgrade() {
+    let hosts = SshHosts::unsecured(2);
+    hosts.add_program("bin/apt-get", APT_GET_WITHOUT_NEWS);
+    has(&hosts.job(0, "upgrade --yes"), "have the newest packages");
+
+    hosts.ok("touch @2/offline");
+    let output = hosts.job(0, "upgrade --yes");
+    has(&output, "warning: cannot refresh all package lists: 127.0.0.2: E: Failed to fetch");
+    has(&output, "could not be refreshed on 127.0.0.2.");
+
+    hosts.add_program("bin/dnf", DNF_WITHOUT_REPOSITORY);
+    hosts.ok("touch agent.rpm");
+    hosts.job(0, "upgrade --dry-run agent.rpm");
+}
+
 #[test]
 fn a_restore_replaces_the_data_of_every_member() {
     let hosts = SshHosts::secured(3);

@@ -20,6 +20,11 @@ const VERSION_SCRIPT: &str = "zk-agent --version && p=$(systemctl show --value -
     0) echo current;; 1) ;; *) [ -e /run/zk-agent-restart-required ] || echo current;; esac; fi";
 const APT_INSTALL: &str = "DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-remove \
     --allow-downgrades -o DPkg::Lock::Timeout=120 -o Dpkg::Options::=--force-confold";
+/// Fails if any repository is unreachable, which neither package manager does by default. Older
+/// versions of apt ignore the option, whereas they would reject `--error-on`.
+const REFRESH_COMMAND: &str = "if command -v apt-get; then \
+    apt-get update -qq -o APT::Update::Error-Mode=any; else \
+    dnf -q -y --refresh '--setopt=*.skip_if_unavailable=0' makecache; fi > /dev/null";
 
 /// The version of zk-agent that is installed on a host.
 pub struct InstalledVersion {
@@ -51,8 +56,17 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
     }
     let restart =
         RollingRestart::prepare_with_unchecked_settings(job, &members, SettingChanges::default())?;
+    let mut unrefreshed = Vec::new();
     for member in &members {
         job.ctx.check_interrupt()?;
+        // The job continues, because the repository that fails may be an unrelated one.
+        if args.files.is_empty()
+            && let Err(failure) = member.remote().run_with_files(&[], &detached(REFRESH_COMMAND))
+        {
+            job.ctx.check_interrupt()?;
+            checks::warn("cannot refresh all package lists", &failure.message);
+            unrefreshed.push(member.name());
+        }
         member.remote().run_with_files(&args.files, &trial)?;
     }
 
@@ -90,10 +104,18 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
         return refuse(format!("the members run the versions {versions}; select one with --to"));
     }
     if !has_new_version && args.files.is_empty() && args.to.is_none() {
-        return job.finish(&format!(
-            "All members still run version {versions}, and have the newest packages that their \
-             repositories offer."
-        ));
+        return job.finish(&if unrefreshed.is_empty() {
+            format!(
+                "All members still run version {versions}, and have the newest packages that their \
+                 repositories offer."
+            )
+        } else {
+            format!(
+                "All members still run version {versions}. A newer version may exist, because the \
+                 package lists could not be refreshed on {}.",
+                unrefreshed.join(", ")
+            )
+        });
     }
     job.finish(&format!("All members run version {versions} and are in sync."))
 }
@@ -103,12 +125,7 @@ fn install_script(args: &UpgradeArgs, is_trial: bool) -> Result<String> {
     let apt = format!("{APT_INSTALL}{}", if is_trial { " --simulate" } else { "" });
     let dnf = if is_trial { "dnf -y --setopt=tsflags=test" } else { "dnf -y" };
     let from_repositories = |deb_arguments: &str, rpm_arguments: &str| {
-        // The trial comes first, so the installation can use its package lists. A repository that
-        // fails to update may be an unrelated one.
-        let update = if is_trial { "apt-get update -q; " } else { "" };
-        format!(
-            "if command -v apt-get; then {update}{apt} {deb_arguments}; else {dnf} {rpm_arguments}; fi"
-        )
+        format!("if command -v apt-get; then {apt} {deb_arguments}; else {dnf} {rpm_arguments}; fi")
     };
     let are_all = |ending: &str| {
         args.files.iter().all(|file| file.extension().is_some_and(|own| own == ending))
@@ -119,9 +136,7 @@ fn install_script(args: &UpgradeArgs, is_trial: bool) -> Result<String> {
             return Err(CommandFailure::usage(format!("--to {version:?} is not a version number")));
         }
         Some(version) => {
-            // A .deb's version may end in a revision.
-            let pattern =
-                if version.contains('-') { version.clone() } else { format!("{version}*") };
+            let pattern = deb_version_pattern(version);
             from_repositories(
                 &format!("'zk-agent={pattern}' 'zkctl={pattern}'"),
                 &format!("--refresh install zk-agent-{version} zkctl-{version}"),
@@ -131,9 +146,40 @@ fn install_script(args: &UpgradeArgs, is_trial: bool) -> Result<String> {
             from_repositories("zk-agent zkctl", "--refresh upgrade zk-agent zkctl")
         }
         None if are_all("deb") => format!("{apt} ./*.deb"),
-        None if are_all("rpm") => format!("{dnf} install ./*.rpm"),
+        None if are_all("rpm") => {
+            format!("{dnf} '--setopt=*.skip_if_unavailable=1' install ./*.rpm")
+        }
         None => return Err(CommandFailure::usage("specify either .deb files or .rpm files")),
     };
-    // Writing to a lost connection would end the package manager halfway.
-    Ok(format!("{{ {command}; }} < /dev/null > log 2>&1 || {{ tail log >&2; false; }}"))
+    Ok(detached(&command))
+}
+
+/// Returns apt's pattern for a version, which may lack its revision or its last numbers.
+fn deb_version_pattern(version: &str) -> String {
+    let version = version.trim_end_matches('.');
+    if version.contains('-') {
+        version.to_owned()
+    } else if version.split('.').count() < 3 {
+        format!("{version}.*")
+    } else {
+        format!("{version}-*")
+    }
+}
+
+/// Returns a script that keeps a command's output in a file, and prints its end after a failure.
+/// Writing to a lost connection would end the package manager halfway.
+fn detached(command: &str) -> String {
+    format!("{{ {command}; }} < /dev/null > log 2>&1 || {{ tail log >&2; false; }}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_version_does_not_select_one_with_a_longer_number() {
+        for (version, pattern) in [("0.3.1", "0.3.1-*"), ("0.3.1-2", "0.3.1-2"), ("0.3", "0.3.*")] {
+            assert_eq!(deb_version_pattern(version), pattern);
+        }
+    }
 }
