@@ -62,6 +62,7 @@ fn a_restore_replaces_the_data_of_every_member() {
     let hosts = SshHosts::secured(3);
     hosts.ok("zkctl create /saved && ./ssh @2 'zkctl --timeout 60 wait --synced'");
     hosts.ok("mkdir @2/data-backup && ./ssh @2 'zk-agent backup --config etc/zoo.cfg --to $HOME/data-backup'");
+    hosts.ok("zkctl acl set / world:anyone:r && zkctl --context test -s @2:$PORT sync /");
     hosts.ok("bin/zk-agent backup --config @2/etc/zoo.cfg --to - > zk.backup");
     assert!(!hosts.job(0, "status").contains("no member has a backup"));
     let has_znodes = |names: &str| {
@@ -90,7 +91,8 @@ fn a_restore_replaces_the_data_of_every_member() {
 
     // One member has lost its disk.
     hosts.ok("./ssh @3 'systemctl stop zk-agent' && rm -r @3/data");
-    hosts.job(0, "restore zk.backup --yes");
+    let output = hosts.job(0, "restore zk.backup --yes");
+    assert!(!output.contains("ACL"), "{output}");
     hosts.ok("grep -x 3 @3/data/myid");
 
     // The job is killed after the servers have started, and a client writes before it is repeated.
@@ -105,7 +107,9 @@ fn a_restore_replaces_the_data_of_every_member() {
     let other = hosts.job(10, "restore \"@2:$TOP/newer.backup\" --yes");
     has(&other, "restore-in-progress on 127.0.0.2");
     has(&hosts.job(10, "restore newer.backup --yes"), "restore-in-progress on 127.0.0.2");
-    has(&hosts.job(0, restore), "The interrupted restore is finished");
+    let output = hosts.job(0, restore);
+    has(&output, "The interrupted restore is finished, and any writes since then are kept");
+    has(&output, "zkctl acl set /zookeeper/quota world:anyone:r");
     has_znodes("newer saved zookeeper");
     hosts.on_all("test ! -e etc/restore-in-progress");
 }

@@ -10,8 +10,9 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use zk_config::names::DATA_DIR;
+use zk_config::names::{DATA_DIR, LOGIN_REQUIREMENTS};
 use zk_wire::tool_output::ERROR_PREFIX;
+use zk_wire::{Acl, Zxid};
 
 use super::args::RestoreEnsembleArgs;
 use super::checks;
@@ -21,7 +22,8 @@ use super::new_host::{self, SUMMARY_COMMAND};
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::quoting::sh_quoted;
 use crate::commands::cluster::{RECOVERY_EPOCH_INCREASE, StoredDataSummary};
-use crate::output::printer::date;
+use crate::output::acl_text;
+use crate::output::printer::{date, print_notice};
 
 const PROGRESS_FILE: &str = "restore-in-progress";
 /// Stops the optional socket unit, which would start the server for the next client.
@@ -29,6 +31,11 @@ const STOP_SOCKET: &str = "systemctl stop zk-agent.socket 2> /dev/null || true";
 /// Starts the socket unit if it is enabled. systemd refuses that while the server is running.
 const START_SOCKET: &str = "systemctl is-active --quiet zk-agent || \
     ! systemctl is-enabled --quiet zk-agent.socket || systemctl start zk-agent.socket";
+/// The job does not run these commands itself, because applications may need the open ACL.
+const OPEN_ROOT_WARNING: &str = "warning: the backup has an open ACL on /, so every application can \
+    create top-level znodes and delete empty ones; unless an application needs that, run these \
+    commands with this ensemble's context: zkctl acl set / world:anyone:r && \
+    zkctl acl set /zookeeper world:anyone:r && zkctl acl set /zookeeper/quota world:anyone:r";
 
 /// A backup, and the voter on which it is restored.
 struct BackupSource<'a> {
@@ -92,6 +99,131 @@ impl<'a> BackupSource<'a> {
         }
         Ok(summary)
     }
+
+    /// Returns whether `/` has the open ACL in the backup. The job has no credentials with which it
+    /// could ask the servers.
+    fn has_open_root(&self) -> Result<bool> {
+        let script = format!(
+            "zk-agent snapshot --export --path / {} 2> log | head -n 1 | grep . || \
+             {{ cat log >&2; false; }}",
+            self.path
+        );
+        let output = self.member.remote().run_with_files(self.local_file.as_slice(), &script)?;
+        let root: Value = serde_json::from_slice(&output).unwrap_or_default();
+        Ok(root["path"] == "/" && root["acl"] == acl_text::to_json(&Acl::open()))
+    }
+}
+
+/// What a member has on its disk before the job changes anything.
+struct MemberState {
+    /// The last transaction of the member's data, or `None` if the data cannot be read.
+    zxid: Option<Zxid>,
+    /// The highest epoch that the member has seen, including in data that was set aside.
+    highest_epoch: i64,
+    /// The contents of [`PROGRESS_FILE`], which are empty if there is no such file.
+    progress: String,
+}
+
+impl MemberState {
+    fn read(member: &ManagedMember) -> Result<MemberState> {
+        let data = summarize(member)?;
+        let progress = member.remote().read_file(&member.conf.sibling_path(PROGRESS_FILE))?;
+        Ok(MemberState {
+            zxid: data.as_ref().map(|data| data.zxid),
+            highest_epoch: data.map_or(0, |data| data.epoch),
+            progress: String::from_utf8_lossy(&progress).into_owned(),
+        })
+    }
+
+    fn has_reached(&self, epoch: i64) -> bool {
+        self.zxid.is_some_and(|zxid| zxid.epoch() >= epoch)
+    }
+}
+
+/// The decision about which data to keep. Members are identified by their position in the list.
+#[derive(Debug, PartialEq, Eq)]
+struct RestorePlan {
+    /// The epoch of the restored data.
+    epoch: i64,
+    /// The member on which an interrupted job has restored the backup, if this job continues it.
+    resumed_from: Option<usize>,
+    /// The members whose data is replaced.
+    outdated: Vec<usize>,
+    /// The outdated members that are not empty. They may have served their old data since an
+    /// interruption.
+    with_old_data: Vec<usize>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum RestoreRefusal {
+    /// This member has the record of an interrupted restore of another backup.
+    OtherBackup { holder: usize },
+    /// `--epoch` is not above the highest epoch of the members and the backup.
+    UsedEpoch { wanted: i64, highest: i64 },
+}
+
+impl RestorePlan {
+    /// Decides whether to continue an interrupted restore, or to discard all data. `backup_id` is
+    /// the text that follows the epoch in this backup's [`PROGRESS_FILE`].
+    fn decide(
+        members: &[MemberState],
+        backup_id: &str,
+        backup_epoch: i64,
+        wanted_epoch: Option<i64>,
+    ) -> std::result::Result<RestorePlan, RestoreRefusal> {
+        let mut resumed = None;
+        for (index, MemberState { progress, .. }) in members.iter().enumerate() {
+            let reached_epoch = progress
+                .split_once(' ')
+                .and_then(|(epoch, _)| epoch.parse::<i64>().ok())
+                .filter(|epoch| members.iter().any(|member| member.has_reached(*epoch)));
+            let Some(epoch) = reached_epoch else { continue };
+            if !progress.ends_with(backup_id) {
+                return Err(RestoreRefusal::OtherBackup { holder: index });
+            }
+            if wanted_epoch.is_none_or(|wanted| wanted == epoch) {
+                resumed = Some((epoch, index));
+            }
+        }
+
+        let highest =
+            members.iter().map(|member| member.highest_epoch).fold(backup_epoch, i64::max);
+        let epoch = match (resumed, wanted_epoch) {
+            (Some((epoch, _)), _) => epoch,
+            (None, Some(wanted)) if wanted <= highest => {
+                return Err(RestoreRefusal::UsedEpoch { wanted, highest });
+            }
+            (None, wanted) => wanted.unwrap_or(highest + RECOVERY_EPOCH_INCREASE),
+        };
+        let outdated = (0..members.len()).filter(|index| !members[*index].has_reached(epoch));
+        let with_old_data =
+            outdated.clone().filter(|index| members[*index].zxid != Some(Zxid::ZERO));
+        Ok(RestorePlan {
+            epoch,
+            resumed_from: resumed.map(|(_, index)| index),
+            outdated: outdated.collect(),
+            with_old_data: with_old_data.collect(),
+        })
+    }
+
+    /// Describes the result of this plan for members with these names.
+    fn summary(&self, names: &[&str]) -> String {
+        if self.resumed_from.is_none() {
+            return "The backup is restored, and all members are in sync. Start the clients."
+                .to_owned();
+        }
+        if self.with_old_data.is_empty() {
+            return "The interrupted restore is finished, and any writes since then are kept. Start \
+                    the clients. To discard those writes instead, run this command again."
+                .to_owned();
+        }
+        let names = Vec::from_iter(self.with_old_data.iter().map(|index| names[*index]));
+        format!(
+            "The interrupted restore is finished. The old data on {} is set aside, together with \
+             any writes to it since the interruption. Start the clients.",
+            names.join(", ")
+        )
+    }
 }
 
 /// Restores the backup, or finishes an interrupted restore of the same backup.
@@ -102,41 +234,34 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
     if let Some(warning) = &backup.warning {
         checks::warn(source.member.name(), warning);
     }
-    let mut stored = Vec::new();
+    let is_secured = LOGIN_REQUIREMENTS.iter().any(|key| source.member.conf.document.is_on(key));
+    let opens_root = is_secured
+        && source.has_open_root().unwrap_or_else(|failure| {
+            checks::warn("cannot read the backup's ACL of /", &failure.message);
+            false
+        });
+    let mut states = Vec::new();
     for member in &members {
         check_can_start(member, &members)?;
-        stored.push(summarize(member)?);
+        states.push(MemberState::read(member)?);
     }
     let progress_file = source.member.conf.sibling_path(PROGRESS_FILE);
     let backup_id = format!(" {} {}\n", backup.zxid, backup.time_ms);
-    let data_epoch = |data: &Option<StoredDataSummary>| data.as_ref().map(|data| data.zxid.epoch());
-    let mut progress_holders = Vec::new();
-    let mut resumed = None;
-    for member in &members {
-        let progress = member.remote().read_file(&member.conf.sibling_path(PROGRESS_FILE))?;
-        let progress = String::from_utf8_lossy(&progress);
-        if !progress.is_empty() {
-            progress_holders.push(member);
+    let plan = match RestorePlan::decide(&states, &backup_id, backup.epoch, args.epoch) {
+        Ok(plan) => plan,
+        Err(RestoreRefusal::OtherBackup { holder }) => {
+            return refuse_other_backup(&members[holder]);
         }
-        let reached_epoch = progress
-            .split_once(' ')
-            .and_then(|(epoch, _)| epoch.parse::<i64>().ok())
-            .filter(|epoch| stored.iter().any(|data| data_epoch(data) >= Some(*epoch)));
-        let Some(epoch) = reached_epoch else { continue };
-        if !progress.ends_with(&backup_id) {
-            return refuse_other_backup(member);
+        Err(RestoreRefusal::UsedEpoch { wanted, highest }) => {
+            return Err(CommandFailure::usage(format!(
+                "--epoch {wanted}: a member or the backup has already reached epoch {highest}; \
+                 specify a higher one"
+            )));
         }
-        if args.epoch.is_none_or(|wanted| wanted == epoch) {
-            resumed = Some((epoch, member));
-        }
-    }
-    let resumed_epoch = resumed.map(|(epoch, _)| epoch);
-    let epoch = match resumed_epoch {
-        Some(epoch) => epoch,
-        None => new_epoch(args, &backup, &stored)?,
     };
-    let outdated = members.iter().zip(&stored).filter(|(_, data)| data_epoch(data) < Some(epoch));
-    let outdated: Vec<_> = outdated.map(|(member, _)| member).collect();
+    let epoch = plan.epoch;
+    let resumed = plan.resumed_from.map(|index| &members[index]);
+    let outdated = Vec::from_iter(plan.outdated.iter().map(|index| &members[*index]));
     if !outdated.is_empty() {
         job.confirm(&format!(
             "restoring {} znodes as of {} discards all later writes on {} and ends all sessions. \
@@ -150,12 +275,13 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
     for member in &outdated {
         job.step(member.name(), "stop the server", |_| stop(member))?;
     }
-    let is_restored_on = |member: &ManagedMember| {
-        resumed_epoch.is_none() && member.listed.id == source.member.listed.id
-    };
-    if resumed_epoch.is_none() {
+    let is_restored_on =
+        |member: &ManagedMember| resumed.is_none() && member.listed.id == source.member.listed.id;
+    if resumed.is_none() {
         // The new epoch could make an earlier record look like that of an unfinished restore.
-        for member in &progress_holders {
+        for (member, _) in
+            members.iter().zip(&states).filter(|(_, state)| !state.progress.is_empty())
+        {
             job.step(member.name(), "delete the record of an earlier restore", |_| {
                 delete_progress(member)
             })?;
@@ -178,7 +304,7 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
             ]))
         })?;
     }
-    let first = resumed.map_or(source.member, |(_, member)| member);
+    let first = resumed.unwrap_or(source.member);
     start_all(job, &members, first)?;
     if !job.args.dry_run {
         confirm_restored(first, epoch)?;
@@ -190,13 +316,10 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
         let file = first.conf.sibling_path(PROGRESS_FILE);
         checks::warn(&failure.message, &format!("delete {file} there"));
     }
-    job.finish(match resumed_epoch {
-        None => "The backup is restored, and all members are in sync. Start the clients.",
-        Some(_) => {
-            "The interrupted restore is finished, and any writes since then are kept. Start \
-             the clients. To discard those writes instead, run this command again."
-        }
-    })
+    if opens_root {
+        print_notice(OPEN_ROOT_WARNING);
+    }
+    job.finish(&plan.summary(&Vec::from_iter(members.iter().map(ManagedMember::name))))
 }
 
 fn delete_progress(member: &ManagedMember) -> Result<()> {
@@ -265,22 +388,6 @@ fn summarize(member: &ManagedMember) -> Result<Option<StoredDataSummary>> {
     })
 }
 
-fn new_epoch(
-    args: &RestoreEnsembleArgs,
-    backup: &StoredDataSummary,
-    stored: &[Option<StoredDataSummary>],
-) -> Result<i64> {
-    let highest =
-        stored.iter().flatten().fold(backup.epoch, |highest, data| highest.max(data.epoch));
-    match args.epoch {
-        Some(epoch) if epoch <= highest => Err(CommandFailure::usage(format!(
-            "--epoch {epoch}: a member or the backup has already reached epoch {highest}; specify a \
-             higher one"
-        ))),
-        epoch => Ok(epoch.unwrap_or(highest + RECOVERY_EPOCH_INCREASE)),
-    }
-}
-
 /// Starts the member that has the data, and then the others. Waits until all are in sync.
 fn start_all(
     job: &mut EnsembleJob<'_, '_>,
@@ -298,4 +405,75 @@ fn start_all(
         return Ok(());
     }
     members.iter().try_for_each(|member| members::wait_until_synced(job, member.remote()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BACKUP_ID: &str = " 0x200000007 99\n";
+    const RECORD: &str = "1005 0x200000007 99\n";
+    const OTHER_RECORD: &str = "1005 0x200000008 99\n";
+    const OLD: Option<i32> = Some(5);
+    const EMPTY: Option<i32> = Some(0);
+    const RESTORED: Option<i32> = Some(1005);
+    const UNREADABLE: Option<i32> = None;
+
+    /// Decides for three members with data from these epochs. The first member has the record.
+    fn decide(
+        epochs: [Option<i32>; 3],
+        record: &str,
+        wanted_epoch: Option<i64>,
+    ) -> std::result::Result<RestorePlan, RestoreRefusal> {
+        let mut members = epochs.map(|epoch| MemberState {
+            zxid: epoch.map(|epoch| Zxid::new(epoch, 0)),
+            highest_epoch: epoch.unwrap_or(0).into(),
+            progress: String::new(),
+        });
+        members[0].progress = record.to_owned();
+        RestorePlan::decide(&members, BACKUP_ID, 2, wanted_epoch)
+    }
+
+    #[test]
+    fn only_data_from_an_interrupted_restore_of_the_same_backup_is_kept() {
+        let discards_all = |epoch| Ok((epoch, None, vec![0, 1, 2]));
+        let resumes = |outdated: &[usize]| Ok((1005, Some(0), outdated.to_vec()));
+        let used = |wanted, highest| Err(RestoreRefusal::UsedEpoch { wanted, highest });
+        for (epochs, record, wanted_epoch, expected) in [
+            ([OLD; 3], "", None, discards_all(1005)),
+            ([OLD; 3], "", Some(6), discards_all(6)),
+            ([OLD; 3], "", Some(5), used(5, 5)),
+            ([UNREADABLE; 3], "", None, discards_all(1002)),
+            ([EMPTY; 3], "", Some(2), used(2, 2)),
+            // The job was interrupted before it restored the backup.
+            ([OLD; 3], RECORD, None, discards_all(1005)),
+            ([OLD; 3], OTHER_RECORD, None, discards_all(1005)),
+            // The job was interrupted after it had restored the backup.
+            ([RESTORED, OLD, UNREADABLE], RECORD, None, resumes(&[1, 2])),
+            ([RESTORED, Some(1006), EMPTY], RECORD, Some(1005), resumes(&[2])),
+            ([UNREADABLE, RESTORED, RESTORED], RECORD, None, resumes(&[0])),
+            ([RESTORED; 3], RECORD, Some(2000), discards_all(2000)),
+            ([RESTORED; 3], RECORD, Some(1004), used(1004, 1005)),
+            ([RESTORED; 3], OTHER_RECORD, None, Err(RestoreRefusal::OtherBackup { holder: 0 })),
+            // The earlier job has finished.
+            ([RESTORED; 3], "", None, discards_all(2005)),
+        ] {
+            let decision = decide(epochs, record, wanted_epoch)
+                .map(|plan| (plan.epoch, plan.resumed_from, plan.outdated));
+            assert_eq!(decision, expected, "{epochs:?} {record:?} {wanted_epoch:?}");
+        }
+    }
+
+    #[test]
+    fn writes_are_reported_as_kept_only_if_no_member_had_its_old_data() {
+        for (epochs, expected) in [
+            ([RESTORED; 3], "any writes since then are kept"),
+            ([RESTORED, EMPTY, EMPTY], "any writes since then are kept"),
+            ([RESTORED, EMPTY, OLD], "The old data on c is set aside"),
+            ([RESTORED, UNREADABLE, OLD], "The old data on b, c is set aside"),
+        ] {
+            let summary = decide(epochs, RECORD, None).unwrap().summary(&["a", "b", "c"]);
+            assert!(summary.contains(expected), "{epochs:?}: {summary}");
+        }
+    }
 }
