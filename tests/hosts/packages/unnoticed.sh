@@ -19,10 +19,19 @@ esac
 clients=${CLIENTS:-150}
 work=$(mktemp -d)
 client_pids=()
+has_ended() { ! kill -0 "$1"; }
+kill_with_descendants() { # kill_with_descendants PID
+    local child
+    for child in $(ps -o pid= --ppid "$1"); do kill_with_descendants "$child"; done
+    kill -KILL "$1" || true
+}
 finish() {
     # The clients must end first. Without the hosts' network, they would reconnect through the machine's default route.
     exec 4>&- 6>&-
-    for pid in "${client_pids[@]}"; do wait "$pid" || true; done
+    for pid in "${client_pids[@]}"; do
+        wait_for has_ended "$pid" || kill_with_descendants "$pid"
+        wait "$pid" || true
+    done
     hosts_down
     rm -r "$work"
 }

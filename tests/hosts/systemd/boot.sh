@@ -11,7 +11,16 @@ ZK_AGENT_BIN=${ZK_AGENT_BIN:-$target/dist/zk-agent}
 ZKCTL_BIN=${ZKCTL_BIN:-$target/dist/zkctl}
 units=$hosts_top/systemd
 
+client_pid=
+stop_client() {
+    [ -n "$client_pid" ] || return 0
+    kill -TERM "$client_pid" || true
+    wait "$client_pid" || true
+    client_pid=
+}
 finish() {
+    # The client must end first. Without the hosts' network, it would connect through the machine's default route.
+    stop_client
     [ -n "${KEEP:-}" ] || hosts_down
 }
 at_exit finish
@@ -102,12 +111,11 @@ restart_refuses_nobody() { # restart_refuses_nobody WHAT COMMAND..
     address=$(host_address h1)
     log=$(mktemp)
     python3 "$here/connects.py" "$address" 2181 "$log" &
-    local client=$!
+    client_pid=$!
     wait_for grep -q connected "$log"
     "$@"
     wait_for on h1 zkctl --timeout 1 ls /
-    kill -TERM $client
-    wait $client || true
+    stop_client
     check "$what refuses nobody: $(tail -1 "$log")" grep -q 'refused=0 ' "$log"
     check "... and somebody was there" grep -qE 'answered=[1-9]' "$log"
     rm -f "$log"
