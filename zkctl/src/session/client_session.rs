@@ -125,6 +125,13 @@ impl ClientSession {
 
         let limit = Duration::from_millis(target.call_timeout_ms);
         let mut connected = client.wait_connected(target.call_timeout_ms.min(INITIAL_WAIT_MS));
+        if let Err(Error::NoSession { code, .. }) = connected
+            && code == Code::OPERATION_TIMEOUT
+            && let Some(reason) = target.security.explain_expired_certificate()
+        {
+            let message = format!("servers {}: {reason}", target.servers);
+            return Err(CommandFailure::new(exit::UNREACHABLE, message));
+        }
         // If the TLS handshake failed with the only server, retrying will not help.
         let is_hopeless = matches!(connected, Err(Error::NoSession { .. })) && hosts.len() == 1;
         let is_timeout = |error: &Error| error.code() == Code::OPERATION_TIMEOUT;

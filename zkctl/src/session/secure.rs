@@ -3,10 +3,12 @@
 //! Sessions pass these settings to the client library. Four-letter words use the same TLS settings.
 
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use clap::builder::FalseyValueParser;
 use zk_config::password::{PasswordFile, PasswordFilePart};
-use zkclient::security::{ClientSecurity, SecurityError};
+use zk_secure::{certificate, store};
+use zkclient::security::{ClientSecurity, SecurityError, Source};
 use zkclient::{Sasl, Tls};
 
 use crate::base::failure::{CommandFailure, Result};
@@ -41,6 +43,27 @@ impl ConnectionSecurity {
     /// Returns the credentials for connections that bypass the client library's sessions.
     pub fn loaded(&self) -> &ClientSecurity {
         &self.loaded
+    }
+
+    /// Describes the client certificate's expiry, if it has expired. A server does not reveal why
+    /// it rejects a certificate.
+    pub fn explain_expired_certificate(&self) -> Option<String> {
+        let tls = self.tls()?;
+        let Some(Source::File(path)) = &tls.certificate else { return None };
+        let bytes = std::fs::read(path).ok()?;
+        let chain = store::load_identity(&bytes, &tls.password)
+            .map(|identity| identity.value.chain)
+            .or_else(|_| store::load_trusted(&bytes, &tls.password).map(|loaded| loaded.value));
+        let own = certificate::read(chain.ok()?.first()?).ok()?;
+        let now_s = UNIX_EPOCH.elapsed().ok()?.as_secs() as i64;
+        (own.not_after < now_s).then(|| {
+            format!(
+                "your certificate {} expired on {}; get a new one from your CA, or with zkctl \
+                 ensemble renew if zkctl has issued it",
+                path.display(),
+                certificate::format_date(own.not_after)
+            )
+        })
     }
 }
 

@@ -113,3 +113,16 @@ fn an_expiring_issuer_of_a_client_certificate_is_reported() {
     let status = admin.get("/api/status").text();
     assert!(status.contains("certificate is from an intermediate CA that expires on"), "{status}");
 }
+
+#[test]
+fn zkctl_names_its_own_expired_certificate() {
+    let files = TestCredentials::new();
+    let (options, secure) = files.enable_tls(options(&[]));
+    let _server = TestServer::start(options);
+    let spec = CertificateSpec { name: "old".into(), expired: true, ..Default::default() };
+    let mut command = Command::new(zkctl_binary());
+    command.env_clear().args(["-s", &format!("{secure},{secure}"), "ls", "/", "--ca"]);
+    let output = command.arg(&files.ca).arg("--cert").arg(files.authority.issue(spec)).output();
+    let error = String::from_utf8(output.unwrap().stderr).unwrap();
+    assert!(error.contains("old.pem expired on"), "{error}");
+}
