@@ -353,8 +353,11 @@ pub fn list(ctx: &mut CommandContext<'_>, args: &ListQuotaArgs) -> Result<()> {
     let mut rows = Vec::new();
     let limit = |value: i64| if value < 0 { Value::Null } else { json!(value) };
     for path in paths {
-        let (limits, usage) =
-            read(&conn, &path).map_err(|failure| explain_missing_quota(&path, failure))?;
+        let (limits, usage) = match read(&conn, &path) {
+            // The quota was deleted after it was listed.
+            Err(failure) if failure.is_no_node() && args.path.is_none() => continue,
+            read => read.map_err(|failure| explain_missing_quota(&path, failure))?,
+        };
         rows.push(vec![
             json!(path),
             limit(usage.count),

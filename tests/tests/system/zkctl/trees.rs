@@ -308,6 +308,16 @@ fn a_move_keeps_what_is_written_meanwhile() {
     });
 }
 
+#[test]
+fn the_list_of_quotas_skips_one_that_is_being_deleted() {
+    let server = server(ServerKind::Ours);
+    good(&server, &["create", "/app"]);
+    good(&server, &["quota", "set", "/app", "--count", "1"]);
+    good(&server, &["rm", "/zookeeper/quota/app/zookeeper_stats"]);
+    assert_eq!(good(&server, &["quota", "list"]), "");
+    bad(&server, 3, &["quota", "list", "/app"]);
+}
+
 /// Goal: a command that walks a subtree succeeds if another client deletes a znode in it.
 /// Method: a proxy deletes the znode at each of the command's requests and replies in turn.
 #[test]
