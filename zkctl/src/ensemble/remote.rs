@@ -219,8 +219,8 @@ impl RemoteHost {
         let has_ssh_failed = self.transport.is_some() && status.code() == Some(SSH_FAILED);
         if has_ssh_failed && parts.iter().any(|line| line == HOST_KEY_REJECTED) {
             parts.push(format!(
-                "log in once with ssh {name}, and accept the host key if its fingerprint is right; \
-                 if the host was reinstalled, first remove its old key with ssh-keygen -R {name}",
+                "log in once with ssh {name}, and accept the host key if its fingerprint is right. \
+                 If the host was reinstalled, first remove its old key with ssh-keygen -R {name}",
                 name = self.name
             ));
         } else if has_ssh_failed && self.sudo {
