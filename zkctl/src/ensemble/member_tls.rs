@@ -3,7 +3,9 @@
 //! The port and certificate come from the server's configuration, unless they are specified on the
 //! command line. Login credentials are never taken from the server's files.
 
+use std::io::{self, ErrorKind};
 use std::path::Path;
+use std::time::Duration;
 
 use zk_config::ServerConfig;
 use zk_config::hosts::is_wildcard;
@@ -21,6 +23,9 @@ use crate::session::client_session::{ConnectOptions, DEFAULT_SERVERS, addresses}
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{connect, host};
 
+/// How long the first attempt to connect to a port may take. It allows for one lost packet.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The TLS addresses of one or more servers, and the certificates for connecting to them.
 pub struct TlsConnectTarget {
     target: ConnectOptions,
@@ -32,8 +37,8 @@ impl TlsConnectTarget {
     pub fn to_members(ctx: &CommandContext<'_>, conf: &Path) -> Option<TlsConnectTarget> {
         let config = zoo_cfg::load(conf).ok()?;
         let port = zoo_cfg::own_endpoints(&config).ok()?.0.secure?.port;
-        let is_open = |address: &str| connect(address, request_timeout(ctx)).is_ok();
-        let servers = on_tls_port(&ctx.target.servers, port, is_open)?;
+        let probe = |address: &str, limit| connect(address, limit).map(drop);
+        let servers = on_tls_port(&ctx.target.servers, port, request_timeout(ctx), probe)?;
         let route = TlsConnectTarget::new(ctx, &config, servers, true)?;
         print_notice(&format!(
             "connecting to {} with TLS, as configured in {}",
@@ -119,28 +124,67 @@ pub fn with_route<T>(
 }
 
 /// Adds `port` to servers that were given without ports, if their default ports are all closed.
-fn on_tls_port(servers: &str, port: u16, is_open: impl Fn(&str) -> bool) -> Option<String> {
+///
+/// `probe` connects to an address within a time limit, which is at most `timeout`.
+fn on_tls_port(
+    servers: &str,
+    port: u16,
+    timeout: Duration,
+    probe: impl Fn(&str, Duration) -> io::Result<()>,
+) -> Option<String> {
     let has_port = |server: &str| server.contains(':') && !server.trim_end().ends_with(']');
+    let with_port = |address: &str| HostPort { host: host(address).to_owned(), port }.to_string();
+    let short_timeout = timeout.min(PROBE_TIMEOUT);
+    let is_open = |address: &String| match probe(address, short_timeout) {
+        // If the TLS port answers in the same time, a firewall drops the packets for the default
+        // port. Otherwise, the link may just be slow.
+        Err(error) if error.kind() == ErrorKind::TimedOut && short_timeout < timeout => {
+            probe(&with_port(address), short_timeout).is_err() && probe(address, timeout).is_ok()
+        }
+        result => result.is_ok(),
+    };
     let defaults = addresses(servers).ok()?;
-    if servers.split(',').any(has_port) || defaults.iter().any(|address| is_open(address)) {
+    if servers.split(',').any(has_port) || defaults.iter().any(is_open) {
         return None;
     }
-    let with_port =
-        |address: &String| HostPort { host: host(address).to_owned(), port }.to_string();
-    Some(defaults.iter().map(with_port).collect::<Vec<_>>().join(","))
+    Some(defaults.iter().map(|address| with_port(address)).collect::<Vec<_>>().join(","))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
+
+    const TIMEOUT: Duration = Duration::from_secs(120);
 
     #[test]
     fn only_a_closed_default_port_is_replaced() {
-        let chosen = |servers| on_tls_port(servers, 2281, |address| address == "plain:2181");
+        let probe = |address: &str, _| match address {
+            "plain:2181" => Ok(()),
+            _ => Err(ErrorKind::ConnectionRefused.into()),
+        };
+        let chosen = |servers| on_tls_port(servers, 2281, TIMEOUT, probe);
         assert_eq!(chosen("zk1").as_deref(), Some("zk1:2281"));
         assert_eq!(chosen("zk1,[::1]").as_deref(), Some("zk1:2281,[::1]:2281"));
         for servers in ["zk1:2181", "[::1]:2181", "zk1,zk2:5", "zk1,plain"] {
             assert_eq!(chosen(servers), None, "{servers}");
         }
+    }
+
+    #[test]
+    fn a_firewall_is_told_from_a_slow_link_without_waiting_for_the_timeout() {
+        let waited = Cell::new(Duration::ZERO);
+        let probe = |address: &str, limit| match address {
+            "filtered:2281" => Ok(()),
+            "slow:2181" | "slow:2281" if limit == TIMEOUT => Ok(()),
+            _ => {
+                waited.set(waited.get() + limit);
+                Err(ErrorKind::TimedOut.into())
+            }
+        };
+        assert_eq!(on_tls_port("filtered", 2281, TIMEOUT, probe).as_deref(), Some("filtered:2281"));
+        assert_eq!(waited.get(), PROBE_TIMEOUT);
+        assert_eq!(on_tls_port("slow", 2281, TIMEOUT, probe), None);
     }
 }
