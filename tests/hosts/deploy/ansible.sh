@@ -130,6 +130,13 @@ refuses 'reconfigEnabled: a server would rewrite' -e '{"zk_agent_config": {"reco
 host_exec zk2 sed -i '1s/Made/Not made/' /etc/zk-agent/zoo.cfg
 refuses 'would turn off .*sslQuorum'
 host_exec zk2 sed -i '1s/Not made/Made/' /etc/zk-agent/zoo.cfg
+# Only the protection that a job has added counts, not the TLS that this inventory turns off. Files from the role of
+# release 0.3.0 have no record of the inventory's protections.
+host_exec zk2 sed -i.saved '$a enforce.auth.enabled=true' /etc/zk-agent/zoo.cfg
+refuses 'would turn off enforce.auth.enabled=true:'
+host_exec zk2 sed -i '/^# Protections/d' /etc/zk-agent/zoo.cfg
+refuses 'would turn off enforce.auth.enabled=true:'
+host_exec zk2 mv /etc/zk-agent/zoo.cfg{.saved,}
 without 1
 refuses 'it is server 2, and would become 1'
 without 3

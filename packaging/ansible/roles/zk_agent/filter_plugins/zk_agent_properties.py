@@ -1,4 +1,4 @@
-"""Filters that read zoo.cfg as the server does, in the format of Java's properties files."""
+"""Filters that read zoo.cfg as the server does, as a Java properties file, and that compare its protections."""
 
 from __future__ import annotations
 
@@ -12,6 +12,22 @@ TRIMMED = "".join(map(chr, range(ord(" ") + 1)))
 ESCAPES = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 PHYSICAL_LINE = re.compile(r"[^\r\n]*(?:\r\n|\r|\n)|[^\r\n]+")
 ENTRY = re.compile(r"((?:\\.|[^\\ \t\f=:])*)[ \t\f]*[=:]?(.*)")
+
+ROLE_HEADER = "# Made by ansible."
+# Begins the comment that records the inventory's protections, so that the next run can tell them from those of a job.
+RECORD_PREFIX = "# Protections in the inventory:"
+# The settings that turn on TLS, revocation or a required login.
+PROTECTION = re.compile(
+    r"secureClientPort|sslQuorum|ssl[.](?:quorum[.])?crlFile|enforce[.]auth[.]enabled|sessionRequireClientSASLAuth"
+    r"|quorum[.]auth[.]serverRequireSasl|admin[.](?:forceHttps|needClientAuth|authRequired)"
+)
+# The settings whose default is their strictest value.
+STRICT_DEFAULTS = {"ssl.clientAuth": "need", "portUnification": "false"}
+ROLE_STORES = re.compile(r"keyStore[.]location=/etc/zk-agent/server[.]pem\n.*trustStore[.]location=.*\n")
+# Matches a member's line, or the port that a standalone server has in its place.
+MEMBERSHIP = re.compile(
+    r"^server[.][0-9]+=|^clientPort=(?!.*^(?:server[.][0-9]+|clientPort)=)", re.MULTILINE | re.DOTALL
+)
 
 
 def _is_continued(line: str) -> bool:
@@ -55,6 +71,60 @@ def without_keys(text: str, pattern: str) -> str:
     return rest + "\n" if rest and rest[-1] not in "\r\n" else rest
 
 
+def _protections(settings: dict[str, str]) -> dict[str, bool]:
+    """Returns whether each protection that the settings mention is on."""
+    states = {key: value.lower() not in ("", "false") for key, value in settings.items() if PROTECTION.fullmatch(key)}
+    states.update({key: settings[key].lower() == strict for key, strict in STRICT_DEFAULTS.items() if key in settings})
+    return states
+
+
+def protection_record(text: str) -> str:
+    """Returns the comment that records the protections in the text."""
+    states = _protections(properties(text))
+    words = [f"{key}={'strict' if is_on else 'lax'}" for key, is_on in sorted(states.items())]
+    return " ".join([RECORD_PREFIX, *words])
+
+
+def _written_protections(text: str) -> dict[str, bool]:
+    """Returns the protections that a file had when the role wrote it."""
+    for line in text.splitlines():
+        if line.startswith(RECORD_PREFIX):
+            return {key: state == "strict" for key, state in re.findall(r"(\S+)=(strict|lax)", line)}
+    # Up to release 0.3.0, the role kept no record, but a job adds a new setting at the end. The role's last settings
+    # were its TLS stores and then the membership. A job may have moved the membership to the end since.
+    before_members = MEMBERSHIP.split(text)[0]
+    end = max((stores.end() for stores in ROLE_STORES.finditer(before_members)), default=None)
+    return _protections(properties(before_members[:end]))
+
+
+def lost_protections(current: str, wanted: str) -> list[str]:
+    """Returns the current file's lines whose protection would end, although the inventory has not turned it off."""
+    settings = properties(current)
+    wanted_settings = properties(wanted)
+    wanted_states = _protections(wanted_settings)
+    is_from_role = current.startswith(ROLE_HEADER)
+    written = _written_protections(current) if is_from_role else {}
+    lost = []
+    for key, is_on in _protections(settings).items():
+        if not is_on or wanted_states.get(key, key in STRICT_DEFAULTS):
+            continue
+        if is_from_role:
+            # The inventory has withdrawn its own setting, has begun to say "off", or has turned off the port's TLS.
+            is_intended = written.get(key, key in wanted_states) or (
+                key.endswith("crlFile") and key.replace("crlFile", "keyStore.location") not in wanted_settings
+            )
+        else:
+            is_intended = key in STRICT_DEFAULTS
+        if not is_intended:
+            lost.append(f"{key}={settings[key]}")
+    return lost
+
+
 class FilterModule:
     def filters(self) -> dict[str, Callable[..., object]]:
-        return {"zk_agent_properties": properties, "zk_agent_without_keys": without_keys}
+        return {
+            "zk_agent_properties": properties,
+            "zk_agent_without_keys": without_keys,
+            "zk_agent_protection_record": protection_record,
+            "zk_agent_lost_protections": lost_protections,
+        }

@@ -37,24 +37,25 @@
       the server accepts only TLS, but the role opens the plaintext port: manage this ensemble with zkctl ensemble, or
       add clientPort to /etc/zk-agent/zoo.cfg to accept that
     quiet: true
-  when: not zk_agent_manages_config
 
-- name: Keep the protections in a file that the role did not write
+- name: Show the settings that the inventory does not have
   vars:
-    turned_off: (?i)false|$
-    kept: >-
-      {{ lookup('ansible.builtin.template', 'zoo.cfg.j2') | zk_agent_properties | dict2items
-         | rejectattr('value', 'match', turned_off) | map(attribute='key') | list }}
-    dropped: >-
-      {{ zk_agent_current | dict2items | rejectattr('value', 'match', turned_off) | map(attribute='key')
-         | select('match', zk_agent_protections) | difference(kept) }}
+    removed: >-
+      {{ zk_agent_current | reject('match', 'server[.][0-9]|clientPort|standaloneEnabled')
+         | difference(zk_agent_inventory_settings | zk_agent_properties | list) | sort }}
+  ansible.builtin.debug:
+    msg: "warning: the new zoo.cfg will not have {{ removed | join(', ') }}; to keep a setting, add it to zk_agent_config"
+  when: zk_agent_manages_config and removed | length > 0
+
+- name: Keep the protections that do not come from the inventory
+  vars:
+    lost: "{{ zk_agent_is.settings | b64decode | zk_agent_lost_protections(zk_agent_inventory_settings) }}"
   ansible.builtin.assert:
-    that: dropped | length == 0
+    that: lost | length == 0
     fail_msg: >-
-      the new zoo.cfg would turn off {{ dropped | join(', ') }}: add the security settings of /etc/zk-agent/zoo.cfg
-      to the inventory, or remove them from that file
+      the new zoo.cfg would turn off {{ lost | join(', ') }}: add these and the other security settings of
+      /etc/zk-agent/zoo.cfg to the inventory (zk_agent_config, or the zk_agent_tls variables), or remove them from that file
     quiet: true
-  when: not zk_agent_manages_config
 
 - name: Keep the id of a member
   ansible.builtin.assert:

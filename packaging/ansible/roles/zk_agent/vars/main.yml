@@ -36,10 +36,6 @@ zk_agent_line_parts: "^(.*):(?:participant|observer);(.*)$"
 zk_agent_wanted_line: "{{ (zk_agent_list | zk_agent_properties)['server.' ~ zk_agent_id] | regex_findall(zk_agent_line_parts) }}"
 zk_agent_current_line: "{{ zk_agent_current.get('server.' ~ zk_agent_id, '') | regex_findall(zk_agent_line_parts) }}"
 zk_agent_manages_config: "{{ (zk_agent_is.settings | b64decode).startswith('# Made by ansible.') }}"
-# Matches the names of the settings that turn on TLS, revocation or a required login.
-zk_agent_protections: >-
-  (?x) ( secureClientPort | sslQuorum | ssl[.](?:quorum[.])?crlFile | enforce[.]auth[.]enabled
-  | sessionRequireClientSASLAuth | quorum[.]auth[.]serverRequireSasl | admin[.](?:forceHttps|needClientAuth|authRequired) ) $
 # The data and log directories that the packaged unit cannot write to.
 zk_agent_custom_dirs: >-
   {{ [zk_agent_data_dir, zk_agent_config.dataLogDir | default('')] | select('match', '/')
