@@ -269,7 +269,15 @@ fn promote(next_dir: &Path, dir: &Path) -> Result<()> {
     for entry in fs::read_dir(next_dir).map_err(|error| file_failure(next_dir, error))? {
         let entry = entry?;
         let source = entry.path();
-        host::write_like(&dir.join(entry.file_name()), host::read(&source)?.as_bytes(), &source)?;
+        let target = dir.join(entry.file_name());
+        let text = host::read(&source)?;
+        authority::keep_access(&target, |previous| {
+            host::write_like(
+                &target,
+                text.as_bytes(),
+                if previous.is_some() { &target } else { &source },
+            )
+        })?;
     }
     let discarded = tempfile::tempdir_in(dir).map_err(|error| file_failure(dir, error))?;
     fs::rename(next_dir, discarded.path()).map_err(|error| file_failure(next_dir, error))

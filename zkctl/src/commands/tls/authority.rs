@@ -3,8 +3,9 @@
 //! The directory contains `ca.pem`, `ca.key`, and one file with the certificate and key of each
 //! host or client.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::net::IpAddr;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -13,12 +14,15 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType,
 };
+use zk_config::own_id::own_addresses;
 use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store;
 
 use super::serials;
 use crate::base::durable_file::{FileAccess, IfExists, create_dirs, write_file};
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::is_local_host;
+use crate::base::quoting::sh_path;
 use crate::output::printer::print_notice;
 
 pub const DAY: Duration = Duration::from_secs(86_400);
@@ -47,6 +51,24 @@ impl CertificateSubject {
     /// Returns whether this is the certificate of a host with this name or address.
     pub fn covers(&self, host: &str) -> bool {
         self.hosts.iter().any(|name| name.eq_ignore_ascii_case(host))
+    }
+
+    /// Returns the addresses among a host's `own` that clients may use, if the host's name has
+    /// resolved only to loopback. Debian maps a host's own name to 127.0.1.1, and some clients
+    /// check the address that they connect to.
+    fn missing_addresses(&self, own: &[IpAddr]) -> Vec<IpAddr> {
+        let known: Vec<IpAddr> = self.hosts.iter().filter_map(|host| host.parse().ok()).collect();
+        let is_name = self.name.parse::<IpAddr>().is_err();
+        if !is_name || known.is_empty() || !known.iter().all(IpAddr::is_loopback) {
+            return Vec::new();
+        }
+        let is_link_local = |address: &IpAddr| match address {
+            IpAddr::V4(address) => address.is_link_local(),
+            IpAddr::V6(address) => address.is_unicast_link_local(),
+        };
+        let routable =
+            own.iter().filter(|address| !address.is_loopback() && !is_link_local(address));
+        routable.copied().collect()
     }
 }
 
@@ -178,6 +200,10 @@ impl CertificateAuthority {
                 ),
             });
         }
+        if subject.name != "localhost" && is_local_host(&subject.name) {
+            let missing = subject.missing_addresses(&own_addresses());
+            params.subject_alt_names.extend(missing.into_iter().map(SanType::IpAddress));
+        }
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         if subject.is_server {
@@ -206,7 +232,12 @@ impl CertificateAuthority {
         let info = certificate::read(signed.der()).map_err(|error| file_failure(&path, error))?;
         // Record the certificate first, so that an interruption cannot leave it untracked.
         self.record(subject, &info)?;
-        write(&path, &(signed.pem() + &key.serialize_pem()), ISSUED_MODE, replace)?;
+        let text = signed.pem() + &key.serialize_pem();
+        if replace {
+            update(&path, &text, ISSUED_MODE)?;
+        } else {
+            write(&path, &text, ISSUED_MODE, false)?;
+        }
         Ok(path)
     }
 
@@ -318,6 +349,36 @@ pub fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
         .map_err(|error| file_failure(path, error))
 }
 
+/// Replaces a file atomically, keeping its owner and mode. A new file gets `mode`.
+pub fn update(path: &Path, text: &str, mode: u32) -> Result<()> {
+    keep_access(path, |previous| {
+        let access = previous.map_or(FileAccess::Mode(mode), FileAccess::Like);
+        write_file(path, text.as_bytes(), access, IfExists::Replace)
+            .map_err(|error| file_failure(path, error))
+    })
+}
+
+/// Calls `write` with the metadata of the file that it replaces, because a server may depend on
+/// that file's owner. Only root can give a file away, so a failed write is repeated without it.
+pub fn keep_access(path: &Path, write: impl Fn(Option<&Metadata>) -> Result<()>) -> Result<()> {
+    let Ok(previous) = path.metadata() else { return write(None) };
+    if write(Some(&previous)).is_ok() {
+        return Ok(());
+    }
+    write(None)?;
+    // The owner does not matter if everyone can read the file.
+    if path.metadata().is_ok_and(|current| current.mode() & 0o004 == 0) {
+        print_notice(&format!(
+            "warning: {} has a new owner; if a server reads this file, run: sudo chown {}:{} {}",
+            path.display(),
+            previous.uid(),
+            previous.gid(),
+            sh_path(path)
+        ));
+    }
+    Ok(())
+}
+
 /// Builds an error that is prefixed with a file's path.
 pub fn file_failure(path: &Path, error: impl std::fmt::Display) -> CommandFailure {
     CommandFailure::new(exit::FAILED, format!("{}: {error}", path.display()))
@@ -342,5 +403,30 @@ mod tests {
         assert_eq!(authority.renewal_days(731 * day_s), 730);
         authority.info.not_after = now_s() + 100 * day_s + 3600;
         assert_eq!(authority.renewal_days(731 * day_s), 100);
+    }
+
+    #[test]
+    fn a_renewed_file_keeps_its_access() {
+        let dir = tempfile::tempdir().unwrap();
+        let authority = CertificateAuthority::create(dir.path()).unwrap();
+        let subject = CertificateSubject { name: "a".into(), hosts: Vec::new(), is_server: false };
+        let file = authority.issue(&subject, 1, false).unwrap();
+        fs::set_permissions(&file, std::os::unix::fs::PermissionsExt::from_mode(0o400)).unwrap();
+        authority.issue(&subject, 1, true).unwrap();
+        assert_eq!(file.metadata().unwrap().mode() & 0o777, 0o400);
+    }
+
+    #[test]
+    fn a_host_whose_name_is_on_loopback_gets_its_other_addresses() {
+        let own = ["127.0.0.1", "192.0.2.1", "fd77::1", "fe80::1"].map(|own| own.parse().unwrap());
+        let missing = |hosts: &[&str]| {
+            let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
+            CertificateSubject { name: hosts[0].clone(), hosts, is_server: true }
+                .missing_addresses(&own)
+        };
+        assert_eq!(missing(&["zk1", "127.0.1.1"]), own[1..3]);
+        for hosts in [&["zk1", "127.0.1.1", "192.0.2.9"][..], &["127.0.0.1"], &["zk1"]] {
+            assert!(missing(hosts).is_empty(), "{hosts:?}");
+        }
     }
 }

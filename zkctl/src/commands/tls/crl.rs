@@ -16,7 +16,7 @@ use zk_secure::store;
 use zk_secure::trust::SignedData;
 
 use super::authority::{
-    self, CertificateAuthority, CertificateSubject, DAY, PUBLIC_MODE, file_failure, now_s, write,
+    self, CertificateAuthority, CertificateSubject, DAY, PUBLIC_MODE, file_failure, now_s,
 };
 use super::serials::CertificateSerial;
 use crate::base::failure::Result;
@@ -109,7 +109,11 @@ impl CrlFile {
         };
         let path = path(authority.dir());
         let signed = params.signed_by(authority.issuer()).and_then(|list| list.pem());
-        write(&path, &signed.map_err(|error| file_failure(&path, error))?, PUBLIC_MODE, true)?;
+        authority::update(
+            &path,
+            &signed.map_err(|error| file_failure(&path, error))?,
+            PUBLIC_MODE,
+        )?;
         Ok(path)
     }
 
