@@ -95,6 +95,7 @@ fn an_unrelated_ca_and_an_unwritable_password_file_cause_only_warnings() {
     let hosts = SshHosts::secured(2);
     hosts.ok("zkctl tls init --dir other localhost && zkctl tls client spare");
     hosts.ok("cat other/ca.pem >> @1/etc/ca.pem");
+    has(&hosts.job(9, "revoke spare --cert zk-tls/spare.pem"), "your own commands use");
     has(&hosts.job(0, "revoke spare --yes"), "trusts a newer CA");
 
     hosts.ok("mv zk-tls/admin.pw new.pw && mkdir zk-tls/admin.pw");
@@ -217,9 +218,42 @@ fn a_revocation_succeeds_only_once_the_certificate_is_disconnected() {
     has(&hosts.job(1, "revoke billing --wait 1"), "CN=billing is still connected to 127.0.0.2");
     report(&with_serial("abc123"));
     has(&hosts.job(1, "revoke billing"), "the unrecorded serial number abc123");
+    hosts.ok("zkctl tls init --dir other localhost && cat other/ca.pem >> @2/etc/ca.pem");
+    has(&hosts.job(0, "revoke billing"), "presumably from another trusted CA");
     // Release 0.2.0 reports no certificates.
     report(r#"{"login":["x509:CN=billing"]}"#);
     has(&hosts.job(0, "revoke billing"), "does not report which certificate billing");
+}
+
+#[test]
+fn every_revocation_names_the_restart_for_a_connection_from_before_a_rotation() {
+    let hosts = SshHosts::secured(2);
+    // No job has recorded this certificate before the rotation.
+    hosts.ok("zkctl tls client billing && cp -r zk-tls before");
+    let mut client = hosts.spawn(
+        "exec zkctl -s @1:$PORT --ca before/ca.pem --cert before/billing.pem --timeout 600 wait /never",
+    );
+    let is_connected = || hosts.ok("./ssh @1 'zkctl sessions -o json'").contains("CN=billing");
+    wait::until("billing has connected", is_connected);
+    hosts.ok("zkctl ensemble rotate-ca start && chmod 400 zk-tls/billing.pem");
+    hosts.job(0, "rotate-ca finish --yes");
+    assert_eq!(hosts.ok("stat -c %a zk-tls/billing.pem"), "400\n");
+    // Another trusted CA does not excuse the connection.
+    hosts.ok("zkctl tls init --dir other localhost && cat other/ca.pem >> @1/etc/ca.pem");
+
+    let names_restart = |code, arguments: &str| {
+        has(&hosts.job(code, &format!("revoke {arguments}")), "run zkctl ensemble restart");
+    };
+    names_restart(1, "before/billing.pem");
+    names_restart(10, "billing --dir before");
+    names_restart(10, "billing --superseded");
+    hosts.job(0, "renew billing");
+    for arguments in ["billing --superseded", "zk-tls/billing.pem", "billing"] {
+        names_restart(1, arguments);
+    }
+    assert!(is_connected());
+    client.kill().unwrap();
+    client.wait().unwrap();
 }
 
 #[test]

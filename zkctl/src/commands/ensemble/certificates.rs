@@ -15,6 +15,8 @@ use crate::commands::tls::crl::CrlFile;
 
 /// The setting that names the subject of the administrator's certificate.
 pub const X509_SUPERUSER: &str = "X509AuthenticationProvider.superUser";
+/// The copy of the old CA's certificate that a rotation leaves in the new CA's directory.
+pub const PREVIOUS_CA: &str = "previous-ca.crt";
 
 /// Returns the directory that holds the new CA during a rotation.
 pub fn next_ca_dir(dir: &Path) -> PathBuf {

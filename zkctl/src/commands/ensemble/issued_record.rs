@@ -170,6 +170,17 @@ impl IssuedRecord {
         self.entries.iter().any(|entry| entry.issuer == issuer)
     }
 
+    /// Returns whether any certificate is recorded for another CA than this record's.
+    pub fn has_other_issuer(&self) -> bool {
+        self.entries.iter().any(|entry| entry.issuer != self.issuer)
+    }
+
+    /// Returns the subject of the CA that issued a serial number, as a server reports it.
+    pub fn issuer_of(&self, reported: &str) -> Option<&str> {
+        let entry = self.entries.iter().find(|entry| entry.serial.is_reported_as(reported))?;
+        Some(&entry.issuer)
+    }
+
     /// Returns the certificate that was issued to `name` last.
     pub fn newest(&self, name: &str) -> Option<&IssuedCertificate> {
         // Of the certificates from the same second, this selects the one that was recorded last.

@@ -8,7 +8,9 @@ use serde_json::Value;
 use zk_secure::certificate::CertificateInfo;
 
 use super::args::RevokeEverywhereArgs;
-use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
+use super::certificates::{
+    PREVIOUS_CA, X509_SUPERUSER, check_no_rotation, with_installed_revocations,
+};
 use super::checks;
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
@@ -23,6 +25,10 @@ use crate::commands::tls::serials::{CertificateSerial, issued_to};
 
 /// How long a server may take to close the connections of revoked certificates.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Follows an error that a rotation may have caused. No list can revoke a replaced CA's
+/// certificates, and a server verifies an open connection again only when it restarts.
+const REPLACED_CA_HINT: &str =
+    "; to close a connection from before a CA rotation, run zkctl ensemble restart";
 
 /// Revokes certificates, and installs the revocation list on every member.
 pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Result<()> {
@@ -38,6 +44,7 @@ pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Res
             ))?;
         }
     }
+    revocation.confirm_own_certificate(job)?;
     let is_host = args.certificates.iter().any(|target| match revocation.record.newest(target) {
         Some(newest) if newest.not_after_s != 0 => newest.is_host,
         _ => may_be_host(&authority, target),
@@ -50,6 +57,14 @@ pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Res
     } else {
         "The certificates are revoked."
     })
+}
+
+/// A reason why a client that uses a revoked name is still connected.
+enum RemainingConnection {
+    /// The client should have lost its access. The text describes the work that is left.
+    Unfinished(String),
+    /// The client's certificate is probably none of those that were to be revoked.
+    Doubtful(String),
 }
 
 /// A revocation that has passed its checks.
@@ -101,8 +116,12 @@ impl<'a> Revocation<'a> {
             skipped.extend(fault.map(|failure| (member, failure)));
         }
         if !skipped.is_empty() && skipped.len() == members.len() {
-            return Err(skipped.remove(0).1);
+            let failure = skipped.remove(0).1;
+            let is_other_ca = failure.exit_code == exit::CHECK_FAILED;
+            return Err(if is_other_ca { with_restart_hint(failure) } else { failure });
         }
+        let is_rotated = is_rotated(authority, &record);
+        let explain = |failure| if is_rotated { with_restart_hint(failure) } else { failure };
         let mut serials = BTreeSet::new();
         for target in targets {
             let recorded = record.certificates().filter(|entry| entry.name == *target);
@@ -111,18 +130,19 @@ impl<'a> Revocation<'a> {
                 // Only another copy of the directory knows this name.
                 Err(failure)
                     if failure.exit_code == exit::USAGE && record.newest(target).is_some() => {}
-                found => serials.extend(found?),
+                found => serials.extend(found.map_err(explain)?),
             }
         }
         let holders = record.certificates().filter(|entry| serials.contains(&entry.serial));
         let names: BTreeSet<_> = holders.map(|entry| entry.name.clone()).collect();
         if only_superseded {
             for name in &names {
-                serials.remove(&newest_in_this_copy(authority, &record, name)?);
+                serials.remove(&newest_in_this_copy(authority, &record, name).map_err(explain)?);
             }
         }
         if serials.is_empty() {
-            return refuse("no certificate has been superseded; first run zkctl ensemble renew");
+            return refuse("no certificate has been superseded; first run zkctl ensemble renew")
+                .map_err(explain);
         }
         for serial in serials {
             list.add(serial);
@@ -139,6 +159,29 @@ impl<'a> Revocation<'a> {
         let banned = targets.iter().filter(|target| !only_superseded && names.contains(*target));
         let banned_names = banned.cloned().collect();
         Ok(Revocation { authority, available, skipped, record, list, names, banned_names })
+    }
+
+    /// Asks before the job's own context loses its last valid certificate.
+    fn confirm_own_certificate(&self, job: &EnsembleJob<'_, '_>) -> Result<()> {
+        let Some(path) = &job.ctx.certificate else { return Ok(()) };
+        // The file may be a key store with a password, which this CA did not write.
+        let Ok(own) = authority::read(path) else { return Ok(()) };
+        if !self.authority.has_issued(&own)
+            || !self.list.contains(&own)
+            || CrlFile::open(self.authority)?.contains(&own)
+        {
+            return Ok(());
+        }
+        let name = own.subject.trim_start_matches("CN=");
+        let consequence = format!("your own commands use {}, which", path.display());
+        if self.record.newest(name).is_some_and(|newest| !self.list.has_serial(&newest.serial)) {
+            checks::warn(name, &format!("{consequence} is superseded; switch to the newest file"));
+            return Ok(());
+        }
+        job.confirm(&format!(
+            "{consequence} would be revoked; to keep your access, first issue another \
+             certificate with zkctl tls client, and select it with zkctl context set --cert"
+        ))
     }
 
     /// Installs the list on each reachable member, and records the work that is left.
@@ -223,6 +266,7 @@ impl<'a> Revocation<'a> {
             sessions = list_sessions();
             !sessions.iter().flatten().any(|session| self.is_revoked(&session["certificate"]))
         });
+        let mut warnings = BTreeSet::new();
         for session in sessions? {
             let certificate = &session["certificate"];
             let subject = certificate["subject"].as_str().unwrap_or("a client");
@@ -231,34 +275,112 @@ impl<'a> Revocation<'a> {
                 return Ok(Some(format!("{connected}, so run zkctl ensemble restart")));
             }
             if let Some(serial) = certificate["serial"].as_str()
-                && subject.strip_prefix("CN=").is_some_and(|name| self.banned_names.contains(name))
+                && let Some(name) = subject.strip_prefix("CN=")
+                && self.names.contains(name)
             {
-                return Ok(Some(format!(
-                    "{connected} with the unrecorded serial number {serial}, so repeat this job \
-                     with that certificate's file or in the copy of the directory that issued it, \
-                     or rotate the CA"
-                )));
+                match self.explain_connection(member, name, serial) {
+                    Some(RemainingConnection::Unfinished(work)) => {
+                        return Ok(Some(format!("{connected} {work}")));
+                    }
+                    Some(RemainingConnection::Doubtful(doubt)) => {
+                        warnings.insert(format!("{subject} is still connected {doubt}"));
+                    }
+                    None => {}
+                }
             }
             // An earlier release neither reports the serial number nor closes the connection.
             let logins =
                 session["login"].as_array().into_iter().flatten().filter_map(Value::as_str);
             let names = logins.filter_map(|login| login.strip_prefix("x509:CN="));
             for name in names.filter(|name| certificate.is_null() && self.names.contains(*name)) {
-                let warning = format!(
+                warnings.insert(format!(
                     "this release does not report which certificate {name} is connected with; to \
                      close a revoked connection, run zkctl ensemble restart"
-                );
-                checks::warn(member.name(), &warning);
+                ));
             }
         }
+        for warning in warnings {
+            checks::warn(member.name(), &warning);
+        }
         Ok(None)
+    }
+
+    /// Explains a connection of `name` whose certificate is not in the list. Returns `None` if the
+    /// job was not asked to close it.
+    ///
+    /// A server does not report a certificate's issuer, so this infers it from the record and from
+    /// the CAs that the member trusts.
+    fn explain_connection(
+        &self,
+        member: &ManagedMember,
+        name: &str,
+        serial: &str,
+    ) -> Option<RemainingConnection> {
+        use RemainingConnection::{Doubtful, Unfinished};
+
+        let own_ca = self.authority.info().subject.as_str();
+        let issuer = self.record.issuer_of(serial);
+        if issuer == Some(own_ca) {
+            return None;
+        }
+        let is_banned = self.banned_names.contains(name);
+        let trusted = stores::client_ca_subjects(member);
+        if let Some(issuer) = issuer {
+            if !trusted.iter().any(|ca| ca == issuer) {
+                return Some(Unfinished(format!(
+                    "with a certificate from a replaced CA ({issuer}), so run zkctl ensemble \
+                     restart"
+                )));
+            }
+            return is_banned.then(|| {
+                Unfinished(format!(
+                    "with a certificate from another CA ({issuer}), so repeat this job with that \
+                     CA's directory"
+                ))
+            });
+        }
+
+        let unrecorded = format!("with the unrecorded serial number {serial}");
+        // Release 0.2.0 recorded no certificates, so its rotations left none in the record.
+        let replaced_ca = authority::read(&self.authority.dir().join(PREVIOUS_CA));
+        let is_record_complete = replaced_ca.map_or(true, |ca| self.record.has_issuer(&ca.subject));
+        let unrelated_ca = trusted.iter().find(|ca| *ca != own_ca && !self.record.has_issuer(ca));
+        let remedy = "repeat this job with that certificate's file or in the copy of the \
+                      directory that issued it";
+        match unrelated_ca {
+            Some(ca) if is_record_complete => is_banned.then(|| {
+                Doubtful(format!(
+                    "{unrecorded}, presumably from another trusted CA ({ca}), and keeps its \
+                     access; if zkctl issued that certificate, {remedy}{REPLACED_CA_HINT}"
+                ))
+            }),
+            _ if is_rotated(self.authority, &self.record) => Some(Unfinished(format!(
+                "{unrecorded}, which may be from a replaced CA, so run zkctl ensemble restart; if \
+                 the client connects again, {remedy}"
+            ))),
+            _ => is_banned.then(|| {
+                Unfinished(format!(
+                    "{unrecorded}, so {remedy}, or rotate the CA and run zkctl ensemble restart"
+                ))
+            }),
+        }
     }
 
     /// Returns whether the list has a certificate from the output of `zkctl sessions`.
     fn is_revoked(&self, certificate: &Value) -> bool {
         let Some(reported) = certificate["serial"].as_str() else { return false };
-        self.list.serials().any(|serial| serial.to_string().trim_start_matches('0') == reported)
+        self.list.serials().any(|serial| serial.is_reported_as(reported))
     }
+}
+
+/// Returns whether the CA has replaced another one.
+fn is_rotated(authority: &CertificateAuthority, record: &IssuedRecord) -> bool {
+    record.has_other_issuer() || authority.dir().join(PREVIOUS_CA).exists()
+}
+
+fn with_restart_hint(mut failure: CommandFailure) -> CommandFailure {
+    failure.message += REPLACED_CA_HINT;
+    failure
 }
 
 /// Returns the common name of the administrator's certificate.

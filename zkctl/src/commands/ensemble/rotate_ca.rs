@@ -10,7 +10,9 @@ use std::path::Path;
 use zk_secure::certificate;
 
 use super::args::{IssuerArgs, RotateCaArgs, RotationPhase};
-use super::certificates::{self, next_ca_dir, unrevoked_subjects, with_installed_revocations};
+use super::certificates::{
+    self, PREVIOUS_CA, next_ca_dir, unrevoked_subjects, with_installed_revocations,
+};
 use super::checks;
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
@@ -25,9 +27,6 @@ use crate::commands::tls::authority::{
 };
 use crate::commands::tls::crl::CrlFile;
 use crate::commands::tls::validate_name;
-
-/// The copy of the old CA's certificate in the new CA's directory.
-const PREVIOUS_CA: &str = "previous-ca.crt";
 
 /// A trust store on a member's host.
 struct InstalledTrustStore<'a> {
@@ -123,6 +122,8 @@ fn start(
     for mut trust_store in trust_stores {
         job.step(trust_store.member.name(), "trust both CAs", |_| {
             // The record lets other copies of the directory tell a rotation from an unrelated CA.
+            // It keeps the old certificates, so that a revocation recognizes their connections.
+            record.install(&trust_store.member.conf)?;
             IssuedRecord::merged(&next_dir, &[])?.install(&trust_store.member.conf)?;
             if !trust_store.certificates.contains(&new_ca) {
                 trust_store.certificates.push(new_ca.clone());

@@ -83,6 +83,17 @@ pub fn certificates(
     Ok(installed)
 }
 
+/// Returns the subjects of the CAs that a member trusts for clients, as far as a job can read them.
+pub fn client_ca_subjects(member: &ManagedMember) -> Vec<String> {
+    let document = &member.conf.document;
+    let keys = document.entries().map(|(key, _)| key);
+    let client_keys = keys.filter(|key| key.ends_with(TRUST_STORE) && !key.contains("quorum."));
+    let trusted = client_keys
+        .filter_map(|key| document.path(key))
+        .flat_map(|path| read_certificates(member.remote(), &path).unwrap_or_default());
+    trusted.map(|ca| ca.subject).collect()
+}
+
 /// Returns the certificates in a PEM store on a host, without fetching a private key.
 pub fn read_certificates(remote: &RemoteHost, path: &str) -> Result<Vec<CertificateInfo>> {
     let script = command_line(&["sed", "-n", "--", "/BEGIN CERTIFICATE/,/END CERTIFICATE/p", path]);

@@ -33,6 +33,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &RevokeArgs) -> Result<()> {
          the revoked clients' connections, unless it runs release 0.2.0 or earlier",
         path.display()
     ));
+    print_notice("a connection from before a CA rotation stays open until its server restarts");
     if args.certificates.iter().any(|target| may_be_host(&authority, target)) {
         print_notice("a revoked host's links to other members stay open until the servers restart");
     }

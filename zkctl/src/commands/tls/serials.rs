@@ -26,6 +26,11 @@ impl CertificateSerial {
         let byte = |index: usize| u8::from_str_radix(text.get(index..index + 2)?, 16).ok();
         (0..text.len()).step_by(2).map(byte).collect::<Option<_>>().map(CertificateSerial)
     }
+
+    /// Returns whether a server reports this serial number as `text`, which has no leading zeros.
+    pub fn is_reported_as(&self, text: &str) -> bool {
+        self.to_string().trim_start_matches('0') == text
+    }
 }
 
 impl fmt::Display for CertificateSerial {
