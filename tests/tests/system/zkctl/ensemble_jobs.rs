@@ -386,6 +386,13 @@ fn a_dead_member_is_removed_without_a_ca() {
 }
 
 #[test]
+fn a_renewal_recognizes_a_reinstalled_host() {
+    let hosts = SshHosts::secured(2);
+    hosts.ok("echo clientPort=2181 > @2/etc/zoo.cfg");
+    has(&hosts.job(10, "renew"), "if it was reinstalled, run zkctl ensemble add-member 127.0.0.2");
+}
+
+#[test]
 fn a_dead_member_is_not_revoked_under_another_of_its_names() {
     let hosts = SshHosts::secured(2);
     hosts.ok("touch @2/down && rm zk-tls/@2.pem && zkctl tls host @2 --also alias");

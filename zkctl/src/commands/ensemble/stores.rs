@@ -73,6 +73,13 @@ pub fn certificates(
             installed.push(InstalledCertificate { path, info });
         }
     }
+    if installed.is_empty() && member.configured.is_empty() {
+        return refuse(format!(
+            "{0} is no longer configured as a member; if it was reinstalled, run zkctl ensemble \
+             add-member {0}",
+            member.name()
+        ));
+    }
     if installed.is_empty() {
         return refuse(format!(
             "the configuration of {} names no PEM certificate from this CA; select the ensemble's \
