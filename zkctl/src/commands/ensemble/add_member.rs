@@ -164,15 +164,7 @@ fn set_up(
     new_host::check(conf, &next)?;
     new_host::check_ports(conf, &next, model.listed.peer_ports)?;
     shared_files(model)?;
-    let differences = users::differences(others)?;
-    if !differences.is_empty() {
-        job.confirm(&format!(
-            "the members' users differ ({}), and {} would get those of {}",
-            differences.join("; "),
-            args.host,
-            model.name()
-        ))?;
-    }
+    confirm_users(job, &args.host, model, others)?;
 
     let has_key_store = !stores::paths(&model.conf, KEY_STORE).is_empty();
     let record = has_key_store.then(|| issue_certificate(job, args, model, others)).transpose()?;
@@ -190,6 +182,26 @@ fn set_up(
         }
         new_host::configure(conf, &settings_like(&model)?)
     })
+}
+
+/// Asks before `host` gets a user or a password that may be outdated on `model`.
+fn confirm_users(
+    job: &EnsembleJob<'_, '_>,
+    host: &str,
+    model: &ManagedMember,
+    others: &[ManagedMember],
+) -> Result<()> {
+    let differences = users::compare(others)?;
+    if differences.is_empty() {
+        return Ok(());
+    }
+    let descriptions = Vec::from_iter(differences.iter().map(|user| user.description.as_str()));
+    let problem = format!("the members' users differ ({})", descriptions.join("; "));
+    if differences.iter().any(|user| user.may_be_missed_change) {
+        return job.confirm(&format!("{problem}, and {host} would get those of {}", model.name()));
+    }
+    checks::warn(host, &format!("{problem}, and this host gets those of {}", model.name()));
+    Ok(())
 }
 
 /// Lets the members reach a host that maps its own name to a loopback address.

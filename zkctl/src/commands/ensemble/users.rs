@@ -193,8 +193,21 @@ fn complete(
     Ok(())
 }
 
+/// A user that is not the same on all members.
+pub struct UserDifference {
+    /// The difference and its remedy.
+    pub description: String,
+    /// Whether a member may have missed a removal or a new password.
+    pub may_be_missed_change: bool,
+}
+
 /// Describes each user that is not the same on all members, with the remedy.
 pub fn differences(members: &[ManagedMember]) -> Result<Vec<String>> {
+    Ok(compare(members)?.into_iter().map(|difference| difference.description).collect())
+}
+
+/// Compares the members' users.
+pub fn compare(members: &[ManagedMember]) -> Result<Vec<UserDifference>> {
     let mut passwords = Vec::new();
     for member in members {
         let path = member.conf.document.path(SASL_USERS);
@@ -207,22 +220,59 @@ pub fn differences(members: &[ManagedMember]) -> Result<Vec<String>> {
             users.map(|(name, password)| (name.to_owned(), password.to_owned())),
         ));
     }
+    Ok(compare_passwords(&Vec::from_iter(members.iter().map(ManagedMember::name)), &passwords))
+}
 
+/// Compares the passwords by user name that each of `hosts` has.
+fn compare_passwords(
+    hosts: &[&str],
+    passwords: &[BTreeMap<String, String>],
+) -> Vec<UserDifference> {
     let mut differences = Vec::new();
     for name in BTreeSet::from_iter(passwords.iter().flat_map(BTreeMap::keys)) {
-        let holders = members.iter().zip(&passwords).filter(|(_, users)| users.contains_key(name));
-        let holders: Vec<_> = holders.map(|(member, _)| member.name()).collect();
-        if holders.len() < members.len() {
-            differences.push(format!(
+        let holders = hosts.iter().zip(passwords).filter(|(_, users)| users.contains_key(name));
+        let holders: Vec<_> = holders.map(|(host, _)| *host).collect();
+        if holders.len() < hosts.len() {
+            let description = format!(
                 "the user {name} exists only on {}; run zkctl ensemble remove-user {name}, or \
                  add-user {name}",
                 holders.join(", ")
-            ));
-        } else if passwords.iter().any(|users| users[name] != passwords[0][name]) {
-            differences.push(format!(
+            );
+            differences.push(UserDifference { description, may_be_missed_change: true });
+            continue;
+        }
+        let password_count = BTreeSet::from_iter(passwords.iter().map(|users| &users[name])).len();
+        if password_count > 1 {
+            let description = format!(
                 "the members have different passwords for {name}; run zkctl ensemble add-user {name}"
-            ));
+            );
+            // A missed change leaves an old and a new password. With more, each member has its own.
+            differences
+                .push(UserDifference { description, may_be_missed_change: password_count == 2 });
         }
     }
-    Ok(differences)
+    differences
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_of_its_own_on_each_member_is_no_missed_change() {
+        let missed_changes = |passwords: &[Option<&str>]| -> Vec<bool> {
+            let users = |password: &Option<&str>| {
+                BTreeMap::from_iter(password.map(|password| ("bob".into(), password.into())))
+            };
+            let hosts = vec!["zk"; passwords.len()];
+            let differences =
+                compare_passwords(&hosts, &Vec::from_iter(passwords.iter().map(users)));
+            differences.iter().map(|difference| difference.may_be_missed_change).collect()
+        };
+        assert!(missed_changes(&["a", "a", "a"].map(Some)).is_empty());
+        assert_eq!(missed_changes(&["new", "old", "old"].map(Some)), [true]);
+        assert_eq!(missed_changes(&[Some("a"), Some("b"), Some("c"), None]), [true]);
+        // The last member has joined with a copy of the leader's users.
+        assert_eq!(missed_changes(&["a", "b", "c", "c"].map(Some)), [false]);
+    }
 }
