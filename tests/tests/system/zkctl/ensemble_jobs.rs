@@ -335,7 +335,12 @@ fn a_member_is_removed_from_every_file_and_loses_its_access() {
         "zkctl ensemble add-app orders && cd zk-tls && echo edited >> apps/orders/kazoo_client.py",
     );
     has(&hosts.job(0, "add-app orders"), "kazoo_client.py keeps its settings");
-    hosts.job(0, "remove-member @3 --dry-run");
+    hosts
+        .ok("cd zk-tls/apps && cp -r orders edited && sed -i s/@1:/balancer:/ edited/java.options");
+    hosts.ok("printf '\\377\\376' > zk-tls/apps/edited/libzkclient.cpp");
+    let output = hosts.job(0, "remove-member @3 --dry-run");
+    has(&output, "edited/java.options: its list of servers has been edited");
+    has(&output, "edited/libzkclient.cpp: cannot be read");
     hosts.ok("grep -F @3 zk-tls/apps/orders/java.options && cp -r zk-tls/apps three-apps");
     hosts.search_failures(
         32,
