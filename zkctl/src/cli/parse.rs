@@ -7,8 +7,6 @@
 //! current context or the default. If both `--context` and `-s` are used, `-s` overrides only the
 //! context's servers.
 
-use std::path::Path;
-
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches};
@@ -110,11 +108,7 @@ fn job_arguments(options: &ContextOptions, path: &[String], matches: &ArgMatches
         if is_open && key != "dir" {
             arguments.extend(context::to_argument(key, value));
         } else if is_open && path.first().is_some_and(|name| name == "ensemble") {
-            // A relative path keeps the jobs' messages short.
-            let cwd = std::env::current_dir().unwrap_or_default();
-            let relative = Path::new(value).strip_prefix(cwd).ok().and_then(Path::to_str);
-            let dir = relative.filter(|relative| !relative.is_empty()).unwrap_or(value);
-            arguments.extend(context::to_argument(key, dir));
+            arguments.extend(context::to_argument(key, context::job_directory(value)));
         }
     }
     arguments

@@ -139,6 +139,17 @@ fn the_context_supplies_the_options_that_the_command_line_omits() {
     hosts.ok("mkdir elsewhere && cd elsewhere && zkctl ensemble renew -- admin");
     has(&hosts.job(1, "renew --dir elsewhere"), "elsewhere/ca.pem");
     has(&hosts.job(1, "renew --ssh 'echo closed; false'"), "closed");
+
+    // A pipeline gives each run its own copy of the directory.
+    hosts.ok("mkdir run && cp -r zk-tls run");
+    has(&hosts.ok("cd run && zkctl ensemble renew -n"), "zk-tls, not ./zk-tls");
+    hosts.ok("cd run && zkctl context set test --ca zk-tls/ca.pem && zkctl ensemble renew admin");
+    hosts.ok("! cmp zk-tls/admin.pem run/zk-tls/admin.pem");
+    hosts.ok("zkctl context set test --ca zk-tls/ca.pem --dir run/zk-tls");
+    has(&hosts.job(0, "renew -n"), "run/zk-tls: renew");
+    has(&hosts.ok("rm -r run && zkctl ensemble renew -n"), "so this job uses ./zk-tls");
+    has(&hosts.ok("zkctl context set test --ssh ./ssh"), "the relative path ./ssh");
+
     hosts.add_program("bin/sudo", "#!/bin/sh\ntouch \"$TOP/used-sudo\"; shift; exec \"$@\"\n");
     hosts.ok("zkctl context set test --sudo && zkctl ensemble renew -n && test -e used-sudo");
 }

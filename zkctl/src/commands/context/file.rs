@@ -16,6 +16,7 @@ use crate::base::duration;
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::host::file_failure;
 use crate::base::suggest::nearest;
+use crate::output::printer::print_notice;
 use crate::session::client_session::addresses;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -68,6 +69,13 @@ pub fn is_job_key(key: &str) -> bool {
     JOB_KEYS.iter().any(|(job_key, _)| *job_key == key)
 }
 
+/// Returns whether a comment has the form `#: WORD =`, with any spacing.
+fn resembles_job_entry(comment: &str) -> bool {
+    let entry = comment.strip_prefix('#').and_then(|rest| rest.trim_start().strip_prefix(':'));
+    let key = entry.and_then(|entry| entry.split_once('=')).map(|(key, _)| key);
+    key.is_some_and(|key| key.split_whitespace().count() == 1)
+}
+
 /// A `key = value` line.
 #[derive(Clone, Debug)]
 pub struct ContextEntry {
@@ -88,6 +96,8 @@ pub struct ContextSection {
     pub line_index: usize,
     /// The context's options, which always include `servers`.
     pub entries: Vec<ContextEntry>,
+    /// The zero-based numbers of the comment lines that look like a mistyped job option.
+    pub mistyped_lines: Vec<usize>,
 }
 
 /// A parsed contexts file.
@@ -230,10 +240,17 @@ impl ContextsFile {
             |subject: &str, first: usize| format!("{subject} is already on line {}", first + 1);
         let job_entry = line.strip_prefix(JOB_PREFIX).filter(|entry| {
             !self.sections.is_empty()
+                && !self.is_in_disabled_context(line_index)
                 && entry.split_once('=').is_some_and(|(key, _)| is_job_key(key.trim()))
         });
         let line = job_entry.unwrap_or(line);
         if line.is_empty() || line.starts_with(['#', ';']) {
+            if resembles_job_entry(line)
+                && !self.is_in_disabled_context(line_index)
+                && let Some(section) = self.sections.last_mut()
+            {
+                section.mistyped_lines.push(line_index);
+            }
             return Ok(());
         }
 
@@ -250,6 +267,7 @@ impl ContextsFile {
                 name: name.to_owned(),
                 line_index,
                 entries: Vec::new(),
+                mistyped_lines: Vec::new(),
             });
             return Ok(());
         }
@@ -281,6 +299,32 @@ impl ContextsFile {
                 section.entries.push(entry);
                 Ok(())
             }
+        }
+    }
+
+    /// Returns whether a line belongs to a context that has been commented out. Its job options
+    /// already looked like comments, and must not join the context above.
+    fn is_in_disabled_context(&self, line_index: usize) -> bool {
+        let is_disabled_heading = |line: &String| {
+            let heading = line.trim().trim_start_matches(['#', ';']).trim_start();
+            heading.starts_with('[') && heading.ends_with(']')
+        };
+        // A context without servers is still incomplete, so the comment is only an earlier name.
+        self.sections.last().is_some_and(|section| {
+            section.get("servers").is_some()
+                && self.lines[section.end()..line_index].iter().any(is_disabled_heading)
+        })
+    }
+
+    /// Warns about the lines of a context that were probably not meant as comments.
+    pub fn warn_of_mistyped_lines(&self, section: &ContextSection) {
+        for line_index in &section.mistyped_lines {
+            print_notice(&format!(
+                "warning: {}:{}: this line is ignored; only `#: ssh`, `#: sudo` and `#: dir` are \
+                 options, so correct it, or begin it with ## to keep it as a comment",
+                self.path.display(),
+                line_index + 1
+            ));
         }
     }
 
@@ -446,6 +490,23 @@ mod tests {
         let file = parse(text.as_bytes()).unwrap();
         assert_eq!(file.sections[0].entries.len(), 2);
         assert_eq!(file.sections[0].get("ssh").unwrap().value, "ssh -l deploy");
+    }
+
+    #[test]
+    fn job_options_do_not_outlive_their_context() {
+        let text = "[a]\n# [old]\n#: sudo = true\nservers = h\n#: dir = a\n\n\
+                    # [b]\n#: ssh = x\n#: dir = b\n# servers = i";
+        let section = &parse(text.as_bytes()).unwrap().sections[0];
+        let values = Vec::from_iter(section.entries.iter().map(|entry| &entry.value));
+        assert_eq!(values, ["true", "h", "a"]);
+        assert!(section.mistyped_lines.is_empty());
+    }
+
+    #[test]
+    fn mistyped_job_options_are_noticed() {
+        let text =
+            "[a]\n#: SSH = x\n# : ssh = x\n#: directory=x\n##: ssh = x\n#: see a = b\nservers = h";
+        assert_eq!(parse(text.as_bytes()).unwrap().sections[0].mistyped_lines, [1, 2, 3]);
     }
 
     #[test]

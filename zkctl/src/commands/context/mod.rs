@@ -4,13 +4,19 @@
 
 mod file;
 
+use std::path::Path;
+
 use serde_json::json;
 
 use crate::base::failure::{CommandFailure, Result};
+use crate::base::quoting;
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
 use file::{ContextsFile, ValueKind};
 pub use file::{KEYS, is_job_key};
+
+/// The default of `--dir`, which is relative to the current directory.
+const DEFAULT_CA_DIR: &str = "zk-tls";
 
 /// A list of global options, as pairs of long name and value.
 pub type ContextOptions = Vec<(String, String)>;
@@ -53,6 +59,13 @@ pub struct SetContextArgs {
     pub options: ContextOptions,
 }
 
+impl SetContextArgs {
+    /// Returns the value that the command line gives a key.
+    fn option(&self, key: &str) -> Option<&str> {
+        self.options.iter().find(|(given, _)| given == key).map(|(_, value)| value.as_str())
+    }
+}
+
 /// Sets the default context.
 #[derive(Clone, Debug, clap::Args)]
 pub struct UseContextArgs {
@@ -86,7 +99,43 @@ pub fn load_context(name: Option<&str>) -> Result<Option<(String, ContextOptions
         let value = map_path(&entry.key, &entry.value, |path| file.resolve(path));
         (entry.key.clone(), value)
     };
-    Ok(Some((name.to_owned(), file.section(name)?.entries.iter().map(option).collect())))
+    let section = file.section(name)?;
+    file.warn_of_mistyped_lines(section);
+    Ok(Some((name.to_owned(), section.entries.iter().map(option).collect())))
+}
+
+/// Returns the `--dir` for a job whose context has the directory `saved`.
+///
+/// `ensemble create` saves even the default directory. Scripts for release 0.2.0 do not know that,
+/// and expect a job to use the one in the current directory.
+pub fn job_directory(saved: &str) -> &str {
+    let path = Path::new(saved);
+    if path.ends_with(DEFAULT_CA_DIR) && has_local_ca() && !is_local_ca_dir(path) {
+        if !path.exists() {
+            print_notice(&format!(
+                "warning: the context's directory {saved} does not exist, so this job uses \
+                 ./{DEFAULT_CA_DIR}"
+            ));
+            return DEFAULT_CA_DIR;
+        }
+        print_notice(&format!(
+            "warning: this job uses the context's directory {saved}, not ./{DEFAULT_CA_DIR}; to \
+             choose, add --dir to the job or to zkctl context set"
+        ));
+    }
+    // A relative path keeps the jobs' messages short.
+    let cwd = std::env::current_dir().unwrap_or_default();
+    let relative = path.strip_prefix(cwd).ok().and_then(Path::to_str);
+    relative.filter(|relative| !relative.is_empty()).unwrap_or(saved)
+}
+
+/// Returns whether the default directory has a CA that can issue certificates.
+fn has_local_ca() -> bool {
+    Path::new(DEFAULT_CA_DIR).join("ca.key").exists()
+}
+
+fn is_local_ca_dir(dir: &Path) -> bool {
+    dir.canonicalize().is_ok_and(|dir| Path::new(DEFAULT_CA_DIR).canonicalize().ok() == Some(dir))
 }
 
 /// Returns whether a context with this name exists and has different values for these options.
@@ -167,6 +216,9 @@ fn is_current(file: &ContextsFile, name: &str) -> bool {
 
 /// Lists the contexts. Values other than `servers` are omitted, because they may be passwords.
 fn list(ctx: &mut CommandContext<'_>, file: &ContextsFile) -> Result<()> {
+    for section in &file.sections {
+        file.warn_of_mistyped_lines(section);
+    }
     let rows = file.sections.iter().map(|section| {
         let keys = section.entries.iter().map(|entry| &entry.key).filter(|key| *key != "servers");
         vec![
@@ -180,7 +232,59 @@ fn list(ctx: &mut CommandContext<'_>, file: &ContextsFile) -> Result<()> {
 }
 
 fn set(file: &ContextsFile, args: &SetContextArgs) -> Result<()> {
-    file.save(&changed_lines(file, args)?)
+    let mut args = args.clone();
+    let moves_dir = moves_to_local_ca(file, &args);
+    if moves_dir {
+        args.options.push(("dir".to_owned(), DEFAULT_CA_DIR.to_owned()));
+    }
+    file.save(&changed_lines(file, &args)?)?;
+    if moves_dir {
+        print_notice(&format!(
+            "the jobs of {} now use ./{DEFAULT_CA_DIR} too; to choose another directory, add --dir",
+            args.name
+        ));
+    }
+    if let Some(path) = args.option("ssh").and_then(find_relative_path) {
+        print_notice(&format!(
+            "warning: the saved --ssh has the relative path {path}, so jobs work only in this \
+             directory; to change that, give zkctl context set an --ssh with an absolute path"
+        ));
+    }
+    Ok(())
+}
+
+/// Returns whether a context's `ca` moves from the default directory that its jobs use to the one
+/// in the current directory. Jobs that stayed behind would renew certificates in the wrong copy.
+fn moves_to_local_ca(file: &ContextsFile, args: &SetContextArgs) -> bool {
+    let saved = |key| Some(file.resolve(&file.section(&args.name).ok()?.get(key)?.value));
+    let (Some(new_ca), Some(old_ca), Some(old_dir)) =
+        (args.option("ca"), saved("ca"), saved("dir"))
+    else {
+        return false;
+    };
+    let old_dir = Path::new(&old_dir);
+    let is_chosen = args.option("dir").is_some() || args.unset.iter().any(|key| key == "dir");
+    let was_default =
+        old_dir.ends_with(DEFAULT_CA_DIR) && Path::new(&old_ca).parent() == Some(old_dir);
+    !is_chosen
+        && was_default
+        && has_local_ca()
+        && !is_local_ca_dir(old_dir)
+        && Path::new(new_ca).parent().is_some_and(is_local_ca_dir)
+}
+
+/// Returns a word of a shell command that names a file relative to the current directory.
+fn find_relative_path(command: &str) -> Option<String> {
+    let words = quoting::split(command).ok()?;
+    // The shell looks for a program without a slash in `PATH`.
+    let program = words.first().filter(|program| program.contains('/'));
+    let values = program.into_iter().chain(words.iter().skip(1)).map(|word| {
+        // A path may be attached to its option, as in `-ikey` or `-oIdentityFile=key`.
+        let attached = word.strip_prefix('-').and_then(|option| option.get(1..));
+        word.split_once('=').map(|(_, value)| value).or(attached).unwrap_or(word)
+    });
+    let mut relative = values.filter(|value| Path::new(value).is_relative());
+    relative.find(|value| Path::new(value).is_file()).map(str::to_owned)
 }
 
 /// Returns the file's lines after a context has been created or changed.
@@ -206,7 +310,7 @@ fn changed_lines(file: &ContextsFile, args: &SetContextArgs) -> Result<Vec<Strin
         entries.push(file::format_entry(key, &map_path(key, value, absolute)));
     }
 
-    let is_given = |key: &str| args.options.iter().any(|(given, _)| given == key);
+    let is_given = |key: &str| args.option(key).is_some();
     let old = file.section(&args.name).ok();
     if !is_given("servers") && (old.is_none() || args.unset.iter().any(|key| key == "servers")) {
         return Err(usage_error("a context needs servers; specify --servers host:port".to_owned()));
