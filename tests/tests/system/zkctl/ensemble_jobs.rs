@@ -4,6 +4,7 @@
 //! Goal: a job that reports success has worked, and a job that has failed can be repeated.
 //! Method: real servers on [`SshHosts`], with a failure injected at the job's SSH calls.
 
+use zk_tests::ports::free_ports;
 use zk_tests::wait;
 
 use super::ssh_hosts::{SshHosts, has};
@@ -413,6 +414,19 @@ fn a_dead_member_is_not_revoked_under_another_of_its_names() {
     let hosts = SshHosts::secured(2);
     hosts.ok("touch @2/down && rm zk-tls/@2.pem && zkctl tls host @2 --also alias");
     has(&hosts.job(10, "remove-member alias --yes"), "run zkctl ensemble remove-member 127.0.0.2");
+}
+
+#[test]
+fn tls_is_enabled_on_a_member_that_lists_itself_with_a_wildcard() {
+    let hosts = SshHosts::unsecured(3);
+    // A wildcard address needs ports that no other member uses.
+    let ports = free_ports(2);
+    let line = format!("server.1=127.0.0.1:{}:{}", ports.start, ports.start + 1);
+    hosts.on_all(&format!("systemctl stop zk-agent && sed -i /^server.1/c{line} etc/zoo.cfg"));
+    hosts.ok("sed -i s/^server.1=@1/server.1=0.0.0.0/ @1/etc/zoo.cfg && zkctl tls init @1 @2 @3");
+    hosts.on_all("systemctl start zk-agent");
+    hosts.wait_until_synced();
+    has(&hosts.ok("zkctl -s @1:$PORT tls enable --ssh ./ssh --dry-run"), "server 1 (127.0.0.1)");
 }
 
 #[test]

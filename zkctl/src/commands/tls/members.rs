@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use zk_wire::ensemble::Ensemble;
+use zk_wire::ensemble::{Ensemble, MemberSpec, is_wildcard};
 
 use super::args::TlsEnableArgs;
 use super::authority::{self, now_s};
@@ -14,7 +14,7 @@ use crate::ensemble::member_probe::{MemberProber, ObservedMember};
 use crate::ensemble::remote::RemoteHost;
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
-use crate::session::client_session::addresses;
+use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{forbidden_message, host};
 use crate::session::server_condition::{ServerCondition, query_status};
@@ -142,13 +142,39 @@ fn hosts_of(ensemble: &Ensemble, id: i64) -> Vec<&str> {
     hosts.filter(|host| known.insert(*host)).collect()
 }
 
+/// Gives a member that lists itself as 0.0.0.0 the addresses by which the other members know it.
+/// Those members will check its certificate against them.
+fn replace_wildcards(ctx: &CommandContext<'_>, ensemble: &mut Ensemble) -> Result<()> {
+    let has_wildcard =
+        |server: &MemberSpec| server.addresses.iter().any(|address| is_wildcard(&address.host));
+    let prober = MemberProber::new(ctx)?;
+    let peers = ensemble.servers.values().filter(|server| !has_wildcard(server));
+    let peers: Vec<String> = peers.map(|server| prober.address_of(server)).collect();
+    for (id, server) in ensemble.servers.iter_mut().filter(|(_, server)| has_wildcard(server)) {
+        let options = ConnectOptions { servers: peers.join(","), ..ctx.target.clone() };
+        let session = ClientSession::open(&options)?;
+        let (data, _) = session.get(CONFIG_ZNODE, false)?;
+        session.close()?;
+        let known = parse_config(&data.unwrap_or_default())?.unwrap_or_default().servers.remove(id);
+        let Some(known) = known.filter(|known| !has_wildcard(known)) else {
+            let message = format!(
+                "tls enable: the other members have no address for server {id}; put its host name \
+                 in their server.{id} lines"
+            );
+            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+        };
+        server.addresses = known.addresses;
+    }
+    Ok(())
+}
+
 /// Finds all servers, and checks that TLS can be enabled on each of them.
 pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<RolloutMembers> {
     let named = addresses(&ctx.target.servers)?;
     let (data, _) = ctx.conn()?.get(CONFIG_ZNODE, false)?;
     // Close the session, because its server is about to be restarted.
     ctx.close()?;
-    let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
+    let Some(mut ensemble) = parse_config(&data.unwrap_or_default())? else {
         check_is_zk_agent(ctx, &named[0])?;
         let name = match host(&named[0]) {
             // Other machines cannot use "localhost".
@@ -174,6 +200,7 @@ pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<Rol
         return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }
 
+    replace_wildcards(ctx, &mut ensemble)?;
     let all_hosts: Vec<String> = ensemble
         .servers
         .keys()
