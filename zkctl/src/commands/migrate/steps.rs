@@ -1,11 +1,12 @@
 //! Performs the steps of a migration. Each step can be reverted until the new server is serving.
 
 use std::ffi::OsStr;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use zk_config::packaged_unit::is_in_config_dir;
 use zk_wire::Zxid;
 use zk_wire::status::ServerMode;
 use zk_wire::tool_output::{VerifyReport, exported_zxid};
@@ -248,8 +249,16 @@ pub fn start_and_check(
         ServerProgram::ZooKeeper => (START_ZOOKEEPER, STOP_ZOOKEEPER),
     };
     print_progress(ctx, &format!("starting {}", target.name()));
-    let status =
+    let started_at = jiff::Timestamp::now();
+    let mut status =
         shell(common.start.as_deref().unwrap_or(start)).and_then(|()| wait_serving(ctx, source));
+    if let Err(failure) = &mut status
+        && target == ServerProgram::ZkAgent
+        && common.start.is_none()
+        && let Some(error) = last_logged_error(started_at)
+    {
+        failure.message += &format!("; the server's log ends with: {error}");
+    }
     let status = status.and_then(|status| check_program(target, &source.address, status));
     let failure = match status.and_then(|status| baseline.check(target).map(|()| status)) {
         Ok(after) => {
@@ -273,6 +282,14 @@ pub fn start_and_check(
         }
         None => Err(undo.revert_after(failure, target.other())),
     }
+}
+
+/// Returns the last error that the packaged service has logged since a given time.
+fn last_logged_error(since: jiff::Timestamp) -> Option<String> {
+    let since = format!("--since=@{}", since.as_second());
+    let args = ["_SYSTEMD_UNIT=zk-agent.service", &since, "-q", "-p3", "-n1", "-ocat"];
+    let output = host::run(Command::new("journalctl").args(args)).ok()?;
+    Some(output.stdout.trim().to_owned()).filter(|line| !line.is_empty())
 }
 
 /// Stops ZooKeeper and prepares its data for zk-agent, reverting the changes on failure.
@@ -353,6 +370,21 @@ fn stop_and_copy(
     file_access::write_settings(to, &plan.file, dirs.server_user.as_ref())?;
     let conf = std::path::absolute(conf).map_err(|error| file_failure(conf, &error))?;
     host::write(&origin_file(to), &format!("{}\n", conf.display()))?;
+    // With `reconfigEnabled`, the server rewrites its configuration files. A directory other than
+    // the package's may be shared with other programs.
+    if plan.file.is_on("reconfigEnabled")
+        && is_in_config_dir(to)
+        && let Some(server_user) = &dirs.server_user
+    {
+        let files = [Some(to.clone()), source.dynamic_file_destination(to)];
+        for path in files.into_iter().flatten().chain([host::parent(to).to_owned()]) {
+            let previous = path.metadata().ok().map(|metadata| metadata.uid());
+            let set_owner =
+                move |uid| lchown(&path, uid, None).map_err(|error| file_failure(&path, &error));
+            set_owner(Some(server_user.user.uid.as_raw()))?;
+            undo.push(move || set_owner(previous));
+        }
+    }
     Ok(copied)
 }
 
