@@ -142,6 +142,11 @@ refuses 'it is server 2, and would become 1'
 without 3
 refuses 'run site.yml, without --limit' --limit zk1
 without 0
+# With a member down, even a change of the port on which the role asks must wait, and must leave the file as it was.
+host_exec zk3 systemctl stop zk-agent
+! secure unsafe only -e zk_agent_client_port=2182 -e zk_agent_wait=1 2> /dev/null || fail "a second member was stopped"
+grep -q 'not a quorum' "$work/unsafe.log" || fail "the reason is not said: $(tail -n 20 "$work/unsafe.log")"
+! host_exec zk1 grep ';2182' /etc/zk-agent/zoo.cfg || fail "zk1 has settings that it is not running with"
 host_exec zk3 sh -c 'zkctl cluster reset --yes && zkctl create /alone' > /dev/null 2>&1
 refuses 'it stands alone and has data'
 host_exec zk2 systemctl stop zk-agent

@@ -1,10 +1,10 @@
 # Checked here and not in prepare.yml: other members have been restarted since.
 - name: Wait until it is safe to upgrade the server
   ansible.builtin.shell: |
-    case $(zkctl -s 127.0.0.1:{{ zk_agent_client_port }} --timeout 5 srvr 2> /dev/null | sed -n 's/^Mode: //p') in
+    case $(zkctl -s 127.0.0.1:{{ zk_agent_is.port }} --timeout 5 srvr 2> /dev/null | sed -n 's/^Mode: //p') in
         '' | standalone) echo no member that serves ;;
         {% if zk_agent_new_packages %}
-        *) zkctl -s 127.0.0.1:{{ zk_agent_client_port }} safe-to-stop --wait {{ zk_agent_wait }} ;;
+        *) zkctl -s 127.0.0.1:{{ zk_agent_is.port }} safe-to-stop --wait {{ zk_agent_wait }} ;;
         {% endif %}
     esac
   register: zk_agent_asked
@@ -70,21 +70,40 @@
   when: zk_agent_restarts
 
 - name: Wait until it is safe to stop the server
-  ansible.builtin.command: "zkctl -s 127.0.0.1:{{ zk_agent_client_port }} safe-to-stop --wait {{ zk_agent_wait }}"
+  ansible.builtin.command: "zkctl -s 127.0.0.1:{{ zk_agent_is.port }} safe-to-stop --wait {{ zk_agent_wait }}"
+  register: zk_agent_stop_check
   changed_when: false
+  failed_when: false
   when: zk_agent_serves and zk_agent_restarts
+
+# Otherwise the next run would find the file up to date, and would never restart the server.
+- name: Restore the settings that the server is running with
+  ansible.builtin.copy:
+    content: "{{ zk_agent_is.settings | b64decode }}"
+    dest: /etc/zk-agent/zoo.cfg
+    group: zk-agent
+    mode: "0640"
+  no_log: true
+  when: zk_agent_stop_check.rc | default(0) != 0 and zk_agent_settings is changed
+
+- name: Refuse an unsafe restart
+  ansible.builtin.fail:
+    msg: "{{ zk_agent_stop_check.stderr | default(zk_agent_stop_check.msg, true) }}"
+  when: zk_agent_stop_check.rc | default(0) != 0
 
 # A new member listens on another address, so systemd must not keep the old socket.
 - name: Stop a server that was not a member yet
   ansible.builtin.systemd: {name: zk-agent, state: stopped}
-  when: zk_agent_restarts and not zk_agent_serves
+  when: zk_agent_has_unit and zk_agent_restarts and not zk_agent_serves
 
 - name: Start the server
   ansible.builtin.systemd:
     name: zk-agent
     state: "{{ 'restarted' if zk_agent_serves and zk_agent_restarts else 'started' }}"
     enabled: true
-  when: zk_agent_restarts or not zk_agent_serves or zk_agent_is.unit != 'active enabled'
+  when:
+    - zk_agent_has_unit
+    - zk_agent_restarts or not zk_agent_serves or zk_agent_is.unit != 'active enabled'
 
 # A new ensemble has no quorum until a majority is started.
 - name: Wait until the server has caught up

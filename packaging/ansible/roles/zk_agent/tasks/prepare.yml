@@ -10,8 +10,14 @@
     installed() { rpm -q --qf '%{NAME}=%{VERSION}-%{RELEASE}\n' zk-agent zkctl | grep =; }
     version() { rpm -qp --qf '%{NAME}=%{VERSION}-%{RELEASE}\n' "$@"; }
     {% endif %}
-    ask() { zkctl -s 127.0.0.1:{{ zk_agent_client_port }} --timeout 5 "$@"; }
-    mode=$(ask srvr | sed -n 's/^Mode: //p')
+    ask() { zkctl -s "127.0.0.1:$port" --timeout 5 "$@"; }
+    # If the inventory changes the client port, a member still listens on the one in its file.
+    previous=$(sed -En 's/^server[.]{{ zk_agent_id }}=.*;([0-9]+)$/\1/p' /etc/zk-agent/zoo.cfg | tail -n 1)
+    for port in $previous {{ zk_agent_client_port }}; do
+        mode=$(ask srvr | sed -n 's/^Mode: //p')
+        [ -z "$mode" ] && [ "$port" != {{ zk_agent_client_port }} ] || break
+    done
+    echo port "$port"
     echo mode "$mode"
     echo znodes "$(ask srvr | awk '/^Node count:/ { print $3 - 5 }')"
     echo id "$(ask word self | sed -n 's/^Id: //p')"
