@@ -180,8 +180,9 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
     ctx.printer.flush()?;
     let host = &removed.addresses[0].host;
     let text = format!(
-        "server {id} was removed. It no longer votes but may still serve clients; on {host}, run \
-         systemctl disable --now zk-agent zk-agent-backup.timer zk-agent-verify.timer"
+        "server {id} was removed. It no longer votes but may still serve clients; stop its \
+         container, or on {host}, run systemctl disable --now zk-agent zk-agent-backup.timer \
+         zk-agent-verify.timer"
     );
     print_progress(ctx, &text);
 
