@@ -5,11 +5,11 @@ use std::fmt::Write;
 
 use zk_core::metrics::SizeStats;
 use zk_core::replica::{Replica, ServerRole, ZabPhase};
-use zk_core::{Config, EnsembleMembership};
-use zk_wire::status::phrases::{ELECTION_PORT, QUORUM_PORT};
+use zk_core::{Config, EnsembleMembership, PeerPort};
 
 use crate::metrics::table::Metric;
 use crate::net::PeerConnections;
+use crate::net::peers::DialFailure;
 use crate::net::resolver::LookupTarget;
 use crate::settings::PeerSettings;
 
@@ -118,28 +118,25 @@ pub fn catching_up_with(core: &Replica) -> Option<i64> {
 }
 
 /// Returns the members to which a recent connection attempt has failed, with the port and cause.
-pub fn dial_failures(
+pub fn dial_failures<'a>(
     core: &Replica,
-    peers: &PeerConnections,
+    peers: &'a PeerConnections,
     now_ms: i64,
-) -> BTreeMap<i64, String> {
+) -> BTreeMap<i64, (PeerPort, &'a DialFailure)> {
     let Some(overview) = core.overview() else { return BTreeMap::new() };
-    let failure = |port: &str, addresses: &[LookupTarget]| {
-        let cause = addresses.iter().find_map(|address| peers.recent_dial_failure(address, now_ms));
-        Some(format!("{port}{}", cause?.description()))
-    };
     let mut failures = BTreeMap::new();
     for (id, member) in &overview.members.servers {
         // A port is not dialed again once the server has the link that it needs, so the last
         // failure would then be stale.
-        let cause = if !overview.linked.contains(id) {
-            failure(ELECTION_PORT, &member.election)
+        let (port, addresses) = if !overview.linked.contains(id) {
+            (PeerPort::Election, &member.election)
         } else if matches!(overview.phase, ZabPhase::Election | ZabPhase::Discovery) {
-            failure(QUORUM_PORT, &member.quorum)
+            (PeerPort::Quorum, &member.quorum)
         } else {
-            None
+            continue;
         };
-        failures.extend(cause.map(|cause| (*id, cause)));
+        let cause = addresses.iter().find_map(|address| peers.recent_dial_failure(address, now_ms));
+        failures.extend(cause.map(|cause| (*id, (port, cause))));
     }
     failures
 }
@@ -149,14 +146,19 @@ pub fn describe_missing_quorum(core: &Replica, peers: &PeerConnections, now_ms: 
     if let Some(leader) = catching_up_with(core) {
         return format!("catching up with the leader, server {leader}");
     }
-    let mut failures = dial_failures(core, peers, now_ms);
-    for (id, cause) in peers.reachability.failures(core) {
-        failures.entry(id).or_insert_with(|| cause.to_owned());
+    let checked = peers.reachability.failures(core).into_iter();
+    let mut causes = BTreeMap::from_iter(checked.map(|(id, cause)| (id, cause.to_owned())));
+    for (id, (port, failure)) in dial_failures(core, peers, now_ms) {
+        let cause = match port {
+            PeerPort::Election => failure.to_string(),
+            PeerPort::Quorum => failure.describe_at(port),
+        };
+        causes.insert(id, cause);
     }
-    if failures.is_empty() {
-        return "no connection attempt has failed, so see the log".to_owned();
+    if causes.is_empty() {
+        return "the others accept connections, so see the log".to_owned();
     }
-    Vec::from_iter(failures.iter().map(|(id, cause)| format!("server {id} ({cause})"))).join(", ")
+    Vec::from_iter(causes.iter().map(|(id, cause)| format!("server {id} ({cause})"))).join(", ")
 }
 
 /// Returns the ensemble gauges that apply to the given role.

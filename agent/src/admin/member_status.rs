@@ -79,7 +79,11 @@ fn diagnostics(view: &ServerView<'_>) -> MemberDiagnostics {
     let failed_checks = health::run_checks(view)
         .into_iter()
         .filter_map(|check| Some((check.name.to_owned(), check.failure?)));
-    let dial_failures = view.peers.map(|peers| dial_failures(view.core, peers, view.now.mono_ms));
+    let dial_failures = view
+        .peers
+        .iter()
+        .flat_map(|peers| dial_failures(view.core, peers, view.now.mono_ms))
+        .map(|(id, (port, failure))| (id, failure.describe_at(port)));
 
     MemberDiagnostics {
         enforces_quota: view.core.config().enforce_quota,
@@ -87,7 +91,7 @@ fn diagnostics(view: &ServerView<'_>) -> MemberDiagnostics {
         warnings,
         has_private_warnings: !view.private_warnings().is_empty(),
         failed_checks: failed_checks.collect(),
-        dial_failures: dial_failures.unwrap_or_default(),
+        dial_failures: dial_failures.collect(),
         catching_up_with: catching_up_with(view.core),
         settings: shared_settings(view.core.config()),
         platform: *PLATFORM,

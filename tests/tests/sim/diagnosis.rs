@@ -39,7 +39,7 @@ use Sickness::*;
 /// Each sickness, and the words with which the diagnosis names it.
 const SICKNESSES: [(Sickness, &str); 12] = [
     (Stopped, "is stopped"),
-    (HostDown, "cannot be reached (no route)"),
+    (HostDown, "cannot be reached over SSH (no route)"),
     (Hung, "does not answer"),
     (BadSetting, "syncLimit=5s"),
     (ReadOnlyVolume, "mounted read-only"),
@@ -387,7 +387,7 @@ fn a_fault_that_leaves_all_members_serving_is_one_finding() {
         (|facts| facts.is_rotating_ca = true, "warning: a rotation of the CA is unfinished"),
         (
             |facts| host(facts, 0).users = Some([].into()),
-            "problem: the user shop exists only on zk2 and zk3; run zkctl ensemble add-user",
+            "problem: the user shop exists only on zk2 and zk3, and not on zk1; run zkctl ensemble add-user",
         ),
         (
             |facts| host(facts, 0).installed_version = Some("0.9.0".to_owned()),

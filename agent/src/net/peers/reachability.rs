@@ -8,9 +8,8 @@ use std::collections::BTreeMap;
 use std::net::TcpStream;
 use std::time::Duration;
 
-use zk_core::Replica;
 use zk_core::replica::VoterAddresses;
-use zk_wire::status::phrases::{ELECTION_PORT, QUORUM_PORT};
+use zk_core::{PeerPort, Replica};
 
 use super::unreachable::DialFailure;
 use crate::net::resolver::{self, LookupTarget};
@@ -74,10 +73,10 @@ fn voters(core: &Replica) -> Vec<VoterAddresses> {
 }
 
 fn check(voter: VoterAddresses) -> ReachabilityResult {
-    let ports = [(ELECTION_PORT, &voter.election), (QUORUM_PORT, &voter.quorum)];
-    let cause = ports.into_iter().find_map(|(port, names)| {
-        connect_failure(names).map(|failure| format!("{port}{}", failure.description()))
-    });
+    let ports = [(PeerPort::Election, &voter.election), (PeerPort::Quorum, &voter.quorum)];
+    let cause = ports
+        .into_iter()
+        .find_map(|(port, names)| connect_failure(names).map(|failure| failure.describe_at(port)));
     (voter, cause)
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
 
+use zk_core::PeerPort;
 use zk_wire::status::phrases;
 
 use crate::net::resolver::LookupTarget;
@@ -48,12 +49,16 @@ impl DialFailure {
         }
     }
 
-    /// Returns the cause for status reports. Log lines use the shorter `Display` form.
-    pub fn description(&self) -> String {
+    /// Returns the port and the cause for status reports. Log lines use the shorter `Display` form.
+    pub fn describe_at(&self, port: PeerPort) -> String {
+        let label = match port {
+            PeerPort::Election => phrases::ELECTION_PORT,
+            PeerPort::Quorum => phrases::QUORUM_PORT,
+        };
         match self {
-            DialFailure::Refused => phrases::REFUSED.to_owned(),
-            DialFailure::NoRoute => phrases::NO_ROUTE.to_owned(),
-            other => other.to_string(),
+            DialFailure::Refused => format!("{label}{}", phrases::REFUSED),
+            DialFailure::NoRoute => format!("{label}{}", phrases::NO_ROUTE),
+            other => format!("{label}{other}"),
         }
     }
 }

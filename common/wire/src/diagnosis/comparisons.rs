@@ -13,7 +13,10 @@ const CLOCK_OFFSET_S_MAX: i64 = 60;
 
 /// Returns the differences that the findings in `known` do not already cover.
 pub(super) fn check(facts: &EnsembleFacts, known: &[Finding]) -> Vec<Finding> {
-    let mut findings = users(facts);
+    let users = facts
+        .comparable()
+        .filter_map(|member| Some((member.name.as_str(), member.host_facts()?.users.as_ref()?)));
+    let mut findings = compare_users(&Vec::from_iter(users));
     if findings.is_empty() {
         findings.extend(compare_checksums(
             facts,
@@ -43,17 +46,14 @@ fn describe(groups: &[(String, Vec<&MemberFacts>)]) -> String {
     Vec::from_iter(described).join(", but ")
 }
 
-fn users(facts: &EnsembleFacts) -> Vec<Finding> {
-    let hosts = facts
-        .comparable()
-        .filter_map(|member| Some((member, member.host_facts()?.users.as_ref()?)));
-    let hosts = Vec::from_iter(hosts);
+/// Compares the users of named members, given a checksum of each user's password.
+pub fn compare_users(hosts: &[(&str, &BTreeMap<String, u64>)]) -> Vec<Finding> {
     let mut by_holders: BTreeMap<Vec<&str>, Vec<&str>> = BTreeMap::new();
     let mut findings = Vec::new();
     for user in BTreeSet::from_iter(hosts.iter().flat_map(|(_, users)| users.keys())) {
         let holders = Vec::from_iter(hosts.iter().filter(|(_, users)| users.contains_key(user)));
         if holders.len() < hosts.len() {
-            let holders = holders.iter().map(|(member, _)| member.name.as_str());
+            let holders = holders.iter().map(|(name, _)| *name);
             by_holders.entry(holders.collect()).or_default().push(user);
         } else if holders.iter().any(|(_, users)| users[user] != hosts[0].1[user]) {
             findings.push(Finding::problem(
@@ -71,6 +71,7 @@ fn users(facts: &EnsembleFacts) -> Vec<Finding> {
             [user] => (format!("the user {user} exists"), user),
             _ => (format!("the users {} exist", list(&users)), "NAME"),
         };
+        let others = hosts.iter().map(|(name, _)| name).filter(|name| !holders.contains(name));
         // The facts cannot tell a missed addition from a missed removal.
         let remedy = format!(
             "run zkctl ensemble add-user {user} with the password that its clients use. If you \
@@ -79,7 +80,7 @@ fn users(facts: &EnsembleFacts) -> Vec<Finding> {
         findings.push(Finding::problem(
             FindingKind::Access,
             &[],
-            format!("{cause} only on {}", list(holders)),
+            format!("{cause} only on {}, and not on {}", list(&holders), list(others)),
             remedy,
         ));
     }

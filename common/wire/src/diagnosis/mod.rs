@@ -20,6 +20,7 @@ mod warnings;
 mod upkeep;
 
 pub use certificates::certificate_remark;
+pub use comparisons::compare_users;
 pub use facts::{
     CertificateFacts, ConfiguredMember, EnsembleFacts, HostFacts, MemberFacts, MemberState,
     QuorumRule, Rejection, Renewal, TimerState, UnitState, VolumeFacts,

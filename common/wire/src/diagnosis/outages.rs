@@ -6,7 +6,7 @@
 use super::facts::{EnsembleFacts, HostFacts, MemberFacts, MemberState, UnitState};
 use super::finding::{Finding, FindingKind, inspect, list, restart, split_message};
 use super::volumes;
-use crate::status::{Platform, phrases};
+use crate::status::Platform;
 use crate::zxid::Zxid;
 
 /// The number of log lines that a finding quotes.
@@ -62,26 +62,17 @@ pub(super) fn last_log_lines(host: &HostFacts) -> Option<String> {
 fn inaccessible_host(facts: &EnsembleFacts, member: &MemberFacts, failure: &str) -> Finding {
     let name = &member.name;
     let (reason, advice) = failure.rsplit_once("; ").unwrap_or((failure, "correct that"));
-    let is_refused = |peer: &MemberFacts| {
-        let cause = member.id.and_then(|id| peer.unreachable.get(&id));
-        cause.is_some_and(|cause| cause.ends_with(phrases::REFUSED))
-    };
     let missed_jobs = "repeat any job for users or revocations that it has missed";
     let (cause, remedy) = if member.is_in_quorum() {
         (
             format!("{name} is serving, but commands cannot run there ({reason})"),
             format!("{advice}, and {missed_jobs}"),
         )
-    } else if facts.members.iter().any(is_refused) || member.state == MemberState::NotServing {
-        (
-            format!(
-                "the host {name} is up, but it is not serving, and commands cannot run there ({reason})"
-            ),
-            format!("{advice}, and run this command again"),
-        )
     } else {
+        // Without a quorum, the other members cannot tell whether this one is serving.
+        let state = if facts.has_quorum() { " is not serving, and" } else { "" };
         (
-            format!("{name} is not serving, and its host cannot be reached ({reason})"),
+            format!("{name}{state} cannot be reached over SSH ({reason})"),
             format!("{advice}. Once it is back, {missed_jobs}{}", removal_advice(facts, member)),
         )
     };

@@ -6,8 +6,8 @@ use super::facts::{EnsembleFacts, MemberFacts, UnitState};
 use super::finding::{Finding, FindingKind, inspect, names, split_message};
 use super::{certificates, comparisons, outages, volumes};
 use crate::status::phrases::{
-    CLIENT_CERTIFICATE, HIGH_MEMORY, MEMBERSHIP_DIFFERS, NAMES_OMITTED, NO_DISK_SPACE,
-    OWN_CERTIFICATE, SLOW_DISK, SLOW_WRITES, SNAPSHOT_FAILED,
+    CLIENT_CERTIFICATE, HIGH_MEMORY, LOW_DISK_SPACE, MEMBERSHIP_DIFFERS, NAMES_OMITTED,
+    NO_DISK_SPACE, OWN_CERTIFICATE, SLOW_DISK, SLOW_WRITES, SNAPSHOT_FAILED,
 };
 
 /// Returns the warnings that the findings in `known` do not already cover.
@@ -63,7 +63,9 @@ fn is_covered(
         let has_bad_disk =
             has_finding(known, member, FindingKind::Disk) || volumes::fault(member).is_some();
         has_bad_disk
-            && [NO_DISK_SPACE, SNAPSHOT_FAILED].iter().any(|start| warning.starts_with(start))
+            && [NO_DISK_SPACE, LOW_DISK_SPACE, SNAPSHOT_FAILED]
+                .iter()
+                .any(|start| warning.starts_with(start))
     }
 }
 
@@ -73,6 +75,7 @@ fn pass_on(facts: &EnsembleFacts, warning: &str, members: &[&MemberFacts]) -> Fi
     let member = members[0];
     let remedy = match remedy {
         Some(remedy) => remedy.to_owned(),
+        None if warning.starts_with(LOW_DISK_SPACE) => "free some space".to_owned(),
         None if warning.starts_with(SLOW_DISK) => {
             format!("find out what else uses that disk{}", move_leader_advice(facts, member))
         }

@@ -8,6 +8,8 @@ pub const SLOW_DISK: &str = "the disk is slow";
 pub const SLOW_WRITES: &str = "writes are slow";
 /// Starts the warning that the server is waiting for disk space.
 pub const NO_DISK_SPACE: &str = "the disk is full";
+/// Starts the warning about the files that the server could do without, but must not delete.
+pub const LOW_DISK_SPACE: &str = "disk space is low: ";
 /// Starts the warning about a failed snapshot.
 pub const SNAPSHOT_FAILED: &str = "the latest snapshot could not be written";
 /// Starts the warning that the server is close to its memory limit.

@@ -11,6 +11,7 @@ use zk_config::names::{
     CLIENT_PORT, CLIENT_PORT_ADDRESS, DYNAMIC_CONFIG_FILE, SASL_USERS, SECURE_CLIENT_PORT,
     STANDALONE_ENABLED,
 };
+use zk_wire::diagnosis::compare_users;
 use zk_wire::properties::PropertiesDocument;
 use zkclient::Sasl;
 
@@ -191,13 +192,15 @@ fn confirm_users(
     model: &ManagedMember,
     others: &[ManagedMember],
 ) -> Result<()> {
-    let differences = users::compare(others)?;
+    let users = others.iter().map(users::password_checksums).collect::<Result<Vec<_>>>()?;
+    let differences =
+        compare_users(&Vec::from_iter(others.iter().map(ManagedMember::name).zip(&users)));
     if differences.is_empty() {
         return Ok(());
     }
-    let descriptions = Vec::from_iter(differences.iter().map(|user| user.description.as_str()));
+    let descriptions = Vec::from_iter(differences.iter().map(ToString::to_string));
     let problem = format!("the members' users differ ({})", descriptions.join("; "));
-    if differences.iter().any(|user| user.may_be_missed_change) {
+    if users::may_have_missed_change(&users) {
         return job.confirm(&format!("{problem}, and {host} would get those of {}", model.name()));
     }
     checks::warn(host, &format!("{problem}, and this host gets those of {}", model.name()));

@@ -25,7 +25,7 @@ use crate::commands::cluster::{RECOVERY_EPOCH_INCREASE, StoredDataSummary};
 use crate::output::acl_text;
 use crate::output::printer::{date, print_notice};
 
-const PROGRESS_FILE: &str = "restore-in-progress";
+pub const PROGRESS_FILE: &str = "restore-in-progress";
 /// Stops the optional socket unit, which would start the server for the next client.
 const STOP_SOCKET: &str = "systemctl stop zk-agent.socket 2> /dev/null || true";
 /// Starts the socket unit if it is enabled. systemd refuses that while the server is running.

@@ -4,6 +4,7 @@
 //! records that this restart is due, because a repeated job finds the users already changed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use zk_config::names::SASL_USERS;
 use zk_secure::sasl::digest::user_lines;
@@ -193,65 +194,24 @@ fn complete(
     Ok(())
 }
 
-/// A user that is not the same on all members.
-pub struct UserDifference {
-    /// The difference and its remedy.
-    pub description: String,
-    /// Whether a member may have missed a removal or a new password.
-    pub may_be_missed_change: bool,
+/// Returns a checksum of each user's password on a member, which is valid only in this process.
+pub fn password_checksums(member: &ManagedMember) -> Result<BTreeMap<String, u64>> {
+    let path = member.conf.document.path(SASL_USERS);
+    let bytes = path.map(|path| member.remote().read_file(&path)).transpose()?;
+    let text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
+    let lines = user_lines(text.trim_start_matches('\u{feff}'));
+    let users = lines.filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(':'));
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    Ok(users.map(|(name, password)| (name.to_owned(), hasher.hash_one(password))).collect())
 }
 
-/// Describes each user that is not the same on all members, with the remedy.
-pub fn differences(members: &[ManagedMember]) -> Result<Vec<String>> {
-    Ok(compare(members)?.into_iter().map(|difference| difference.description).collect())
-}
-
-/// Compares the members' users.
-pub fn compare(members: &[ManagedMember]) -> Result<Vec<UserDifference>> {
-    let mut passwords = Vec::new();
-    for member in members {
-        let path = member.conf.document.path(SASL_USERS);
-        let bytes = path.map(|path| member.remote().read_file(&path)).transpose()?;
-        let text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
-        let lines = user_lines(text.trim_start_matches('\u{feff}'));
-        let users =
-            lines.filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(':'));
-        passwords.push(BTreeMap::from_iter(
-            users.map(|(name, password)| (name.to_owned(), password.to_owned())),
-        ));
-    }
-    Ok(compare_passwords(&Vec::from_iter(members.iter().map(ManagedMember::name)), &passwords))
-}
-
-/// Compares the passwords by user name that each of `hosts` has.
-fn compare_passwords(
-    hosts: &[&str],
-    passwords: &[BTreeMap<String, String>],
-) -> Vec<UserDifference> {
-    let mut differences = Vec::new();
-    for name in BTreeSet::from_iter(passwords.iter().flat_map(BTreeMap::keys)) {
-        let holders = hosts.iter().zip(passwords).filter(|(_, users)| users.contains_key(name));
-        let holders: Vec<_> = holders.map(|(host, _)| *host).collect();
-        if holders.len() < hosts.len() {
-            let description = format!(
-                "the user {name} exists only on {}; run zkctl ensemble remove-user {name}, or \
-                 add-user {name}",
-                holders.join(", ")
-            );
-            differences.push(UserDifference { description, may_be_missed_change: true });
-            continue;
-        }
-        let password_count = BTreeSet::from_iter(passwords.iter().map(|users| &users[name])).len();
-        if password_count > 1 {
-            let description = format!(
-                "the members have different passwords for {name}; run zkctl ensemble add-user {name}"
-            );
-            // A missed change leaves an old and a new password. With more, each member has its own.
-            differences
-                .push(UserDifference { description, may_be_missed_change: password_count == 2 });
-        }
-    }
-    differences
+/// Returns whether a member may have missed a user's removal or new password. A missed change
+/// leaves an old and a new password. With more, each member has its own.
+pub fn may_have_missed_change(members: &[BTreeMap<String, u64>]) -> bool {
+    members.iter().flat_map(BTreeMap::keys).any(|name| {
+        let passwords = BTreeSet::from_iter(members.iter().map(|users| users.get(name)));
+        passwords.contains(&None) || passwords.len() == 2
+    })
 }
 
 #[cfg(test)]
@@ -260,19 +220,16 @@ mod tests {
 
     #[test]
     fn a_password_of_its_own_on_each_member_is_no_missed_change() {
-        let missed_changes = |passwords: &[Option<&str>]| -> Vec<bool> {
-            let users = |password: &Option<&str>| {
-                BTreeMap::from_iter(password.map(|password| ("bob".into(), password.into())))
+        let is_missed = |passwords: &[Option<u64>]| {
+            let users = |password: &Option<u64>| {
+                BTreeMap::from_iter(password.map(|password| ("bob".to_owned(), password)))
             };
-            let hosts = vec!["zk"; passwords.len()];
-            let differences =
-                compare_passwords(&hosts, &Vec::from_iter(passwords.iter().map(users)));
-            differences.iter().map(|difference| difference.may_be_missed_change).collect()
+            may_have_missed_change(&Vec::from_iter(passwords.iter().map(users)))
         };
-        assert!(missed_changes(&["a", "a", "a"].map(Some)).is_empty());
-        assert_eq!(missed_changes(&["new", "old", "old"].map(Some)), [true]);
-        assert_eq!(missed_changes(&[Some("a"), Some("b"), Some("c"), None]), [true]);
+        assert!(!is_missed(&[1, 1, 1].map(Some)));
+        assert!(is_missed(&[2, 1, 1].map(Some)));
+        assert!(is_missed(&[Some(1), Some(2), Some(3), None]));
         // The last member has joined with a copy of the leader's users.
-        assert_eq!(missed_changes(&["a", "b", "c", "c"].map(Some)), [false]);
+        assert!(!is_missed(&[1, 2, 3, 3].map(Some)));
     }
 }

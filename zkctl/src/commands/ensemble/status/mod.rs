@@ -5,6 +5,8 @@
 
 mod probe;
 mod access;
+#[cfg(test)]
+mod tests;
 
 use serde_json::{Value, json};
 use zk_wire::diagnosis::{
@@ -17,6 +19,7 @@ use super::args::{EnsembleStatusArgs, JobArgs};
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, AvailableMembers, ListedMember, ManagedMember};
 use super::upgrade::InstalledVersion;
+use super::users;
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::parallel::in_parallel;
 use crate::commands::tls::authority::now_s;
@@ -123,7 +126,7 @@ fn probe_host(
     managed: Option<&ManagedMember>,
     listed: &[ListedMember],
 ) -> Result<()> {
-    let script = probe::script(managed.map(|member| &member.conf.document), listed);
+    let script = probe::script(managed.map(|member| &member.conf), listed);
     ProbeOutput(&String::from_utf8_lossy(&remote.run(&script, b"")?)).add_to(facts, now_s());
     let Some(Ok(host)) = &mut facts.host else { return Ok(()) };
     if host.installed_version.is_some() {
@@ -148,21 +151,8 @@ fn host_of<'a>(facts: &'a mut EnsembleFacts, member: &ManagedMember) -> Option<&
 fn add_files(facts: &mut EnsembleFacts, member: &ManagedMember) -> Result<()> {
     let Some(host) = host_of(facts, member) else { return Ok(()) };
     host.skips_acls = member.conf.document.value("skipACL") == Some("yes");
-    host.has_unfinished_restore =
-        member.remote().has_file(&member.conf.sibling_path("restore-in-progress"))?;
-    host.users = Some(password_checksums(member)?);
+    host.users = Some(users::password_checksums(member)?);
     Ok(())
-}
-
-fn password_checksums(member: &ManagedMember) -> Result<std::collections::BTreeMap<String, u64>> {
-    use std::hash::BuildHasher;
-    let path = member.conf.document.path(zk_config::names::SASL_USERS);
-    let bytes = path.map(|path| member.remote().read_file(&path)).transpose()?;
-    let text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
-    let lines = zk_secure::sasl::digest::user_lines(text.trim_start_matches('\u{feff}'));
-    let users = lines.filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(':'));
-    let hasher = std::hash::BuildHasherDefault::<std::hash::DefaultHasher>::default();
-    Ok(users.map(|(name, password)| (name.to_owned(), hasher.hash_one(password))).collect())
 }
 
 fn row(member: &MemberFacts) -> Vec<Value> {

@@ -9,7 +9,6 @@ use serde_json::Value;
 use zk_config::names::{DATA_DIR, DATA_LOG_DIR};
 use zk_config::packaged_unit::SERVICE_SOCKET;
 use zk_wire::diagnosis::{HostFacts, MemberFacts, MemberState, TimerState, UnitState, VolumeFacts};
-use zk_wire::properties::PropertiesDocument;
 use zk_wire::status::phrases::UNREACHABLE_FROM_PEER;
 use zk_wire::status::{MemberStatus, ServerMode};
 
@@ -17,6 +16,8 @@ use crate::base::quoting::sh_quoted;
 use crate::base::zoo_cfg::SERVICE_CONFIG;
 use crate::commands::cluster::DEFAULT_DATA_DIR;
 use crate::commands::ensemble::members::{ListedMember, command_line, zkctl};
+use crate::commands::ensemble::restore::PROGRESS_FILE;
+use crate::ensemble::remote_config::RemoteConfig;
 
 /// How long a server may take to answer before it counts as hung. Its admin thread reports a
 /// stalled event loop after 3 seconds.
@@ -52,9 +53,9 @@ const VOLUME_SCRIPT: &str = "\
     v=$(timeout 3 stat -f -c '%a %S %d %c' -- \"$d\") && { [ -w \"$d\" ] && w=rw || w=ro; \
     echo \"volume $v $w $(stat -c %m -- \"$d\")\"; }";
 
-/// Returns the script for a host. `settings` is its configuration, if that could be read.
-pub fn script(settings: Option<&PropertiesDocument>, listed: &[ListedMember]) -> String {
-    let path = |key: &str| settings?.path(key);
+/// Returns the script for a host. `conf` is its configuration, if that could be read.
+pub fn script(conf: Option<&RemoteConfig>, listed: &[ListedMember]) -> String {
+    let path = |key: &str| conf?.document.path(key);
     let socket = path("agent.adminSocket")
         .map_or(format!("${{ZKCTL_ADMIN:-{SERVICE_SOCKET}}}"), |path| sh_quoted(&path));
     let data_dir = path(DATA_DIR).unwrap_or_else(|| DEFAULT_DATA_DIR.to_owned());
@@ -82,6 +83,10 @@ pub fn script(settings: Option<&PropertiesDocument>, listed: &[ListedMember]) ->
         format!("for d in {}; do {VOLUME_SCRIPT}; done", command_line(&[&data_dir, &log_dir])),
         BACKUP_SCRIPT.to_owned(),
     ];
+    if let Some(conf) = conf {
+        let file = sh_quoted(&conf.sibling_path(PROGRESS_FILE));
+        steps.push(format!("[ ! -e {file} ] || echo restore unfinished"));
+    }
     for ListedMember { id, host, .. } in listed {
         steps.push(format!(
             "command -v getent > /dev/null && echo resolved {id} \
@@ -194,6 +199,7 @@ impl<'a> ProbeOutput<'a> {
                 .first("clock")
                 .and_then(|text| text.parse::<u32>().ok())
                 .map_or(0, |clock_s| i64::from(clock_s) - now_s),
+            has_unfinished_restore: self.first("restore").is_some(),
             last_backup_s: self
                 .first("backup")
                 .and_then(|text| text.parse::<u32>().ok())
