@@ -43,7 +43,28 @@ fn size_check(bytes: u64) -> String {
     )
 }
 
+/// How a file is replaced. In the scripts, `$f` names the file, and `$n` names its replacement.
+struct Replacement<'a> {
+    /// The shell word that expands to the file's path.
+    path: &'a str,
+    /// Determines the owner and mode of `$n` before it has any contents.
+    prepare: &'a str,
+    /// Runs once `$n` is complete. If this script fails, the old file stays.
+    accept: Option<&'a str>,
+}
+
 impl RemoteHost {
+    fn replace_file(&self, replacement: &Replacement<'_>, bytes: &[u8]) -> Result<()> {
+        let Replacement { path, prepare, accept } = replacement;
+        let receive = receive_script(bytes.len());
+        let accept = accept.unwrap_or("true");
+        let script = format!(
+            "f={path} && n=$f.new && rm -f \"$n\" && {prepare} && {receive} && {accept} && \
+             sync \"$n\" && mv -f \"$n\" \"$f\""
+        );
+        self.run(&script, bytes).map(drop)
+    }
+
     /// Runs a script in a temporary directory that holds copies of local files, named by their
     /// position and their extension, such as `0.deb`. Returns the script's output.
     pub fn run_with_files(&self, files: &[PathBuf], script: &str) -> Result<Vec<u8>> {
@@ -81,14 +102,12 @@ impl RemoteHost {
     /// Replaces a file, keeping its owner and mode. Only root and the packaged service can read a
     /// new file.
     pub fn install(&self, path: &str, bytes: &[u8]) -> Result<()> {
-        let script = format!(
-            "f=$(readlink -m -- {}) && n=$f.new && rm -f \"$n\" && if [ -e \"$f\" ]; then cp -p \
-             \"$f\" \"$n\"; else install -D -g {SERVICE_USER} -m 640 /dev/null \"$n\"; fi && {} && \
-             sync \"$n\" && mv -f \"$n\" \"$f\"",
-            sh_quoted(path),
-            receive_script(bytes.len())
+        let path = &format!("$(readlink -m -- {})", sh_quoted(path));
+        let prepare = &format!(
+            "if [ -e \"$f\" ]; then cp -p \"$f\" \"$n\"; else install -D -g {SERVICE_USER} -m 640 \
+             /dev/null \"$n\"; fi"
         );
-        self.run(&script, bytes).map(drop)
+        self.replace_file(&Replacement { path, prepare, accept: None }, bytes)
     }
 }
 
@@ -141,30 +160,29 @@ impl RemoteConfig {
 
     /// Replaces the configuration file, provided that `check-config` accepts the new contents.
     pub fn write(&mut self, text: &PropertiesDocument) -> Result<()> {
-        let bytes = text.bytes();
-        let script = format!(
-            "f={} && n=$f.new && rm -f \"$n\" && cp -p \"$f\" \"$n\" && {} && {{ [ \"$(stat -c \
-             %u:%g \"$n\")\" = \"$(stat -c %u:%g \"$f\")\" ] || {{ echo \"$f belongs to another \
-             user: run it as root, or with --sudo\" >&2; false; }}; }} && {CHECK_SCRIPT} && \
-             sync \"$n\" && mv -f \"$n\" \"$f\"",
-            sh_quoted(&self.path),
-            receive_script(bytes.len())
+        let accept = format!(
+            "{{ [ \"$(stat -c %u:%g \"$n\")\" = \"$(stat -c %u:%g \"$f\")\" ] || {{ echo \"$f \
+             belongs to another user: run it as root, or with --sudo\" >&2; false; }}; }} && \
+             {CHECK_SCRIPT}"
         );
-        self.remote.run(&script, &bytes)?;
+        let replacement = Replacement {
+            path: &sh_quoted(&self.path),
+            prepare: "cp -p \"$f\" \"$n\"",
+            accept: Some(&accept),
+        };
+        self.remote.replace_file(&replacement, &text.bytes())?;
         text.clone_into(&mut self.document);
         Ok(())
     }
 
     /// Writes a certificate and key that only the owner of the `data` directory can read.
     pub fn write_key(&self, path: &str, data: &str, bytes: &[u8]) -> Result<()> {
-        let script = format!(
-            "umask 077 && f={} && n=$f.new && u=$(stat -c %u {}) && rm -f \"$n\" && {} && \
-             chown \"$u\" \"$n\" && sync \"$n\" && mv -f \"$n\" \"$f\"",
-            sh_quoted(path),
-            sh_quoted(data),
-            receive_script(bytes.len())
-        );
-        self.remote.run(&script, bytes).map(|_| ())
+        let replacement = Replacement {
+            path: &sh_quoted(path),
+            prepare: &format!("umask 077 && u=$(stat -c %u {})", sh_quoted(data)),
+            accept: Some("chown \"$u\" \"$n\""),
+        };
+        self.remote.replace_file(&replacement, bytes)
     }
 
     /// Returns whether the CA certificate is installed. Fails if the file contains a different CA,
@@ -191,12 +209,8 @@ impl RemoteConfig {
         if self.has_ca(path, bytes)? {
             return Ok(());
         }
-        let script = format!(
-            "umask 022 && f={} && n=$f.new && rm -f \"$n\" && {} && sync \"$n\" && mv -f \"$n\" \
-             \"$f\"",
-            sh_quoted(path),
-            receive_script(bytes.len())
-        );
-        self.remote.run(&script, bytes).map(|_| ())
+        let replacement =
+            Replacement { path: &sh_quoted(path), prepare: "umask 022", accept: None };
+        self.remote.replace_file(&replacement, bytes)
     }
 }
