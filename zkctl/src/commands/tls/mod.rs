@@ -9,7 +9,7 @@ pub mod serials;
 pub mod authority;
 pub mod crl;
 pub mod revoke;
-mod steps;
+pub mod steps;
 mod probe;
 mod rejections;
 mod check_config;
