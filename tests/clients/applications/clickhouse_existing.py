@@ -66,8 +66,7 @@ class ExistingClickHouseTrial(Trial):
         query(1, f"CREATE TABLE events (key Int8) ENGINE = {engine} ORDER BY key")
         self.use_clickhouse(0)
 
-        grant, _, restrict = self.blocks("sh").splitlines()
-        self.shell(f"export ZKCTL_SERVERS=127.0.0.1:{self.ports[0]}; {grant}")
+        _, restrict = self.blocks("sh").splitlines()
         settings = self.edited_settings()
         self.restart_clickhouse(settings)
         self.use_clickhouse(1)

@@ -23,3 +23,37 @@ fn repeating_add_app_says_what_happens_to_edited_settings() {
     has(&output, "java.options: cannot be read, so it is not updated");
     in_settings("cmp java.options latin-1");
 }
+
+#[test]
+fn an_existing_application_keeps_its_acls_and_is_told_to_keep_its_root() {
+    let hosts = SshHosts::secured(2);
+    let keep_root = "existing application must keep its present root";
+    let settings = |name: &str, file: &str| hosts.read(&format!("zk-tls/apps/{name}/{file}"));
+    hosts.ok("zkctl create /shop && zkctl create /foreign --acl world:anyone:r,sasl:bob:cdrwa");
+    has(&hosts.job(10, "add-app foreign"), "belongs to someone else");
+
+    let output = hosts.job(0, "add-app shop");
+    has(&output, keep_root);
+    has(&output, "zkctl acl set -R /shop x509:CN=shop:cdrwa");
+    hosts.ok("zkctl acl get /shop > acl && grep anyone acl && ! grep x509 acl");
+    has(&settings("shop", "kazoo_client.py"), "\n    # default_acl=");
+    has(&settings("shop", "libzkclient.cpp"), "\n// options.default_acl");
+    has(&settings("shop", "clickhouse.xml"), "</identity> -->");
+    has(&settings("shop", "java.options"), "only after all instances");
+
+    // Another copy of the directory has begun a rotation.
+    hosts.ok("zkctl tls init --dir newer localhost && cat newer/ca.pem >> @2/etc/ca.pem");
+    let output = hosts.job(0, "add-app new");
+    has(&output, "new loses its access when that rotation finishes");
+    has(&output, keep_root);
+    has(&settings("new", "kazoo_client.py"), "\n    default_acl=");
+    for file in ["java.options", "kazoo_client.py", "libzkclient.cpp"] {
+        has(&settings("new", file), keep_root);
+        has(&settings("shop", file), keep_root);
+    }
+
+    // The files of an earlier release lack only the comment.
+    hosts.ok("sed -i '/ root/d' zk-tls/apps/new/kazoo_client.py");
+    let output = hosts.job(0, "add-app new");
+    assert!(!output.contains("keeps its settings"), "{output}");
+}

@@ -3,21 +3,22 @@
 use std::path::Path;
 use std::{fs, io};
 
-use zk_wire::Acl;
+use zk_wire::acl::perms;
 use zk_wire::ensemble::HostPort;
+use zk_wire::{Acl, Id};
 use zkclient::calls::Mode;
 
 use super::args::AddApplicationArgs;
 use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
 use super::client_settings::{
-    CERTIFICATE_DIR, ClientSettings, EDITED_SERVERS_WARNING, has_unrooted_clickhouse,
-    set_clickhouse_password, with_servers,
+    CERTIFICATE_DIR, ClientSettings, EDITED_SERVERS_WARNING, has_same_settings,
+    has_unrooted_clickhouse, set_clickhouse_password, with_servers,
 };
 use super::credentials::{client_subject, stored_password};
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember};
-use super::{checks, expiry, stores};
+use super::{checks, expiry, newer_ca, stores};
 use crate::base::failure::Result;
 use crate::base::host;
 use crate::commands::quota::{self, QuotaRecord};
@@ -51,7 +52,8 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
         check_name(member, name)?;
         stores::certificates(member, &[authority.info()])?;
         let Some(HostPort { port, .. }) = member.endpoints.secure else {
-            return refuse(format!("{} has no TLS port; run zkctl tls enable", member.name()));
+            let name = member.name();
+            return refuse(format!("{name} has no TLS port; run zkctl ensemble secure start"));
         };
         servers.push(HostPort { host: member.name().to_owned(), port });
     }
@@ -63,16 +65,10 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
     }
     let path = format!("/{name}");
     let acl_entry = format!("x509:CN={name}:cdrwa");
-    let acl = acl_text::parse(&acl_entry)?;
     let session = job.ctx.conn()?;
     session.sync("/")?;
     let exists = session.exists(&path, false)?.is_some();
-    if exists && !session.get_acl(&path)?.0.contains(&acl[0]) {
-        return refuse(format!(
-            "{path} exists and belongs to someone else; choose another name, or add {acl_entry} \
-             to its ACL with zkctl acl set, keeping the entries that its current users need"
-        ));
-    }
+    let is_existing_application = exists && check_subtree(&session, &path, &acl_entry)?;
     let is_revoked = has_revoked_certificate(&authority, &record, name, &members)?;
     if is_revoked {
         job.confirm(&format!(
@@ -80,9 +76,11 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
              restore the application's access"
         ))?;
     }
-    if session.get_acl("/")?.0 == Acl::open() {
+    warn_of_rotation(&members, &authority, name);
+    if !is_existing_application && session.get_acl("/")?.0 == Acl::open() {
         print_notice(&format!(
-            "any client can delete {path} while it is empty; restrict the ACL of /"
+            "any client can delete {path} while it is empty; restrict the ACL of /, as zkctl \
+             ensemble secure finish does"
         ));
     }
     if members.iter().any(|member| member.conf.document.is_on("sessionRequireClientSASLAuth")) {
@@ -91,7 +89,9 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
 
     if !exists {
         job.step(&path, &format!("create with the ACL {acl_entry}"), |_| {
-            session.create(&path, Some(b""), &acl, Mode::Persistent).map(drop)
+            session
+                .create(&path, Some(b""), &acl_text::parse(&acl_entry)?, Mode::Persistent)
+                .map(drop)
         })?;
     }
     if args.hard_count.is_some() || args.hard_bytes.is_some() {
@@ -108,7 +108,12 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
         Some(lacks_root) => lacks_root,
         None => has_unrooted_clickhouse(&session, &path)?,
     };
-    let settings = ClientSettings { name, servers: &servers, has_unrooted_clickhouse };
+    let settings = ClientSettings {
+        name,
+        servers: &servers,
+        has_unrooted_clickhouse,
+        is_existing_application,
+    };
     let dir = dir.display().to_string();
     job.step(&dir, "write the certificate and the client settings", |_| {
         let days = record.days(&authority, name, args.issuer.days);
@@ -125,10 +130,66 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
     job.finish(&format!(
         "{reminder}Copy {dir}/ca.pem and {dir}/{name}.pem to {CERTIFICATE_DIR} on the application's hosts.\n\
          Connect to {} with the settings in {}.\n\
-         Java code must create znodes with CREATOR_ALL_ACL, or other applications can change them.",
+         {}",
         settings.connection_string(),
-        settings_dir.display()
+        settings_dir.display(),
+        describe_root_and_acl(name, is_existing_application)
     ))
+}
+
+/// Fails if the subtree `path` has another owner. Returns whether anyone can still write to it,
+/// which is how an application that has no certificate yet is recognized.
+fn check_subtree(session: &ClientSession, path: &str, acl_entry: &str) -> Result<bool> {
+    let acl = session.get_acl(path)?.0;
+    let is_open = is_writable_by_anyone(&acl);
+    if !is_open && !acl.contains(&acl_text::parse(acl_entry)?[0]) {
+        return refuse(format!(
+            "{path} exists and belongs to someone else; choose another name, or add {acl_entry} \
+             to its ACL with zkctl acl set, keeping the entries that its current users need"
+        ));
+    }
+    Ok(is_open)
+}
+
+/// Returns whether an ACL lets every client change a znode or create its children.
+pub fn is_writable_by_anyone(acl: &[Acl]) -> bool {
+    let anyone = Id::new("world", "anyone");
+    acl.iter().any(|entry| entry.id == anyone && entry.perms & (perms::WRITE | perms::CREATE) != 0)
+}
+
+fn describe_root_and_acl(name: &str, is_existing_application: bool) -> String {
+    let root = format!(
+        "An existing application must keep its present root: replace /{name} with its chroot, or \
+         remove /{name} if it has none."
+    );
+    if !is_existing_application {
+        return format!(
+            "{root}\nJava code must create znodes with CREATOR_ALL_ACL, or other applications can \
+             change them."
+        );
+    }
+    format!(
+        "{root}\n\
+         Anyone can still write to /{name}, and its ACLs are unchanged. To make it private:\n\
+         1. Move all instances to the certificate, but keep their default ACL.\n\
+         2. Then turn on the private default ACL, as the settings describe.\n\
+         3. Then run: zkctl acl set -R /{name} x509:CN={name}:cdrwa"
+    )
+}
+
+/// Warns if another copy of the directory may be replacing the CA, without knowing this client.
+fn warn_of_rotation(members: &[ManagedMember], authority: &CertificateAuthority, name: &str) {
+    for member in members {
+        if let Some(ca) = newer_ca::trusted_by(member, authority.info()).first() {
+            let warning = format!(
+                "trusts a newer CA ({}); if another copy of {} is rotating the CA, {name} loses \
+                 its access when that rotation finishes, so repeat this job in that copy afterward",
+                ca.subject,
+                authority.dir().display()
+            );
+            return checks::warn(member.name(), &warning);
+        }
+    }
 }
 
 /// Returns whether a client's current certificate is revoked. That includes a certificate from an
@@ -221,7 +282,7 @@ fn write_settings(dir: &Path, settings: &ClientSettings<'_>) -> Result<()> {
                  ClickHouse that already has tables must keep its earlier identity"
             ));
         }
-        if text != generated {
+        if !has_same_settings(&text, &generated) {
             print_notice(&format!(
                 "{name} keeps its settings, which differ from this release's; to compare them, \
                  rename the file and repeat this job"

@@ -20,6 +20,9 @@ pub struct ClientSettings<'a> {
     pub servers: &'a [HostPort],
     /// Whether the subtree holds the data of a ClickHouse that has no `root` element.
     pub has_unrooted_clickhouse: bool,
+    /// Whether instances without a certificate may be running. They could not use private znodes,
+    /// such as another instance's place in a lock's queue.
+    pub is_existing_application: bool,
 }
 
 /// Returns whether the subtree `path` holds the data of a ClickHouse that has no `root` element.
@@ -33,6 +36,12 @@ pub fn has_unrooted_clickhouse(session: &ClientSession, path: &str) -> Result<bo
     Ok(path == "/clickhouse"
         && !has_child("clickhouse/tables")?
         && (has_child("sessions")? || (has_child("task_queue")? && !has_child("clickhouse")?)))
+}
+
+/// Returns whether two files differ only in their line comments.
+pub fn has_same_settings(one: &str, other: &str) -> bool {
+    let is_setting = |line: &&str| !line.trim_start().starts_with(['#', '/']);
+    one.lines().filter(is_setting).eq(other.lines().filter(is_setting))
 }
 
 /// Returns the text of a generated file with `servers` in place of its own, or `None` if its
@@ -109,14 +118,46 @@ impl ClientSettings<'_> {
         format!("{}/{}", server_list(self.servers), self.name)
     }
 
+    /// Returns the comment about the chroot, in which each line begins with `marker`.
+    fn root_comment(&self, marker: &str) -> String {
+        let name = self.name;
+        format!(
+            "{marker} An existing application must keep its present root: replace /{name} with its \
+             chroot,
+{marker} or remove /{name} if it has none. With another root, it misses its data and its locks."
+        )
+    }
+
+    /// Returns `statement`, or for an existing application a comment that says when to use it.
+    fn default_acl(&self, marker: &str, statement: &str) -> String {
+        if !self.is_existing_application {
+            return statement.to_owned();
+        }
+        let code = statement.trim_start();
+        let indent = &statement[..statement.len() - code.len()];
+        format!(
+            "{indent}{marker} Turn on the next line only after all instances use the certificate.
+{indent}{marker} Instances without it cannot read private znodes, or wait for a private lock.
+{indent}{marker} {code}"
+        )
+    }
+
     /// Returns an options file for the JVM.
     pub fn java(&self) -> String {
         let name = self.name;
         let servers = self.connection_string();
+        let root = self.root_comment("#");
+        let postponement = if self.is_existing_application {
+            "\n# Change the ACL only after all instances use the certificate. Instances without it
+# cannot read private znodes, or wait for a private lock."
+        } else {
+            ""
+        };
         format!(
             "# Start the application with java @java.options, and connect to {servers}
+{root}
 # No option sets a default ACL. Create znodes with ZooDefs.Ids.CREATOR_ALL_ACL, or return it from
-# Curator's ACLProvider. Otherwise, other applications can read and change them.
+# Curator's ACLProvider. Otherwise, other applications can read and change them.{postponement}
 -Dzookeeper.client.secure=true
 -Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty
 -Dzookeeper.ssl.keyStore.location={CERTIFICATE_DIR}/{name}.pem
@@ -135,6 +176,14 @@ impl ClientSettings<'_> {
         } else {
             format!("<root>/{name}</root>")
         };
+        let mut identity = format!("<identity>{name}:{password}</identity>");
+        if self.is_existing_application {
+            identity = format!(
+                "<!-- Add the identity only after all ClickHouse servers use the certificate.
+         Servers without it cannot read private znodes.
+    {identity} -->"
+            );
+        }
         format!(
             "<!-- For a new ClickHouse, copy this file to config.d, and remove any other zookeeper section.
 
@@ -149,7 +198,7 @@ impl ClientSettings<'_> {
     {nodes}
     {root}
     <!-- Keep this secret. Without an identity, ClickHouse creates znodes that are open to all. -->
-    <identity>{name}:{password}</identity>
+    {identity}
   </zookeeper>
   <openSSL>
     <client>
@@ -171,10 +220,16 @@ impl ClientSettings<'_> {
     pub fn kazoo(&self) -> String {
         let name = self.name;
         let servers = self.connection_string();
+        let root = self.root_comment("#");
+        let default_acl = self.default_acl(
+            "#",
+            &format!(r#"    default_acl=[make_acl("x509", "CN={name}", all=True)],"#),
+        );
         format!(
             r#"from kazoo.client import KazooClient
 from kazoo.security import make_acl
 
+{root}
 client = KazooClient(
     hosts="{servers}",
     use_ssl=True,
@@ -182,7 +237,7 @@ client = KazooClient(
     certfile="{CERTIFICATE_DIR}/{name}.pem",
     keyfile="{CERTIFICATE_DIR}/{name}.pem",
     check_hostname=True,  # Needs kazoo 2.11. Earlier versions cannot check the server's name.
-    default_acl=[make_acl("x509", "CN={name}", all=True)],
+{default_acl}
 )
 client.start()
 "#
@@ -193,13 +248,19 @@ client.start()
     pub fn libzkclient(&self) -> String {
         let name = self.name;
         let servers = self.connection_string();
+        let root = self.root_comment("//");
+        let default_acl = self.default_acl(
+            "//",
+            &format!(r#"options.default_acl = {{{{ZKC_PERM_ALL, "x509", "CN={name}"}}}};"#),
+        );
         format!(
-            r#"zkc::Options options;
+            r#"{root}
+zkc::Options options;
 options.servers = "{servers}";
 options.flags = ZKC_OPEN_RECREATE;  // Replace the session when it expires.
 options.tls_ca = "{CERTIFICATE_DIR}/ca.pem";
 options.tls_certificate = "{CERTIFICATE_DIR}/{name}.pem";
-options.default_acl = {{{{ZKC_PERM_ALL, "x509", "CN={name}"}}}};
+{default_acl}
 auto client = zkc::Client::open(options);
 "#
         )
@@ -210,11 +271,19 @@ auto client = zkc::Client::open(options);
 mod tests {
     use super::*;
 
+    fn settings<'a>(name: &'a str, servers: &'a [HostPort]) -> ClientSettings<'a> {
+        ClientSettings {
+            name,
+            servers,
+            has_unrooted_clickhouse: false,
+            is_existing_application: false,
+        }
+    }
+
     fn clickhouse(host: &str, has_unrooted_clickhouse: bool) -> String {
         let servers = [1, 2, 3].map(|port| HostPort { host: host.to_owned(), port });
-        let settings =
-            ClientSettings { name: "clickhouse", servers: &servers, has_unrooted_clickhouse };
-        settings.clickhouse("PASSWORD")
+        ClientSettings { has_unrooted_clickhouse, ..settings("clickhouse", &servers) }
+            .clickhouse("PASSWORD")
     }
 
     #[test]
@@ -244,10 +313,10 @@ mod tests {
     fn the_example_service_uses_the_generated_settings() {
         let servers =
             ["zk1", "zk2", "zk3"].map(|host| HostPort { host: host.to_owned(), port: 2281 });
-        let settings =
-            ClientSettings { name: "orders", servers: &servers, has_unrooted_clickhouse: false };
+        let generated = settings("orders", &servers).libzkclient();
+        let code = &generated[generated.find("zkc::").unwrap()..];
         let service = include_str!("../../../../docs/examples/cpp/service.cpp");
-        assert!(service.replace("\n  ", "\n").contains(&settings.libzkclient()));
+        assert!(service.replace("\n  ", "\n").contains(code));
     }
 
     #[test]
@@ -256,7 +325,7 @@ mod tests {
             hosts.iter().map(|host| HostPort { host: (*host).to_owned(), port: 1 }).collect()
         };
         let edited_files = |servers: &[HostPort]| {
-            let settings = ClientSettings { name: "a", servers, has_unrooted_clickhouse: false };
+            let settings = settings("a", servers);
             let clickhouse = settings.clickhouse("PASSWORD");
             [clickhouse, settings.java(), settings.kazoo(), settings.libzkclient()]
                 .map(|text| text.replace(":1/a", ":1/edited") + "<node>another ensemble</node>")

@@ -14,6 +14,7 @@ mod stores;
 mod issued_record;
 mod expiry;
 mod certificates;
+mod newer_ca;
 mod revocation;
 mod rotate_ca;
 mod new_host;

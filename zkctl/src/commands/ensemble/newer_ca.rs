@@ -1,0 +1,21 @@
+//! Detects a CA rotation that another copy of the CA's directory may have begun.
+
+use zk_secure::certificate::CertificateInfo;
+
+use super::members::ManagedMember;
+use super::stores::{self, TRUST_STORE};
+use crate::commands::tls::authority;
+
+/// Returns the CAs of zkctl that a member trusts, and that were created after the CA `own`.
+pub fn trusted_by(member: &ManagedMember, own: &CertificateInfo) -> Vec<CertificateInfo> {
+    // A rotation cannot change a store that a job cannot read, such as a systemd credential.
+    let trusted = stores::paths(&member.conf, TRUST_STORE)
+        .into_iter()
+        .flat_map(|path| stores::read_certificates(member.remote(), &path).unwrap_or_default());
+    let newer = trusted.filter(|ca| {
+        authority::is_zkctl_ca(&ca.subject)
+            && ca.subject_der != own.subject_der
+            && ca.not_before >= own.not_before
+    });
+    newer.collect()
+}
