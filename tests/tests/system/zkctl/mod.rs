@@ -31,6 +31,7 @@ mod messages;
 mod recipes;
 mod safe;
 mod screens;
+mod secure_job;
 mod setup;
 mod shell;
 mod ssh_hosts;

@@ -31,6 +31,7 @@ lost() { echo "Connection to $1 closed by remote host." >&2; exit 255; }
 cd "$TOP/$1" && [ ! -e down ] || { echo "ssh: connect to host $1: No route to host" >&2; exit 255; }
 [ "$call $when" != "$failing before" ] || lost "$1"
 echo 'Authorized use only.' >&2; echo 'Welcome!'
+! grep -qs ^enforce.auth.enabled=true etc/zoo.cfg || PORT=$(sed -n 's/^secureClientPort=//p' etc/zoo.cfg)
 export PATH="$PWD/bin:$TOP/bin:$PATH" HOME="$PWD" ZKCTL_ADMIN="$PWD/run/admin.sock" ZKCTL_SERVERS="$1:$PORT"
 script=$(printf %s "$2" | sed "s|$TOP|@TOP@|g; s|/etc/zk-agent|$PWD/etc|g; s|/run/|$PWD/run/|g
     s|/var/lib/zk-agent|$PWD/data|g; s|/var/tmp|$PWD|g; s|localhost:2181|$1:$PORT|g; s|@TOP@|$TOP|g")
@@ -61,6 +62,7 @@ case $1 in
     stop | disable) stop ;;
     restart) stop; start ;;
     reload | try-reload-or-restart) ! is_running || zk-agent reload --config "$HOME/etc/zoo.cfg" "$(cat pid)" ;;
+    is-active) is_running ;;
     show) case $* in *MainPID*) is_running && cat pid || echo 0 ;; esac ;;
 esac
 "#;
@@ -103,7 +105,8 @@ dataDir=HOME/data\nclientPort=PORT\nclientPortAddress=HOST\n";
 pub struct SshHosts {
     scratch: ScratchDir,
     count: u8,
-    /// The client port of every host. The next two are the quorum and election ports.
+    /// The client port of every host. The next two are the quorum and election ports, and the two
+    /// after them are left for a test to use.
     port: u16,
 }
 
@@ -130,7 +133,7 @@ impl SshHosts {
     }
 
     fn new(count: u8, settings: &str) -> SshHosts {
-        let port = free_ports(3).start;
+        let port = free_ports(5).start;
         let hosts = SshHosts { scratch: ScratchDir::new("ssh"), count, port };
         fs::create_dir(hosts.path("bin")).unwrap();
         hosts.add_program("ssh", SSH);
@@ -266,6 +269,18 @@ impl SshHosts {
         prepare: impl Fn(usize) -> String,
         check: impl Fn(usize),
     ) {
+        self.search_every_nth_failure(1, call_count_min, prepare, check);
+    }
+
+    /// Like [`Self::search_failures`], for a job that is too long to fail at each of its calls. An
+    /// odd `stride` alternates between failures before and after a call.
+    pub fn search_every_nth_failure(
+        &self,
+        stride: usize,
+        call_count_min: usize,
+        prepare: impl Fn(usize) -> String,
+        check: impl Fn(usize),
+    ) {
         let run = |round: usize, failure: &str| {
             let arguments = prepare(round);
             // The test harness shows this line if the round fails.
@@ -296,7 +311,8 @@ impl SshHosts {
         let sample = Rng::new(SEED + call_count_min as u64).pick(&failures(call_count_min)).clone();
         let call_count = run(0, search_size(sample.as_str(), NO_FAILURE));
         println!("the first round made {call_count} calls");
-        for (round, failure) in (1..).zip(search_size(Vec::new(), failures(call_count))) {
+        let remaining = search_size(Vec::new(), failures(call_count));
+        for (round, failure) in (1..).zip(remaining.into_iter().step_by(stride)) {
             run(round, &failure);
         }
     }

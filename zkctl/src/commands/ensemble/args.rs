@@ -8,11 +8,16 @@ use crate::base::duration::whole_seconds;
 use crate::base::password::{PasswordArgs, parse_user_name};
 use crate::ensemble::remote::SshArgs;
 
+/// The usual client port of a secured ensemble.
+pub const TLS_PORT: u16 = 2281;
+
 /// The jobs that run on all hosts of an ensemble.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum EnsembleCommand {
     /// Create a secured ensemble on hosts that have the packages installed
     Create(CreateEnsembleArgs),
+    /// Secure a running ensemble in two phases, between which you update the clients
+    Secure(SecureEnsembleArgs),
     /// Show the members, their backups and certificates, and how to fix any problems
     Status(EnsembleStatusArgs),
     /// Restart the members one at a time, optionally with changed settings
@@ -42,7 +47,14 @@ pub enum EnsembleCommand {
 impl EnsembleCommand {
     /// Returns `false` for the jobs that must work even if the context's files do not exist.
     pub fn needs_credentials(&self) -> bool {
-        !matches!(self, Self::Create(_) | Self::RotateCa(_) | Self::Status(_) | Self::Restore(_))
+        !matches!(
+            self,
+            Self::Create(_)
+                | Self::Secure(_)
+                | Self::RotateCa(_)
+                | Self::Status(_)
+                | Self::Restore(_)
+        )
     }
 }
 
@@ -89,6 +101,33 @@ pub struct CreateEnsembleArgs {
     /// An empty directory on each host for the transaction log (default: the data directory)
     #[arg(long, value_name = "DIR")]
     pub log_dir: Option<String>,
+    #[command(flatten)]
+    pub issuer: IssuerArgs,
+    #[command(flatten)]
+    pub job: JobArgs,
+}
+
+/// A phase of securing a running ensemble.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub enum SecuringPhase {
+    /// Open a TLS port, and encrypt the traffic between the members. All clients keep their access.
+    Start,
+    /// Close the plaintext port, require a login, and protect the root znode.
+    Finish,
+}
+
+/// The arguments of `ensemble secure`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct SecureEnsembleArgs {
+    /// The phase to run
+    pub phase: SecuringPhase,
+    /// The name of the context that start saves for the administrator (default: the context in use,
+    /// or "default")
+    #[arg(long, value_parser = parse_user_name)]
+    pub name: Option<String>,
+    /// The TLS client port that start opens
+    #[arg(long, default_value_t = TLS_PORT, value_parser = value_parser!(u16).range(1..))]
+    pub port: u16,
     #[command(flatten)]
     pub issuer: IssuerArgs,
     #[command(flatten)]

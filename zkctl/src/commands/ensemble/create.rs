@@ -3,94 +3,91 @@
 //! The servers require TLS and a login from their first start as members. A repeated job recognizes
 //! the members that it has already configured by their CA and settings, and keeps their data.
 
-use std::path::Path;
+use std::time::Duration;
 
-use zk_config::names::{
-    CLIENT_PORT, CLIENT_PORT_ADDRESS, DATA_DIR, DATA_LOG_DIR, SECURE_CLIENT_PORT,
-};
+use zk_config::names::{DATA_DIR, DATA_LOG_DIR, SECURE_CLIENT_PORT};
 use zk_wire::properties::PropertiesDocument;
-use zkclient::Tls;
 
-use super::application::protect;
-use super::args::CreateEnsembleArgs;
-use super::certificates::X509_SUPERUSER;
-use super::credentials::{ADMINISTRATOR, client_subject, host_subject, stored_password};
+use super::args::{CreateEnsembleArgs, TLS_PORT};
+use super::checks;
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, configured_hosts, is_same_host, zkctl};
-use super::stores::{CRL_FILE, KEY_STORE, TRUST_STORE};
-use super::{checks, expiry, new_host, users};
-use crate::base::failure::{CommandFailure, Result};
-use crate::base::host;
-use crate::commands::context::{self, ContextOptions};
-use crate::commands::quota;
-use crate::commands::tls::authority::{self, CertificateAuthority, DEFAULT_DAYS};
-use crate::commands::tls::crl::CrlFile;
-use crate::commands::user::is_superuser_key;
+use super::new_host::{self, LISTEN_ON_ALL};
+use super::secured_setup::{self, ACCESS_SETTINGS, PLAINTEXT_KEYS, TLS_FILES};
+use crate::base::failure::Result;
+use crate::commands::context;
 use crate::ensemble::client_addresses::join_host_port;
-use crate::ensemble::remote::{SshArgs, is_this_host};
 use crate::ensemble::remote_config::RemoteConfig;
-use crate::session::client_session::ClientSession;
+use crate::session::four_letter::connect;
 
-const TLS_PORT: u16 = 2281;
 /// The quorum and election ports that `cluster init` configures.
 const PEER_PORTS: [u16; 2] = [2888, 3888];
+/// How long to wait for a program that may be listening on a host's own address.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Creates the ensemble, and saves a context for its administrator.
 pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Result<()> {
     let dir = &args.issuer.dir;
-    let mut subjects = vec![client_subject(dir, ADMINISTRATOR)?];
-    for name in &args.hosts {
-        if subjects.iter().any(|subject| subject.name.eq_ignore_ascii_case(name)) {
-            let message = format!("{name} is listed twice, or is the administrator's name");
-            return Err(CommandFailure::usage(message));
-        }
-        subjects.push(host_subject(dir, name)?);
-    }
-    let options = context_options(args)?;
+    let names: Vec<_> = args.hosts.iter().map(String::as_str).collect();
+    let subjects = secured_setup::subjects(dir, &names)?;
+    let servers: Vec<_> = names.iter().map(|name| tls_address(name)).collect();
+    let options = secured_setup::context_options(dir, &servers)?;
     if context::conflicts(&args.name, &options)? {
         return refuse(format!(
             "the context {} is already in use; give a new ensemble its own --name and --dir",
             args.name
         ));
     }
-    confirm_shared_ca(job, args)?;
+    secured_setup::confirm_shared_ca(job, dir, &names)?;
     let mut hosts = Vec::new();
-    for name in &args.hosts {
+    // The hosts whose members listen for each other only on their own addresses.
+    let mut sharing_ports = Vec::new();
+    for name in &names {
         let conf = members::read_host(job, name)?;
-        check_host(job, &conf, args)?;
+        if shares_peer_port(&conf)? {
+            sharing_ports.push(*name);
+        }
         hosts.push(conf);
     }
-    let names: Vec<_> = args.hosts.iter().map(String::as_str).collect();
+    let settings = |conf: &RemoteConfig| {
+        secured_settings(conf, args, !sharing_ports.contains(&conf.remote.name.as_str()))
+    };
+    for conf in &hosts {
+        check_host(job, conf, &settings(conf), args)?;
+    }
     for (index, conf) in hosts.iter().enumerate() {
         let addresses = checks::resolve_names(&conf.remote, &names)?;
         if addresses.get(index).is_some_and(|own| own.is_loopback())
             && addresses.iter().any(|address| !address.is_loopback())
             && !new_host::has_membership(&conf.document)
-            && !secured_settings(conf, args).is_on(new_host::LISTEN_ON_ALL)
+            && !settings(conf).is_on(LISTEN_ON_ALL)
         {
+            let alternative = match conf.document.value(LISTEN_ON_ALL) {
+                Some(_) => format!(", or remove {LISTEN_ON_ALL} from {}", conf.path),
+                None => String::new(),
+            };
             return refuse(format!(
                 "{} maps its own name to a loopback address, where the members cannot reach it; \
-                 correct its /etc/hosts, or remove {} from {}",
-                conf.remote.name,
-                new_host::LISTEN_ON_ALL,
-                conf.path
+                 correct its /etc/hosts{alternative}",
+                conf.remote.name
             ));
         }
         checks::check_routes(&conf.remote, &names, &PEER_PORTS)?;
         checks::check_route_from_here(&conf.remote.name, TLS_PORT)?;
     }
 
-    job.step(&dir.display().to_string(), "create the CA and the credentials", |_| {
-        let authority = CertificateAuthority::open_or_create(dir)?;
-        for subject in &subjects {
-            authority.issue_unless_valid(subject, args.issuer.days.unwrap_or(DEFAULT_DAYS))?;
-        }
-        CrlFile::open(&authority)?.save(&authority).map(drop)
-    })?;
+    secured_setup::create_credentials(job, &args.issuer, &subjects)?;
     for conf in hosts.iter().filter(|conf| !new_host::has_membership(&conf.document)) {
         job.step(&conf.remote.name, "install the certificate, users and settings", |_| {
-            configure(conf, args)
+            for ending in TLS_FILES {
+                secured_setup::install_tls_file(conf, dir, ending)?;
+            }
+            IssuedRecord::merged(dir, &[])?.install(conf)?;
+            secured_setup::add_administrator(&conf.remote, dir)?;
+            let mut conf = conf.read_again()?;
+            let next = settings(&conf);
+            new_host::configure(&mut conf, &next)
         })?;
     }
     for (id, conf) in (1..).zip(&hosts) {
@@ -107,22 +104,17 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
             members::wait_until_synced(job, &conf.remote)?;
         }
         // Using every member also proves that the administrator can log in to each.
-        args.hosts.iter().try_for_each(|name| job.retry(name, |job| protect_root(job, dir, name)))
-    })?;
-    checks::confirm_new_members(job, &Vec::from_iter(hosts.iter().map(|conf| &conf.remote)))?;
-    let mut is_default = false;
-    job.step("contexts", &format!("save the context {:?}", args.name), |_| {
-        let SshArgs { ssh, sudo, .. } = &args.job.remote;
-        let for_jobs = context::job_options(ssh.as_deref(), *sudo, dir.to_str());
-        is_default = context::save(&args.name, [options, for_jobs].concat())?;
+        for (name, address) in names.iter().zip(&servers) {
+            job.retry(name, |job| secured_setup::protect_root(job, dir, address))?;
+        }
         Ok(())
     })?;
-    let selection = if is_default { String::new() } else { format!(" --context {}", args.name) };
-    let own = dir.join(format!("{ADMINISTRATOR}.pem"));
-    let reminder = expiry::reminder(&own, &format!("zkctl{selection} ensemble renew"));
+    checks::confirm_new_members(job, &Vec::from_iter(hosts.iter().map(|conf| &conf.remote)))?;
+    let zkctl = secured_setup::save_context(job, &args.name, dir, options)?;
+    let reminder = secured_setup::renewal_reminder(dir, &zkctl);
     job.finish(&format!(
         "The ensemble is serving. Keep a safe copy of {}, which holds the CA's key.\n\
-         {reminder}Next, run: zkctl{selection} ensemble add-app NAME",
+         {reminder}Next, run: {zkctl} ensemble add-app NAME",
         dir.display()
     ))
 }
@@ -131,29 +123,38 @@ fn tls_address(host: &str) -> String {
     join_host_port(host, &TLS_PORT.to_string())
 }
 
-fn context_options(args: &CreateEnsembleArgs) -> Result<ContextOptions> {
-    // On a member, commands use the admin socket only if the context names just the local server.
-    let local = args.hosts.iter().find(|name| is_this_host(name));
-    let hosts = local.map_or(&args.hosts[..], std::slice::from_ref);
-    let servers: Vec<_> = hosts.iter().map(|name| tls_address(name)).collect();
-    let dir = std::path::absolute(&args.issuer.dir)?;
-    Ok(vec![
-        ("servers".to_owned(), servers.join(",")),
-        ("ca".to_owned(), dir.join("ca.pem").display().to_string()),
-        ("cert".to_owned(), dir.join(format!("{ADMINISTRATOR}.pem")).display().to_string()),
-    ])
+/// Returns whether another program has a quorum or election port on another address of a new host.
+/// The server then cannot listen on all addresses, and a warning says so.
+fn shares_peer_port(conf: &RemoteConfig) -> Result<bool> {
+    if new_host::has_membership(&conf.document) || conf.document.value(LISTEN_ON_ALL).is_some() {
+        return Ok(false);
+    }
+    let name = &conf.remote.name;
+    let listening = checks::listening_ports(&conf.remote)?;
+    let taken: Vec<_> = PEER_PORTS.iter().filter(|port| listening.contains_key(port)).collect();
+    let is_on_own_address = |port: &&u16| {
+        listening[*port] || connect(&join_host_port(name, &port.to_string()), PROBE_TIMEOUT).is_ok()
+    };
+    if taken.is_empty() || taken.iter().any(is_on_own_address) {
+        return Ok(false);
+    }
+    let warning = format!(
+        "another program uses port {} on another address, so the server gets no {LISTEN_ON_ALL}; \
+         never map {name} to a loopback address in its /etc/hosts",
+        taken[0]
+    );
+    checks::warn(name, &warning);
+    Ok(true)
 }
 
 /// Checks that a host is unused, or that an earlier run of this job has made it a member.
 fn check_host(
     job: &EnsembleJob<'_, '_>,
     conf: &RemoteConfig,
+    next: &PropertiesDocument,
     args: &CreateEnsembleArgs,
 ) -> Result<()> {
-    let local_ca = args.issuer.dir.join("ca.pem");
-    let ca = if local_ca.exists() { host::read(&local_ca)? } else { String::new() };
-    let has_ca = conf.has_ca(&conf.sibling_path("ca.pem"), ca.as_bytes())?;
-    let next = secured_settings(conf, args);
+    let has_ca = secured_setup::has_ca(conf, &args.issuer.dir)?;
     let has_settings = next.entries().all(|(key, _)| next.value(key) == conf.document.value(key));
     let configured = configured_hosts(&conf.document)?;
     let has_hosts = configured.len() == args.hosts.len()
@@ -161,45 +162,18 @@ fn check_host(
     if has_ca && has_settings && has_hosts {
         return Ok(());
     }
-    new_host::check(conf, &next)?;
-    new_host::check_ports(conf, &next, PEER_PORTS)?;
-    confirm_existing_access(job, conf)
-}
-
-/// Asks before reusing the CA and the administrator's password of another ensemble.
-fn confirm_shared_ca(job: &EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Result<()> {
-    let dir = &args.issuer.dir;
-    if !dir.join("ca.pem").exists() {
-        return Ok(());
+    if new_host::has_membership(&conf.document) && !has_settings {
+        let name = &conf.remote.name;
+        return refuse(format!(
+            "{name} is already configured for an ensemble; to secure that ensemble and keep its \
+             data, run zkctl -s {} ensemble secure start; to use the host for a new ensemble \
+             instead, set its data aside with zkctl cluster reset there",
+            if name.contains(':') { format!("[{name}]") } else { name.clone() }
+        ));
     }
-    for (subject, _) in authority::issued(dir)? {
-        if subject.is_server && !args.hosts.contains(&subject.name) {
-            return job.confirm(&format!(
-                "{} is also used by {}, so both ensembles would accept the same credentials \
-                 unless you choose another --dir",
-                dir.display(),
-                subject.name
-            ));
-        }
-    }
-    Ok(())
-}
-
-/// Asks before keeping the users and administrators from a host's earlier use.
-fn confirm_existing_access(job: &EnsembleJob<'_, '_>, conf: &RemoteConfig) -> Result<()> {
-    let mut grants = Vec::new();
-    for name in users::list(&conf.remote)?.keys().filter(|name| *name != ADMINISTRATOR) {
-        grants.push(format!("the user {name:?}"));
-    }
-    for (key, value) in conf.document.entries() {
-        let is_other_administrator = is_superuser_key(key) && value != ADMINISTRATOR;
-        let grants_access = ["superDigest", "superPassword", "skipACL", "auth.login.config"]
-            .iter()
-            .any(|ending| key.ends_with(ending));
-        if is_other_administrator || grants_access {
-            grants.push(format!("the setting {key}"));
-        }
-    }
+    new_host::check(conf, next)?;
+    new_host::check_ports(conf, next, PEER_PORTS)?;
+    let grants = secured_setup::existing_grants(conf)?;
     if grants.is_empty() {
         return Ok(());
     }
@@ -210,9 +184,13 @@ fn confirm_existing_access(job: &EnsembleJob<'_, '_>, conf: &RemoteConfig) -> Re
     ))
 }
 
-fn secured_settings(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> PropertiesDocument {
+fn secured_settings(
+    conf: &RemoteConfig,
+    args: &CreateEnsembleArgs,
+    can_listen_on_all: bool,
+) -> PropertiesDocument {
     let mut settings = conf.document.clone();
-    settings.remove(|key| [CLIENT_PORT, CLIENT_PORT_ADDRESS, "portUnification"].contains(&key));
+    settings.remove(|key| PLAINTEXT_KEYS.contains(&key));
     for (key, directory) in [(DATA_DIR, &args.data_dir), (DATA_LOG_DIR, &args.log_dir)] {
         if let Some(directory) = directory {
             settings.set(key, directory);
@@ -222,58 +200,18 @@ fn secured_settings(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> Propertie
     settings.set("sslQuorum", "true");
     // Debian maps a host's own name to 127.0.1.1, where the other members cannot reach it. A member
     // that an earlier release has configured must still be recognized without this setting.
-    if !new_host::has_membership(&settings) && settings.value(new_host::LISTEN_ON_ALL).is_none() {
-        settings.set(new_host::LISTEN_ON_ALL, "true");
+    if can_listen_on_all
+        && !new_host::has_membership(&settings)
+        && settings.value(LISTEN_ON_ALL).is_none()
+    {
+        settings.set(LISTEN_ON_ALL, "true");
     }
-    for prefix in ["ssl.", "ssl.quorum."] {
-        for (ending, file) in tls_files(conf) {
-            settings.set(&format!("{prefix}{ending}"), &conf.sibling_path(&file));
-        }
+    for (key, value) in secured_setup::tls_settings(|ending| secured_setup::tls_path(conf, ending))
+    {
+        settings.set(&key, &value);
     }
-    // A client needs a certificate or a SASL login. The digest scheme would accept any password.
-    settings.set("ssl.clientAuth", "want");
-    settings.set("enforce.auth.enabled", "true");
-    settings.set("enforce.auth.schemes", "sasl,x509");
-    settings.set(X509_SUPERUSER, &format!("CN={ADMINISTRATOR}"));
-    settings.set("enforceQuota", "true");
-    // The administrator diagnoses all members through their admin ports.
-    settings.set("admin.enableServer", "true");
-    settings.set("admin.serverAddress", "0.0.0.0");
-    settings.set("admin.forceHttps", "true");
-    settings.set("admin.needClientAuth", "true");
+    for (key, value) in ACCESS_SETTINGS {
+        settings.set(key, value);
+    }
     settings
-}
-
-/// Returns the files that a host gets from the CA's directory, with the endings of their keys.
-fn tls_files(conf: &RemoteConfig) -> [(&'static str, String); 3] {
-    [
-        (TRUST_STORE, "ca.pem".to_owned()),
-        (KEY_STORE, format!("{}.pem", conf.remote.name)),
-        (CRL_FILE, "revoked.crl".to_owned()),
-    ]
-}
-
-fn configure(conf: &RemoteConfig, args: &CreateEnsembleArgs) -> Result<()> {
-    let dir = &args.issuer.dir;
-    for (_, file) in tls_files(conf) {
-        conf.remote.install(&conf.sibling_path(&file), host::read(&dir.join(&file))?.as_bytes())?;
-    }
-    IssuedRecord::merged(dir, &[])?.install(conf)?;
-    let password = stored_password(&dir.join(format!("{ADMINISTRATOR}.pw")))?;
-    users::add_on_host(&conf.remote, ADMINISTRATOR, &password, true)?;
-    let mut conf = conf.read_again()?;
-    let next = secured_settings(&conf, args);
-    new_host::configure(&mut conf, &next)
-}
-
-fn protect_root(job: &EnsembleJob<'_, '_>, dir: &Path, host: &str) -> Result<()> {
-    let certificate = Some(dir.join(format!("{ADMINISTRATOR}.pem")).into());
-    let mut target = job.ctx.target.clone();
-    target.servers = tls_address(host);
-    let target = target.with_tls(Tls { certificate, ..Tls::new(dir.join("ca.pem")) })?;
-    let session = ClientSession::open(&target)?;
-    for path in ["/", "/zookeeper", quota::ROOT] {
-        protect(&session, path)?;
-    }
-    session.close()
 }

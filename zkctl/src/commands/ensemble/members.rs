@@ -155,6 +155,11 @@ fn server_config(conf: &RemoteConfig) -> Result<ServerConfig> {
     Ok(ServerConfig::of_document(Path::new(SERVICE_CONFIG), &settings))
 }
 
+/// Returns the membership in a configuration file and its dynamic configuration file.
+pub fn configured_membership(conf: &RemoteConfig) -> Result<Ensemble> {
+    Ok(membership::static_membership(server_config(conf)?.values())?.ensemble)
+}
+
 /// Checks that a job can manage a host, and reads its configuration file.
 pub fn read_host(job: &EnsembleJob<'_, '_>, name: &str) -> Result<RemoteConfig> {
     job.ctx.check_interrupt()?;
@@ -323,8 +328,7 @@ pub fn list_even_if_stopped(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMembe
 
 /// Returns the membership in a host's files.
 pub fn configured_on(job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
-    let config = server_config(&read_host(job, name)?)?;
-    Ok(ListedMember::all_in(&membership::static_membership(config.values())?.ensemble, name))
+    Ok(ListedMember::all_in(&configured_membership(&read_host(job, name)?)?, name))
 }
 
 /// Returns the output of `safe-to-stop` for a host's own server, or null if it does not answer.
@@ -345,9 +349,7 @@ pub fn find_by_id<'a>(
         Err(_) => own_stop_verdict(&conf.remote)?["id"].as_i64(),
     };
     // A former member's ID may have been given to another host. Its files still have its own name.
-    let config = server_config(conf)?;
-    let configured =
-        ListedMember::all_in(&membership::static_membership(config.values())?.ensemble, "");
+    let configured = ListedMember::all_in(&configured_membership(conf)?, "");
     if configured.iter().any(|own| Some(own.id) == id && own.is_on(&conf.remote.name)) {
         return Ok(None);
     }

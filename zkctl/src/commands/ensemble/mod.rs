@@ -23,7 +23,9 @@ mod client_settings;
 mod application;
 mod saved_applications;
 mod users;
+mod secured_setup;
 mod create;
+mod secure;
 mod add_member;
 mod remove_member;
 mod upgrade;
@@ -40,6 +42,7 @@ use job::EnsembleJob;
 pub fn run(ctx: &mut CommandContext<'_>, command: &EnsembleCommand) -> Result<()> {
     match command {
         EnsembleCommand::Create(args) => run_job(ctx, &args.job, args, create::create),
+        EnsembleCommand::Secure(args) => run_job(ctx, &args.job, args, secure::secure),
         EnsembleCommand::Restart(args) => run_job(ctx, &args.job, args, restart::restart),
         EnsembleCommand::Status(args) => status::status(ctx, args),
         EnsembleCommand::Upgrade(args) => run_job(ctx, &args.job, args, upgrade::upgrade),

@@ -32,6 +32,8 @@ pub const SUMMARY_COMMAND: &str = "zk-agent recover --dry-run --json --config";
 
 /// The setting that makes the quorum and election ports listen on all addresses.
 pub const LISTEN_ON_ALL: &str = "quorumListenOnAllIPs";
+pub const ADMIN_SWITCH: &str = "admin.enableServer";
+pub const ADMIN_ADDRESS: &str = "admin.serverAddress";
 const ADMIN_PORT: &str = "admin.serverPort";
 const DEFAULT_ADMIN_PORT: u16 = 8080;
 
@@ -100,15 +102,17 @@ pub fn check(conf: &RemoteConfig, next: &PropertiesDocument) -> Result<()> {
 pub fn check_ports(
     conf: &RemoteConfig,
     next: &PropertiesDocument,
-    peer_ports: [u16; 2],
+    peer_ports: impl IntoIterator<Item = u16>,
 ) -> Result<()> {
     let mut listening = checks::listening_ports(&conf.remote)?;
-    // The host's unused server releases its own ports.
+    // The host's server releases its own ports when it restarts.
     for (_, port, _) in configured_ports(&conf.document) {
         listening.remove(&port);
     }
     let mut needed = configured_ports(next);
-    needed.extend(peer_ports.map(|port| ("the other members", port, next.is_on(LISTEN_ON_ALL))));
+    for port in peer_ports {
+        needed.push(("the other members", port, next.is_on(LISTEN_ON_ALL)));
+    }
     for (purpose, port, needs_all_addresses) in needed {
         if !listening.get(&port).is_some_and(|has_all| *has_all || needs_all_addresses) {
             continue;
@@ -133,14 +137,14 @@ pub fn check_ports(
 fn configured_ports(settings: &PropertiesDocument) -> Vec<(&'static str, u16, bool)> {
     let number = |key| settings.value(key)?.parse().ok();
     let admin_port = number(ADMIN_PORT).unwrap_or(DEFAULT_ADMIN_PORT);
+    let has_admin_port = match settings.value(ADMIN_SWITCH) {
+        Some(_) => settings.is_on(ADMIN_SWITCH),
+        None => settings.entries().any(|(key, _)| key.starts_with("admin.")),
+    };
     let ports = [
         (CLIENT_PORT, number(CLIENT_PORT), CLIENT_PORT_ADDRESS),
         (SECURE_CLIENT_PORT, number(SECURE_CLIENT_PORT), SECURE_CLIENT_PORT_ADDRESS),
-        (
-            ADMIN_PORT,
-            settings.is_on("admin.enableServer").then_some(admin_port),
-            "admin.serverAddress",
-        ),
+        (ADMIN_PORT, has_admin_port.then_some(admin_port), ADMIN_ADDRESS),
     ];
     let ports = ports.into_iter().filter_map(|(key, port, address_key)| {
         Some((key, port?, settings.value(address_key).is_none_or(is_wildcard)))

@@ -109,6 +109,9 @@ impl SettingChanges {
     }
 }
 
+/// Returns a member's new settings. Applying it to its own result must change nothing.
+pub type SettingsEdit<'a> = &'a dyn Fn(&ManagedMember, &PropertiesDocument) -> PropertiesDocument;
+
 /// A rolling restart that has passed its checks.
 pub struct RollingRestart<'a> {
     members: &'a [ManagedMember],
@@ -165,15 +168,36 @@ impl<'a> RollingRestart<'a> {
 
     /// Restarts every member, and stops at the first one that fails.
     pub fn run(&self, job: &mut EnsembleJob<'_, '_>) -> Result<()> {
+        let edit = |_: &ManagedMember, settings: &_| self.changes.applied_to(settings);
+        self.restart(job, Vec::from_iter(self.members), &self.changes.describe_restart(), &edit)
+    }
+
+    /// Applies `edit` instead of the prepared changes, and restarts only the members that need it.
+    pub fn advance(
+        &self,
+        job: &mut EnsembleJob<'_, '_>,
+        description: &str,
+        edit: SettingsEdit<'_>,
+    ) -> Result<()> {
+        self.restart(job, members_to_advance(self.members, edit)?, description, edit)
+    }
+
+    fn restart(
+        &self,
+        job: &mut EnsembleJob<'_, '_>,
+        members: Vec<&ManagedMember>,
+        description: &str,
+        edit: SettingsEdit<'_>,
+    ) -> Result<()> {
         let mut interrupted = BTreeMap::new();
-        for member in self.members {
-            if let Some(previous) = self.interrupted_change(&member.conf)? {
+        for member in &members {
+            if let Some(previous) = interrupted_change(member, edit)? {
                 interrupted.insert(member.listed.id, previous);
             }
         }
         let first_ids = Vec::from_iter(interrupted.keys().copied());
-        self.for_each(job, &first_ids, &self.changes.describe_restart(), |job, member| {
-            self.change(job, member, interrupted.remove(&member.listed.id))
+        self.for_each_of(job, members, &first_ids, description, |job, member| {
+            self.change(job, member, edit, interrupted.remove(&member.listed.id))
         })
     }
 
@@ -184,9 +208,19 @@ impl<'a> RollingRestart<'a> {
         job: &mut EnsembleJob<'_, '_>,
         first_ids: &[i64],
         description: &str,
+        change: impl FnMut(&mut EnsembleJob<'_, '_>, &ManagedMember) -> Result<()>,
+    ) -> Result<()> {
+        self.for_each_of(job, Vec::from_iter(self.members), first_ids, description, change)
+    }
+
+    fn for_each_of(
+        &self,
+        job: &mut EnsembleJob<'_, '_>,
+        mut remaining: Vec<&ManagedMember>,
+        first_ids: &[i64],
+        description: &str,
         mut change: impl FnMut(&mut EnsembleJob<'_, '_>, &ManagedMember) -> Result<()>,
     ) -> Result<()> {
-        let mut remaining = Vec::from_iter(self.members);
         while !remaining.is_empty() {
             let leader_id = job.retry("ensemble", |job| self.leader(job))?.id;
             remaining.sort_by_key(|member| {
@@ -204,14 +238,6 @@ impl<'a> RollingRestart<'a> {
         Ok(())
     }
 
-    /// Returns the configuration that an interrupted run of the same job has replaced.
-    fn interrupted_change(&self, conf: &RemoteConfig) -> Result<Option<PropertiesDocument>> {
-        let bytes = conf.remote.read_file(&backup_path(conf))?;
-        let previous = PropertiesDocument::parse(&bytes).ok();
-        Ok(previous
-            .filter(|previous| self.changes.applied_to(previous).bytes() == conf.document.bytes()))
-    }
-
     fn leader(&self, job: &EnsembleJob<'_, '_>) -> Result<ListedMember> {
         let hosts: Vec<_> = self.members.iter().map(|member| member.name().to_owned()).collect();
         match members::list_from(job, &hosts)?.into_iter().find(|member| member.is_leader) {
@@ -224,12 +250,13 @@ impl<'a> RollingRestart<'a> {
         &self,
         job: &mut EnsembleJob<'_, '_>,
         member: &ManagedMember,
+        edit: SettingsEdit<'_>,
         previous: Option<PropertiesDocument>,
     ) -> Result<()> {
         let is_resumed = previous.is_some();
         let mut conf = member.conf.read_again()?;
         let previous = previous.unwrap_or_else(|| conf.document.clone());
-        let next = self.changes.applied_to(&conf.document);
+        let next = edit(member, &conf.document);
         if next == previous {
             wait_until_able_to_rejoin(job, member)?;
             return self.restart_server(job, member);
@@ -319,6 +346,38 @@ pub fn wait_until_able_to_rejoin(
         }
         Ok(())
     })
+}
+
+/// Returns the members whose servers are not yet known to run with the result of `edit`.
+pub fn members_to_advance<'a>(
+    members: &'a [ManagedMember],
+    edit: SettingsEdit<'_>,
+) -> Result<Vec<&'a ManagedMember>> {
+    let mut outdated = Vec::new();
+    for member in members {
+        let settings = &member.conf.document;
+        if edit(member, settings) != *settings
+            || interrupted_change(member, edit)?.is_some_and(|previous| previous != *settings)
+        {
+            outdated.push(member);
+        }
+    }
+    Ok(outdated)
+}
+
+/// Returns whether a job was interrupted while it changed a member's settings.
+pub fn was_interrupted(member: &ManagedMember) -> Result<bool> {
+    member.remote().has_file(&backup_path(&member.conf))
+}
+
+/// Returns the configuration that an interrupted run of the same edit has replaced.
+fn interrupted_change(
+    member: &ManagedMember,
+    edit: SettingsEdit<'_>,
+) -> Result<Option<PropertiesDocument>> {
+    let bytes = member.remote().read_file(&backup_path(&member.conf))?;
+    let previous = PropertiesDocument::parse(&bytes).ok();
+    Ok(previous.filter(|previous| edit(member, previous).bytes() == member.conf.document.bytes()))
 }
 
 fn backup_path(conf: &RemoteConfig) -> String {

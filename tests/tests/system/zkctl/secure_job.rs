@@ -1,0 +1,123 @@
+//! The job `secure` of `zkctl ensemble`.
+//!
+//! Goal: `start` takes no access away, `finish` locks out no connected client, neither loosens a
+//! protection, and both can be repeated after a failure.
+//! Method: real servers on [`SshHosts`], with a failure injected at the job's SSH calls.
+
+use zk_tests::process::signal;
+use zk_tests::wait;
+
+use super::ssh_hosts::{SshHosts, has};
+
+/// The arguments of the first phase. The hosts share a network, so each test needs its own port.
+const START: &str = "secure start --yes --port $((PORT + 3))";
+/// The full search tries one in this many failures, because each phase makes hundreds of calls.
+const STRIDE: usize = 17;
+
+/// Saves the members' files and the administrator's under `name`.
+fn save(hosts: &SshHosts, name: &str) {
+    hosts.ok(&format!("mkdir -p zk-tls && tar -cf {name}.tar zk-tls zkctl @?/etc"));
+}
+
+fn restore(hosts: &SshHosts, name: &str) {
+    hosts.on_all("systemctl stop zk-agent");
+    hosts.ok(&format!("rm -r zk-tls zkctl @?/etc && tar -xf {name}.tar"));
+    hosts.on_all("systemctl start zk-agent");
+    hosts.wait_until_synced();
+}
+
+#[test]
+fn a_running_ensemble_is_secured_in_two_phases() {
+    let hosts = SshHosts::unsecured(3);
+    let as_anyone = |n: u8, command: &str| format!("zkctl -s @{n}:$PORT {command}");
+    for n in 1..=3 {
+        let admin_port = format!("admin.serverAddress=@{n} admin.serverPort=$((PORT + 4))");
+        hosts.ok(&format!("printf '%s\\n' {admin_port} >> @{n}/etc/zoo.cfg"));
+        hosts.ok(&format!("sed -Ei \"s/^server.*=([^:]*):.*/&;\\1:$PORT/\" @{n}/etc/zoo.cfg"));
+    }
+    hosts.ok(&as_anyone(1, "create /shop"));
+    save(&hosts, "unsecured");
+
+    hosts.search_every_nth_failure(
+        STRIDE,
+        120,
+        |round| {
+            if round > 0 {
+                restore(&hosts, "unsecured");
+            }
+            START.to_owned()
+        },
+        |_| {
+            hosts.on_all("grep -x sslQuorum=true etc/zoo.cfg && test pid -nt etc/zoo.cfg");
+            hosts.on_all("! grep -e portUnification -e enforce -e Https -e sasl etc/zoo.cfg");
+            hosts.each(|n| hosts.ok(&as_anyone(n, "set /shop open")));
+            has(&hosts.ok("zkctl whoami"), "CN=admin");
+        },
+    );
+    assert!(!hosts.job(0, START).contains("restart"));
+    save(&hosts, "started");
+
+    let client =
+        hosts.spawn(&format!("exec timeout 600 {}", as_anyone(2, "lock /shop -- sleep 600")));
+    wait::until("the lock is held", || hosts.ok("zkctl ls /shop").contains("lock"));
+    has(&hosts.job(10, "secure finish --yes --wait 1"), "uses the plaintext port");
+    signal(&client, "TERM");
+    super::finish(client);
+    has(&hosts.job(9, "secure finish"), "close port");
+
+    hosts.search_every_nth_failure(
+        STRIDE,
+        60,
+        |round| {
+            if round > 0 {
+                restore(&hosts, "started");
+                hosts.ok("zkctl acl set / world:anyone:cdrwa");
+            }
+            "secure finish --yes".to_owned()
+        },
+        |_| {
+            hosts.on_all("! grep -e ^clientPort -e \";\" etc/zoo.cfg && test pid -nt etc/zoo.cfg");
+            for n in 1..=3 {
+                let with_tls = format!("zkctl -s @{n}:$((PORT + 3)) --ca zk-tls/ca.pem");
+                hosts.exits(7, &as_anyone(n, "ls /"));
+                hosts.exits(6, &format!("{with_tls} --auth digest:any:thing ls /"));
+                hosts.ok(&format!("{with_tls} --user admin --password-file zk-tls/admin.pw ls /"));
+            }
+            hosts.ok("zkctl acl get / > acl && ! grep cdrwa acl");
+        },
+    );
+    let output = hosts.job(0, "secure finish");
+    has(&output, "can still write to /shop");
+    assert!(!output.contains("restart"), "{output}");
+}
+
+#[test]
+fn an_ensemble_that_the_job_would_weaken_is_refused() {
+    let hosts = SshHosts::unsecured(2);
+    hosts.ok("cp @2/etc/zoo.cfg unchanged.cfg && echo admin:secret > users");
+    for (setting, reason) in [
+        ("ssl.clientAuth=need", "would change to want"),
+        ("secureClientPort=1", "uses ssl.clientAuth=need"),
+        ("sessionRequireClientSASLAuth=true", "requires a SASL login"),
+        ("enforce.auth.enabled=true enforce.auth.schemes=sasl", "its own kind of login"),
+        ("skipACL=yes", "--unset skipACL"),
+        ("ssl.quorum.keyStore.location=$TOP/users", "not from the CA in"),
+        ("sasl.users=$TOP/users", "already has a user named admin"),
+    ] {
+        hosts.ok(&format!("printf '%s\\n' {setting} | cat unchanged.cfg - > @2/etc/zoo.cfg"));
+        let output = hosts.job(10, START);
+        has(&output, reason);
+        has(&output, "Nothing was changed");
+    }
+    hosts.ok("cp unchanged.cfg @2/etc/zoo.cfg && echo foreign > @2/etc/ca.pem");
+    has(&hosts.job(4, START), "belongs to another CA");
+    // Without its process ID, the server appears to belong to another unit.
+    hosts.ok("rm @2/etc/ca.pem && mv @2/pid other-unit");
+    let output = hosts.sh(&format!("zkctl ensemble {START}; mv other-unit @2/pid"));
+    has(&output.error, "does not run as the packaged zk-agent.service");
+
+    has(&hosts.job(10, "secure finish"), "first run zkctl ensemble secure start");
+    has(&hosts.job(10, "create @1 @2 --ssh ./ssh"), "zkctl -s 127.0.0.1 ensemble secure start");
+    assert_eq!(hosts.job(0, &format!("{START} --dry-run")).matches(", restart").count(), 6);
+    hosts.ok("test ! -e zk-tls && cmp unchanged.cfg @2/etc/zoo.cfg");
+}

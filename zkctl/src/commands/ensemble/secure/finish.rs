@@ -1,0 +1,260 @@
+//! Implements `ensemble secure finish`, which takes access away from anonymous clients.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use zk_config::names::DYNAMIC_CONFIG_FILE;
+use zk_wire::properties::PropertiesDocument;
+use zk_wire::request::ReconfigRequest;
+use zk_wire::{Acl, Code};
+
+use super::{lockouts, preconditions, start};
+use crate::base::failure::Result;
+use crate::commands::ensemble::args::SecureEnsembleArgs;
+use crate::commands::ensemble::credentials::ADMINISTRATOR;
+use crate::commands::ensemble::job::{EnsembleJob, refuse};
+use crate::commands::ensemble::members::ManagedMember;
+use crate::commands::ensemble::new_host::{self, ADMIN_ADDRESS, ADMIN_SWITCH};
+use crate::commands::ensemble::restart::{self, RollingRestart, SettingChanges};
+use crate::commands::ensemble::secured_setup::{
+    self, ACCESS_SETTINGS, PLAINTEXT_KEYS, PROTECTED_ZNODES,
+};
+use crate::commands::ensemble::{application, checks};
+use crate::ensemble::remote_config::RemoteConfig;
+use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
+use crate::output::printer::printable;
+use crate::session::client_session::ClientSession;
+use crate::session::context::child;
+
+/// The settings of the admin port that keep their values, because they may restrict access to it.
+const KEPT_KEYS: [&str; 2] = [ADMIN_SWITCH, ADMIN_ADDRESS];
+/// The number of top-level znodes that are examined for the job's warnings. The rest are skipped.
+const TOP_LEVEL_ZNODES_MAX: usize = 100;
+
+pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result<()> {
+    let dir = &args.issuer.dir;
+    let members = preconditions::reach_checked(job, dir)?;
+    if !start::is_complete(&members, args.port)? {
+        return refuse("not all members use TLS yet; first run zkctl ensemble secure start");
+    }
+    let servers: Vec<_> = members.iter().map(|member| member.client_address(true)).collect();
+    job.ctx.target = secured_setup::as_administrator(job, dir, &servers.join(","))?;
+    let outdated = restart::members_to_advance(&members, &with_access_control)?;
+    let tree = with_session(job, TreeAccess::read)?;
+
+    if !outdated.is_empty() {
+        lockouts::check(job, &members)?;
+        check_hosts(&outdated)?;
+    }
+    if !outdated.is_empty() || tree.has_open_root {
+        confirm(job, &outdated, &tree)?;
+    }
+    if !outdated.is_empty() {
+        close_plaintext_ports(job, dir, &members, &outdated)?;
+    }
+    job.step("/", "allow only administrators to write", |job| {
+        job.retry("/", |job| secured_setup::protect_root(job, dir, &servers.join(",")))
+    })?;
+
+    let mut summary = "The ensemble is secured.".to_owned();
+    if !tree.open_subtrees.is_empty() {
+        summary += &format!(
+            "\nEvery client that can log in can still write to {}.\n\
+             Once all instances of an application create private znodes, run: zkctl acl set -R \
+             PATH x509:CN=NAME:cdrwa",
+            printable(&tree.open_subtrees.join(", "))
+        );
+    }
+    job.finish(&summary)
+}
+
+/// Who can write to the top of the tree.
+struct TreeAccess {
+    has_open_root: bool,
+    open_subtrees: Vec<String>,
+    /// The ephemeral top-level znodes, which their owners could not create again.
+    ephemerals: Vec<String>,
+}
+
+impl TreeAccess {
+    fn read(session: &ClientSession) -> Result<TreeAccess> {
+        session.sync("/")?;
+        let mut tree =
+            TreeAccess { has_open_root: false, open_subtrees: Vec::new(), ephemerals: Vec::new() };
+        for path in PROTECTED_ZNODES {
+            tree.has_open_root |= session.get_acl(path)?.0 == Acl::open();
+        }
+        let names = BTreeSet::from_iter(session.children("/", false)?.0);
+        for name in names.iter().filter(|name| *name != "zookeeper").take(TOP_LEVEL_ZNODES_MAX) {
+            let path = child("/", name);
+            match session.get_acl(&path) {
+                Ok((_, stat)) if stat.ephemeral_owner != 0 => tree.ephemerals.push(path),
+                Ok((acl, _)) if application::is_writable_by_anyone(&acl) => {
+                    tree.open_subtrees.push(path);
+                }
+                Err(failure) if failure.code != Some(Code::NO_NODE) => return Err(failure),
+                _ => {}
+            }
+        }
+        Ok(tree)
+    }
+}
+
+fn with_session<T>(
+    job: &EnsembleJob<'_, '_>,
+    work: impl FnOnce(&ClientSession) -> Result<T>,
+) -> Result<T> {
+    let session = ClientSession::open(&job.ctx.target)?;
+    let value = work(&session)?;
+    session.close()?;
+    Ok(value)
+}
+
+/// Warns about the admin ports that will be unavailable, and about other ways to get access.
+fn check_hosts(members: &[&ManagedMember]) -> Result<()> {
+    for member in members {
+        let conf = &member.conf;
+        let next = with_access_control(member, &conf.document);
+        new_host::check_ports(conf, &next, [])?;
+        for (key, usual) in ACCESS_SETTINGS {
+            if let Some(kept) = next.value(key).filter(|kept| !kept.eq_ignore_ascii_case(usual)) {
+                let warning = format!(
+                    "keeps {key}={kept}; if zkctl backup and zkctl sessions cannot reach its admin \
+                     port, run zkctl ensemble restart --set {key}={usual}"
+                );
+                checks::warn(member.name(), &warning);
+            }
+        }
+        let grants = secured_setup::existing_grants(conf)?;
+        if !grants.is_empty() {
+            checks::warn(
+                member.name(),
+                &format!("keeps giving access through {}", grants.join(", ")),
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Asks before the changes, because a client that is not connected right now cannot be seen.
+fn confirm(
+    job: &EnsembleJob<'_, '_>,
+    outdated: &[&ManagedMember],
+    tree: &TreeAccess,
+) -> Result<()> {
+    let mut changes = Vec::new();
+    let plain = outdated.iter().filter_map(|member| member.endpoints.plain.as_ref());
+    for port in BTreeSet::from_iter(plain.map(|endpoint| endpoint.port)) {
+        changes.push(format!("close port {port}"));
+    }
+    if !outdated.is_empty() {
+        changes.push("require a certificate or a SASL login".to_owned());
+        changes.push("secure the admin port with HTTPS and client certificates".to_owned());
+        changes.push("enforce quotas".to_owned());
+    }
+    if tree.has_open_root {
+        changes.push(
+            "protect the root, so that creating or deleting a top-level znode fails with NoAuth, \
+             even if the znode exists"
+                .to_owned(),
+        );
+        for path in &tree.ephemerals {
+            let warning = "its owner cannot create this ephemeral znode again below a protected \
+                           root; to keep that possible, first give / its own ACL with zkctl \
+                           acl set";
+            checks::warn(&printable(path), warning);
+        }
+    }
+    job.confirm(&format!(
+        "the job cannot see probes or clients that connect only occasionally, and it will {}",
+        changes.join("; ")
+    ))
+}
+
+/// Adds the administrator's user, and restarts the `outdated` members without a plaintext port.
+fn close_plaintext_ports(
+    job: &mut EnsembleJob<'_, '_>,
+    dir: &Path,
+    members: &[ManagedMember],
+    outdated: &[&ManagedMember],
+) -> Result<()> {
+    let restart =
+        RollingRestart::prepare_with_unchecked_settings(job, members, SettingChanges::default())?;
+    for member in outdated.iter().filter(|member| preconditions::needs_administrator(member)) {
+        job.step(member.name(), &format!("save the user {ADMINISTRATOR}"), |_| {
+            secured_setup::add_administrator(member.remote(), dir)
+        })?;
+    }
+    remove_dynamic_client_addresses(job, members)?;
+    restart.advance(job, "accept only TLS clients that log in, restart", &with_access_control)
+}
+
+/// Removes the plaintext addresses from a membership that is not kept in `zoo.cfg`.
+fn remove_dynamic_client_addresses(
+    job: &mut EnsembleJob<'_, '_>,
+    members: &[ManagedMember],
+) -> Result<()> {
+    let description = "remove the plaintext addresses from the membership";
+    if members.iter().all(|member| member.conf.document.is_on("reconfigEnabled")) {
+        let data = with_session(job, |session| {
+            session.sync(CONFIG_ZNODE)?;
+            Ok(session.get(CONFIG_ZNODE, false)?.0)
+        })?;
+        let active = parse_config(&data.unwrap_or_default())?.unwrap_or_default();
+        if active.servers.values().all(|server| server.client.is_none()) {
+            return Ok(());
+        }
+        let mut next = active.clone();
+        for server in next.servers.values_mut() {
+            server.client = None;
+        }
+        let text = next.to_string();
+        let lines: Vec<_> = text.lines().filter(|line| !line.starts_with("version=")).collect();
+        let request = ReconfigRequest {
+            joining: None,
+            leaving: None,
+            members: Some(lines.join(",").into()),
+            config_id: active.version,
+        };
+        return job.step("ensemble", description, |job| {
+            with_session(job, |session| session.reconfig(&request).map(drop))?;
+            checks::confirm_in_sync(job, members)
+        });
+    }
+    for member in members {
+        let Some(path) = member.conf.document.path(DYNAMIC_CONFIG_FILE) else { continue };
+        let dynamic = RemoteConfig::read(member.remote(), &member.conf.sibling_path(&path))?;
+        let next = without_client_addresses(&dynamic.document);
+        if next != dynamic.document {
+            job.step(member.name(), description, |_| {
+                member.remote().install(&dynamic.path, &next.bytes())
+            })?;
+        }
+    }
+    Ok(())
+}
+
+fn with_access_control(_: &ManagedMember, settings: &PropertiesDocument) -> PropertiesDocument {
+    let mut next = without_client_addresses(settings);
+    next.remove(|key| PLAINTEXT_KEYS.contains(&key));
+    for (key, value) in ACCESS_SETTINGS {
+        if settings.value(key).is_none_or(|old| old != value && !KEPT_KEYS.contains(&key)) {
+            next.set(key, value);
+        }
+    }
+    next
+}
+
+/// Removes the plaintext address from each line `server.N=PEER;PLAINTEXT;TLS`.
+fn without_client_addresses(settings: &PropertiesDocument) -> PropertiesDocument {
+    let mut next = settings.clone();
+    for (key, _) in settings.entries().filter(|(key, _)| key.starts_with("server.")) {
+        let parts: Vec<_> = settings.value(key).unwrap_or_default().split(';').collect();
+        match parts[..] {
+            [peer, _] => next.set(key, peer),
+            [peer, plain, tls] if !plain.is_empty() => next.set(key, &format!("{peer};;{tls}")),
+            _ => {}
+        }
+    }
+    next
+}

@@ -1,0 +1,162 @@
+//! Finds the members, and refuses an ensemble that the job would weaken or cannot manage.
+
+use std::path::Path;
+
+use zk_config::names::{
+    CLIENT_PORT_UNIFICATION, ENFORCE_AUTH, JAAS_FILE, REQUIRE_SASL, SASL_USERS,
+};
+use zk_secure::sasl::digest::user_lines;
+
+use crate::base::failure::Result;
+use crate::commands::ensemble::certificates::X509_SUPERUSER;
+use crate::commands::ensemble::credentials::ADMINISTRATOR;
+use crate::commands::ensemble::job::{EnsembleJob, refuse};
+use crate::commands::ensemble::members::{self, ManagedMember};
+use crate::commands::ensemble::restart;
+use crate::commands::ensemble::secured_setup::{AUTH_SCHEMES, CLIENT_AUTH};
+use crate::commands::ensemble::stores::{self, KEY_STORE, TRUST_STORE};
+use crate::commands::tls::authority;
+use crate::session::secure;
+
+const MANUAL_REMEDY: &str =
+    "secure this ensemble host by host, as in docs/reference/manual-security-setup.md";
+
+/// Reaches and checks all members. `dir` is the CA's directory, which may not exist yet.
+pub fn reach_checked(job: &mut EnsembleJob<'_, '_>, dir: &Path) -> Result<Vec<ManagedMember>> {
+    let members = reach_by_peer_names(job)?;
+    for member in &members {
+        check_running(member)?;
+        if let Some(obstacle) = obstacle_in_settings(member) {
+            return refuse(format!("{} {obstacle}", member.name()));
+        }
+        check_stores(member, dir)?;
+        if needs_administrator(member) {
+            check_administrator(member, dir)?;
+        }
+    }
+    Ok(members)
+}
+
+/// Returns whether the job adds the administrator's user. A secured member keeps its users.
+pub fn needs_administrator(member: &ManagedMember) -> bool {
+    !member.conf.document.is_on(ENFORCE_AUTH)
+}
+
+/// Reaches each member by the name that its peers use, which its certificate must contain.
+///
+/// A member whose own line has the address `0.0.0.0` is first known only by the name in `-s`.
+fn reach_by_peer_names(job: &mut EnsembleJob<'_, '_>) -> Result<Vec<ManagedMember>> {
+    let members = members::reach_all(job)?;
+    let mut listed = Vec::new();
+    for member in &members {
+        let id = member.listed.id;
+        let peers = members.iter().filter(|peer| peer.listed.id != id);
+        let entries: Vec<_> =
+            peers.filter_map(|peer| peer.configured.iter().find(|entry| entry.id == id)).collect();
+        let mut entry = member.listed.clone();
+        if !entries.is_empty() && !entries.iter().any(|other| other.is_on(&entry.host)) {
+            entry.host.clone_from(&entries[0].host);
+        }
+        listed.push(entry);
+    }
+    if listed.iter().zip(&members).all(|(entry, member)| entry.host == member.name()) {
+        return Ok(members);
+    }
+    members::reach(job, listed)
+}
+
+fn check_running(member: &ManagedMember) -> Result<()> {
+    let name = member.name();
+    let state =
+        member.remote().run("systemctl is-active --quiet zk-agent || echo inactive", b"")?;
+    let problem = if !member.listed.is_serving {
+        "is not serving; bring it back, or see zkctl cluster status"
+    } else if !state.is_empty() || member.configured.is_empty() {
+        "does not run as the packaged zk-agent.service; if it runs ZooKeeper, first migrate it \
+         with zkctl migrate from-zookeeper"
+    } else {
+        return Ok(());
+    };
+    // The restart that follows an interruption brings the member back.
+    if restart::was_interrupted(member)? { Ok(()) } else { refuse(format!("{name} {problem}")) }
+}
+
+/// Describes a setting that the secured setup would loosen, replace or be undermined by.
+fn obstacle_in_settings(member: &ManagedMember) -> Option<String> {
+    let settings = &member.conf.document;
+    let has_other = |key, expected: &str| {
+        settings.value(key).is_some_and(|value| !value.eq_ignore_ascii_case(expected))
+    };
+    if settings.value("skipACL") == Some("yes") {
+        let remedy = "first run zkctl ensemble restart --unset skipACL";
+        return Some(format!("has skipACL=yes, so no ACL would protect anything; {remedy}"));
+    }
+    let has_default_client_auth =
+        member.endpoints.secure.is_some() && settings.value(CLIENT_AUTH).is_none();
+    let obstacle = if settings.is_on(REQUIRE_SASL) {
+        format!("requires a SASL login ({REQUIRE_SASL}), and this job would not keep that")
+    } else if settings.is_on(ENFORCE_AUTH) && has_other(AUTH_SCHEMES.0, AUTH_SCHEMES.1) {
+        format!("requires its own kind of login ({}), which this job would replace", AUTH_SCHEMES.0)
+    } else if has_default_client_auth || has_other(CLIENT_AUTH, "want") {
+        let value = settings.value(CLIENT_AUTH).unwrap_or("need");
+        format!("uses {CLIENT_AUTH}={value}, which this job would change to want")
+    } else if settings.is_on(CLIENT_PORT_UNIFICATION) {
+        format!("has {CLIENT_PORT_UNIFICATION}, whose TLS clients this job would lock out")
+    } else if has_other(X509_SUPERUSER, &format!("CN={ADMINISTRATOR}")) {
+        format!("has its own {X509_SUPERUSER}, which this job would replace")
+    } else {
+        return None;
+    };
+    Some(format!("{obstacle}; {MANUAL_REMEDY}"))
+}
+
+/// Fails if a member has a key store or trust store that is not from the CA in `dir`.
+fn check_stores(member: &ManagedMember, dir: &Path) -> Result<()> {
+    let own = authority::read(&dir.join("ca.pem")).ok();
+    for path in [KEY_STORE, TRUST_STORE].iter().flat_map(|end| stores::paths(&member.conf, end)) {
+        let certificates = stores::read_certificates(member.remote(), &path)?;
+        let is_own = own.as_ref().is_some_and(|ca| {
+            certificates.iter().any(|certificate| certificate.issuer_der == ca.subject_der)
+        });
+        if !is_own {
+            return refuse(format!(
+                "{} uses {path}, which is not from the CA in {}; select its CA with --dir, or \
+                 {MANUAL_REMEDY}",
+                member.name(),
+                dir.display()
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Fails if adding the administrator would change someone else's password or rights.
+fn check_administrator(member: &ManagedMember, dir: &Path) -> Result<()> {
+    let read = |key| -> Result<String> {
+        let path = member.conf.document.path(key);
+        let bytes = path.map(|path| member.remote().read_file(&path)).transpose()?;
+        Ok(String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned())
+    };
+    let name = member.name();
+    let jaas_key = format!("user_{ADMINISTRATOR}");
+    if read(JAAS_FILE)?.split(|c: char| c.is_whitespace() || c == '=').any(|word| word == jaas_key)
+    {
+        return refuse(format!(
+            "the JAAS file of {name} has a user named {ADMINISTRATOR}, who would become this \
+             job's administrator; rename that user, or {MANUAL_REMEDY}"
+        ));
+    }
+    let users = read(SASL_USERS)?;
+    let prefix = format!("{ADMINISTRATOR}:");
+    let mut lines = user_lines(users.trim_start_matches('\u{feff}'));
+    let Some(password) = lines.find_map(|line| line.strip_prefix(&prefix)) else { return Ok(()) };
+    let file = dir.join(format!("{ADMINISTRATOR}.pw"));
+    if file.exists() && secure::password(Some(&file))? == password {
+        return Ok(());
+    }
+    refuse(format!(
+        "{name} already has a user named {ADMINISTRATOR}; to make that user this job's \
+         administrator, write its password to {}",
+        file.display()
+    ))
+}

@@ -1,0 +1,183 @@
+//! Implements `ensemble secure start`, which adds TLS and takes no access away from any client.
+//!
+//! It adds no user, because a server with users rejects the SASL logins that it used to ignore.
+
+use std::path::Path;
+
+use zk_config::hosts::is_wildcard;
+use zk_config::names::{SECURE_CLIENT_PORT, SECURE_CLIENT_PORT_ADDRESS};
+use zk_wire::properties::PropertiesDocument;
+
+use super::preconditions;
+use crate::base::failure::Result;
+use crate::commands::context;
+use crate::commands::ensemble::args::SecureEnsembleArgs;
+use crate::commands::ensemble::issued_record::IssuedRecord;
+use crate::commands::ensemble::job::{EnsembleJob, refuse};
+use crate::commands::ensemble::members::{self, ManagedMember};
+use crate::commands::ensemble::restart::{self, RollingRestart, SettingChanges};
+use crate::commands::ensemble::secured_setup::{self, TLS_FILES};
+use crate::commands::ensemble::stores::{self, KEY_STORE, TRUST_STORE};
+use crate::commands::ensemble::{checks, new_host};
+use crate::commands::tls::steps::{
+    DesiredTlsSettings, QuorumTlsStep, advance_config, without_restart_marker,
+};
+use crate::ensemble::client_addresses::join_host_port;
+use crate::session::client_session::ClientSession;
+
+/// The rolling restarts. The members can reach each other while any one of them is under way.
+const ROUNDS: [(QuorumTlsStep, &str); 3] = [
+    (QuorumTlsStep::AcceptsTls, "accept TLS from clients and members, restart"),
+    (QuorumTlsStep::ConnectsWithTls, "connect to the members with TLS, restart"),
+    (QuorumTlsStep::TlsOnly, "require TLS from the members, restart"),
+];
+
+pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result<()> {
+    let dir = &args.issuer.dir;
+    let members = preconditions::reach_checked(job, dir)?;
+    let names: Vec<_> = members.iter().map(ManagedMember::name).collect();
+    let subjects = secured_setup::subjects(dir, &names)?;
+    let mut servers = Vec::new();
+    for member in &members {
+        let port = tls_port(member, args.port);
+        check_host(member, dir, port)?;
+        servers.push(join_host_port(member.name(), &port.to_string()));
+    }
+    let options = secured_setup::context_options(dir, &servers)?;
+    let context_name = choose_context(job, args, &options)?;
+    let mut restart = None;
+    if !is_complete(&members, args.port)? {
+        secured_setup::confirm_shared_ca(job, dir, &names)?;
+        // Each restart is followed by a login like that of the existing clients.
+        job.ctx.target = job.ctx.target.for_plain_port(&job.ctx.target.servers);
+        // The server cannot judge the settings until their files exist.
+        let changes = SettingChanges::default();
+        restart = Some(RollingRestart::prepare_with_unchecked_settings(job, &members, changes)?);
+    }
+
+    secured_setup::create_credentials(job, &args.issuer, &subjects)?;
+    for member in &members {
+        job.step(member.name(), "install the certificate, and start the timers", |_| {
+            for ending in TLS_FILES {
+                if stores::paths(&member.conf, ending).is_empty() {
+                    secured_setup::install_tls_file(&member.conf, dir, ending)?;
+                }
+            }
+            IssuedRecord::merged(dir, &[])?.install(&member.conf)?;
+            new_host::enable_units(member.remote())
+        })?;
+    }
+    if let Some(restart) = restart {
+        for (step, description) in ROUNDS {
+            restart.advance(job, description, &|member, settings| {
+                with_tls(member, settings, step, args.port)
+            })?;
+        }
+    }
+    if !job.args.dry_run {
+        for (name, address) in names.iter().zip(&servers) {
+            let target = secured_setup::as_administrator(job, dir, address)?;
+            job.retry(name, |_| ClientSession::open(&target)?.close())?;
+        }
+    }
+    warn_of_advertised_ports(&members[0])?;
+    let zkctl = secured_setup::save_context(job, &context_name, dir, options)?;
+    let reminder = secured_setup::renewal_reminder(dir, &zkctl);
+    job.finish(&format!(
+        "The members accept TLS clients. Keep a safe copy of {}, which holds the CA's key.\n\
+         {reminder}Next, for each application, run: {zkctl} ensemble add-app NAME\n\
+         When all clients use TLS, run: {zkctl} ensemble secure finish",
+        dir.display()
+    ))
+}
+
+/// Returns whether every member runs with the settings of all rounds.
+pub fn is_complete(members: &[ManagedMember], port: u16) -> Result<bool> {
+    let edit = |member: &_, settings: &_| with_tls(member, settings, QuorumTlsStep::TlsOnly, port);
+    Ok(restart::members_to_advance(members, &edit)?.is_empty())
+}
+
+/// Returns a member's TLS port, or `new_port` if it has none yet.
+fn tls_port(member: &ManagedMember, new_port: u16) -> u16 {
+    member.endpoints.secure.as_ref().map_or(new_port, |endpoint| endpoint.port)
+}
+
+/// Checks that a member can take the CA and open its TLS port, and that the job can reach the port.
+fn check_host(member: &ManagedMember, dir: &Path, port: u16) -> Result<()> {
+    let conf = &member.conf;
+    if stores::paths(conf, TRUST_STORE).is_empty() {
+        secured_setup::has_ca(conf, dir)?;
+    }
+    if member.endpoints.secure.is_none() {
+        let next = with_tls(member, &conf.document, QuorumTlsStep::AcceptsTls, port);
+        new_host::check_ports(conf, &next, [])?;
+    }
+    checks::check_route_from_here(member.name(), port)
+}
+
+/// Returns the name under which the administrator's context is saved.
+fn choose_context(
+    job: &EnsembleJob<'_, '_>,
+    args: &SecureEnsembleArgs,
+    options: &context::ContextOptions,
+) -> Result<String> {
+    let servers = &job.ctx.target.servers;
+    let selection = vec![("servers".to_owned(), servers.clone())];
+    // The context that has selected this ensemble would stop working with its plaintext port.
+    if let Some(name) = &job.ctx.context_name
+        && args.name.as_ref().is_none_or(|chosen| chosen == name)
+        && !servers.contains('/')
+        && !context::conflicts(name, &selection)?
+    {
+        return Ok(name.clone());
+    }
+    let name = args.name.as_deref().unwrap_or("default");
+    if context::conflicts(name, options)? {
+        return refuse(format!("the context {name} is already in use; choose another with --name"));
+    }
+    Ok(name.to_owned())
+}
+
+/// Adds the TLS settings that are missing, and advances the links between the members to `step`.
+fn with_tls(
+    member: &ManagedMember,
+    settings: &PropertiesDocument,
+    step: QuorumTlsStep,
+    port: u16,
+) -> PropertiesDocument {
+    let path = |ending: &str| {
+        let configured = stores::paths(&member.conf, ending).pop_first();
+        configured.unwrap_or_else(|| secured_setup::tls_path(&member.conf, ending))
+    };
+    let port = tls_port(member, port);
+    let mut added = secured_setup::tls_settings(path);
+    added.push((SECURE_CLIENT_PORT.to_owned(), port.to_string()));
+    // A member that serves clients on only one network must not become reachable on the others.
+    if let Some(plain) = &member.endpoints.plain
+        && !is_wildcard(&plain.host)
+        && settings.value(SECURE_CLIENT_PORT).is_none()
+    {
+        added.push((SECURE_CLIENT_PORT_ADDRESS.to_owned(), plain.host.clone()));
+    }
+    let mut next = settings.clone();
+    for (key, value) in added {
+        if settings.value(&key).is_none() {
+            next.set(&key, &value);
+        }
+    }
+    let target = DesiredTlsSettings { port, key_store: path(KEY_STORE), ca: path(TRUST_STORE) };
+    without_restart_marker(&advance_config(&next, Some(step), &target))
+}
+
+/// Warns if the membership would lead a TLS client back to the plaintext ports.
+fn warn_of_advertised_ports(member: &ManagedMember) -> Result<()> {
+    let membership = members::configured_membership(&member.conf)?;
+    if membership.servers.values().any(|server| server.client.is_some()) {
+        checks::warn(
+            "server.N",
+            "these lines advertise the plaintext port until the job's second phase, so a Curator \
+             client that moves to TLS needs ensembleTracker(false)",
+        );
+    }
+    Ok(())
+}
