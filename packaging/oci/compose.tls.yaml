@@ -3,7 +3,7 @@
 #
 # A server sees new files when its container is restarted. Clients in containers of the same network connect to
 # zk1:2281,zk2:2281,zk3:2281 with ca.pem and client.pem of the folder. Running servers get TLS without downtime by the
-# steps of docs/guides/secure-traffic-between-servers.md.
+# steps of docs/reference/manual-security-setup.md#between-servers.
 x-tls: &tls
   ZOO_TLS_CLIENT_ENABLE: "yes"
   ZOO_TLS_PORT_NUMBER: "2281"

@@ -9,10 +9,10 @@
 # Commands run on a terminal, so this script's output
 # is the source of the sample output on the pages. The samples are not compared, because IDs, times and roles vary.
 # Without an argument, the procedures run on three setups:
-#   recommended  from `zkctl ensemble create`, with data and log disks and an administrator's host (jobs/recommended.sh)
+#   recommended  from `zkctl ensemble secure` and `create`, with data and log disks and an administrator's host (jobs/recommended.sh)
 #   defaults  with the packaged configuration
-#   secured   with TLS only and required logins, which the security guide sets up first. Where a page gives other steps
-#             for a secured ensemble, this run follows them. As in the guide, only zk1 has a zkctl context.
+#   secured   with TLS only and required logins, from the manual security setup. Where a page gives other steps
+#             for a secured ensemble, this run follows them. As in that setup, only zk1 has a zkctl context.
 # The upgrade run starts on the previous release, and runs only if you name it (jobs/upgrade.sh).
 #   DEBS    folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
 #   PREVIOUS_DEBS  directory of the previous release's packages, for the upgrade run
@@ -71,7 +71,7 @@ awk -v work="$work" '
         for (rest = $0; match(rest, /`zkctl [^`]*`/); rest = substr(rest, RSTART + RLENGTH))
             print substr(rest, RSTART + 1, RLENGTH - 2) > (work "/checks/" heading)
     }
-' "$top"/docs/{getting-started,guides}/*.md "$top/docs/reference/administration-without-ssh.md"
+' "$top"/docs/{getting-started,guides}/*.md "$top"/docs/reference/{administration-without-ssh,manual-security-setup}.md
 # tests/hosts/deploy/migrate.sh runs this section.
 rm "$work/commands/Migrate the servers"
 

@@ -91,8 +91,8 @@ pub const SASL: &[SettingKey] = &[
 #[rustfmt::skip]
 pub const PEER_SASL: &[SettingKey] = &[
     flag("quorum.auth.enableSasl").always_printed().decides(Access).file_only().help(
-        "Accepts [SASL authentication from other servers](../guides/secure-traffic-between-servers.md). The JAAS \
-         file must contain the sections for server-to-server authentication"),
+        "Accepts [SASL authentication from other servers](manual-security-setup.md#between-servers). \
+         The JAAS file must contain the sections for server-to-server authentication"),
     flag("quorum.auth.learnerRequireSasl").always_printed().decides(Access).file_only().help(
         "Makes this server authenticate when it connects to other servers. Requires \
          `quorum.auth.enableSasl`"),

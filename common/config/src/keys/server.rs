@@ -94,7 +94,7 @@ pub const CLIENTS: &[SettingKey] = &[
         "The local IP address or host name on which the client port listens"),
     int("secureClientPort", PORTS).derived("none").decides(Access)
         .binds_connections(false).file_only().help(
-        "The port for client connections over [TLS](../guides/enable-tls.md)"),
+        "The port for client connections over [TLS](../guides/secure-an-ensemble.md)"),
     text("secureClientPortAddress").derived("all addresses").decides(Access)
         .binds_connections(false).file_only().help(
         "The local IP address or host name on which `secureClientPort` listens"),

@@ -48,6 +48,46 @@ wipe() { # wipe HOSTS: makes them new hosts with empty disks
     on "$1" 'rm -rf /mnt/{data,log}/* /etc/zk-agent/{users,*.pem,*.crl} /etc/systemd/system/zk-agent*.d && systemctl daemon-reload'
 }
 
+# One application holds a lock throughout, and another instance blocks the second phase until it has stopped.
+securing_jobs() {
+    local client='systemd-run -p RuntimeMaxSec=900 --same-dir -E ZKCTL_SERVERS'
+    steps 'Create an ensemble without SSH'
+    on admin "zkctl -s zk1 create /orders && zkctl -s zk1 create /orders/data kept
+        $client=zk1,zk2,zk3/orders --unit plain zkctl --session-timeout 40s lock /old -- sleep 900"
+    on admin 'zkctl -s zk1 --timeout 60 wait /orders/old --children 1'
+    holder=$(try admin 'zkctl -s zk1 lock /orders/old --who' | cut -f 2)
+    refused 'create zk1 zk2 zk3' 'ensemble secure start'
+    dry_run 'Secure an ensemble' /finish/d
+    steps 'Secure an ensemble' /finish/d
+    job 'Undo the first phase'
+    on "$three" '! grep -i -e ssl -e secure -e unification -e x509 /etc/zk-agent/zoo.cfg'
+    on admin "export SIGNAL=KILL PATTERN='zk2*systemctl restart*'
+        ! (export JOB_PID=\$BASHPID; exec zkctl -s zk1 ensemble secure start --ssh ./interrupting-ssh.sh)"
+    steps 'Secure an ensemble' /finish/d
+    prints admin 'zkctl lock /orders/old --who | cut -f 2' "$holder"
+
+    steps 'Add an application'
+    on admin "$client=zk1:2281,zk2:2281,zk3:2281/orders -E ZKCTL_CA=zk-tls/ca.pem -E ZKCTL_CERT=zk-tls/orders.pem \
+        --unit moved zkctl --session-timeout 40s lock /new -- sleep 900"
+    on admin 'zkctl --timeout 60 wait /orders/new --children 1'
+    holder=$(try admin 'zkctl lock /orders/new --who' | cut -f 2)
+    unchanged host_states refused 'secure finish --yes' 'uses the plaintext port'
+    on admin 'systemctl stop plain'
+    dry_run 'Secure an ensemble' /start/d
+    interrupt KILL 'zk2*systemctl restart' 'secure finish --yes'
+    steps 'Secure an ensemble' /start/d
+    verify 'Secure an ensemble'
+    prints admin 'zkctl lock /orders/new --who | cut -f 2; zkctl get /orders/data' "$holder kept"
+    prints zk2 'ss -Hltn sport = 2181; systemctl is-active zk-agent-{backup,verify}.timer' 'active active'
+    prints admin 'zkctl --cert zk-tls/orders.pem create /top; echo $?' "$ACCESS_DENIED"
+    on admin 'zkctl backup downloaded && rm downloaded'
+    # This job accepts a member only if it has all the settings that it would write.
+    on admin 'zkctl ensemble create zk1 zk2 zk3 --dry-run'
+
+    on admin 'systemctl stop moved && rm -r zk-tls ~/.config/zkctl'
+    wipe "$three"
+}
+
 log_disk_on_a_new_host() {
     local init='zkctl cluster init zk4 zk5'
     on zk4 'zkctl create /precious'
@@ -82,7 +122,12 @@ unusual_directories() {
     refused "$create" 'set ProtectHome=no'
     on 'zk4 zk5' 'cd /etc/systemd/system && mkdir -p zk-agent{,-backup,-verify}.service.d
         printf "[Service]\nProtectHome=no\n" | tee zk-agent{,-backup,-verify}.service.d/home.conf && systemctl daemon-reload'
+    # Another program has the election port on another address of zk5.
+    on zk5 "systemd-run --unit neighbor -p RuntimeMaxSec=600 python3 -m http.server --bind 127.0.0.9 --directory /mnt/log 3888"
+    wait_for try zk5 'ss -Hltn sport = 3888 | grep 127.0.0.9' || fail 'the other program is not listening'
     on admin "zkctl ensemble $create && rm -r zk-tls ~/.config/zkctl"
+    on zk4 'grep quorumListenOnAllIPs=true /etc/zk-agent/zoo.cfg'
+    on zk5 '! grep quorumListenOnAllIPs /etc/zk-agent/zoo.cfg && systemctl stop neighbor'
     on zk4 'ls ~zk/log/zk-agent/log-* && systemctl start zk-agent-backup'
     wipe 'zk4 zk5'
 }
@@ -391,6 +436,7 @@ recommended_procedures() {
     install_hosts
     host_copy "$top/tests/hosts/packages/jobs/interrupting-ssh.sh" admin:/srv
     on admin 'echo StrictHostKeyChecking accept-new > ~/.ssh/config'
+    securing_jobs
     log_disk_on_a_new_host
     stock_host_setup
     unusual_directories
