@@ -60,7 +60,7 @@ securing_jobs() {
     dry_run 'Secure an ensemble' /finish/d
     steps 'Secure an ensemble' /finish/d
     job 'Undo the first phase'
-    on "$three" '! grep -i -e ssl -e secure -e unification -e x509 /etc/zk-agent/zoo.cfg'
+    on "$three" '! grep -iE "^[^#]*(ssl|secure|unification|x509)" /etc/zk-agent/zoo.cfg'
     on admin "export SIGNAL=KILL PATTERN='zk2*systemctl restart*'
         ! (export JOB_PID=\$BASHPID; exec zkctl -s zk1 ensemble secure start --ssh ./interrupting-ssh.sh)"
     steps 'Secure an ensemble' /finish/d

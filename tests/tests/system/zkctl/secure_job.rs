@@ -33,6 +33,7 @@ fn a_running_ensemble_is_secured_in_two_phases() {
     for n in 1..=3 {
         let admin_port = format!("admin.serverAddress=@{n} admin.serverPort=$((PORT + 4))");
         hosts.ok(&format!("printf '%s\\n' {admin_port} >> @{n}/etc/zoo.cfg"));
+        hosts.ok(&format!("sed -i /^clientPort/d @{n}/etc/zoo.cfg"));
         hosts.ok(&format!("sed -Ei \"s/^server.*=([^:]*):.*/&;\\1:$PORT/\" @{n}/etc/zoo.cfg"));
     }
     hosts.ok(&as_anyone(1, "create /shop"));
@@ -52,6 +53,8 @@ fn a_running_ensemble_is_secured_in_two_phases() {
             hosts.on_all("! grep -e portUnification -e enforce -e Https -e sasl etc/zoo.cfg");
             hosts.each(|n| hosts.ok(&as_anyone(n, "set /shop open")));
             has(&hosts.ok("zkctl whoami"), "CN=admin");
+            // Curator would follow a plaintext address in the membership, even if it uses TLS.
+            hosts.each(|n| hosts.ok(&as_anyone(n, "config > config && ! grep ';' config")));
         },
     );
     assert!(!hosts.job(0, START).contains("restart"));
@@ -76,7 +79,7 @@ fn a_running_ensemble_is_secured_in_two_phases() {
             "secure finish --yes".to_owned()
         },
         |_| {
-            hosts.on_all("! grep -e ^clientPort -e \";\" etc/zoo.cfg && test pid -nt etc/zoo.cfg");
+            hosts.on_all("! grep ^clientPort etc/zoo.cfg && test pid -nt etc/zoo.cfg");
             for n in 1..=3 {
                 let with_tls = format!("zkctl -s @{n}:$((PORT + 3)) --ca zk-tls/ca.pem");
                 hosts.exits(7, &as_anyone(n, "ls /"));
@@ -89,6 +92,11 @@ fn a_running_ensemble_is_secured_in_two_phases() {
     let output = hosts.job(0, "secure finish");
     has(&output, "can still write to /shop");
     assert!(!output.contains("restart"), "{output}");
+
+    // Only a member's own line opens its plaintext port again.
+    hosts.ok("sed -i \"/^server.3=/s/$/;@3:$PORT/\" @3/etc/zoo.cfg");
+    assert_eq!(hosts.job(0, "secure finish --yes").matches(", restart").count(), 1);
+    hosts.ok("! grep -e ';' -e ^clientPort @3/etc/zoo.cfg");
 }
 
 #[test]

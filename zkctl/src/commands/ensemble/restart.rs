@@ -169,20 +169,11 @@ impl<'a> RollingRestart<'a> {
     /// Restarts every member, and stops at the first one that fails.
     pub fn run(&self, job: &mut EnsembleJob<'_, '_>) -> Result<()> {
         let edit = |_: &ManagedMember, settings: &_| self.changes.applied_to(settings);
-        self.restart(job, Vec::from_iter(self.members), &self.changes.describe_restart(), &edit)
+        self.apply(job, Vec::from_iter(self.members), &self.changes.describe_restart(), &edit)
     }
 
-    /// Applies `edit` instead of the prepared changes, and restarts only the members that need it.
-    pub fn advance(
-        &self,
-        job: &mut EnsembleJob<'_, '_>,
-        description: &str,
-        edit: SettingsEdit<'_>,
-    ) -> Result<()> {
-        self.restart(job, members_to_advance(self.members, edit)?, description, edit)
-    }
-
-    fn restart(
+    /// Restarts some of the members, with `edit` in place of the prepared changes.
+    pub fn apply(
         &self,
         job: &mut EnsembleJob<'_, '_>,
         members: Vec<&ManagedMember>,

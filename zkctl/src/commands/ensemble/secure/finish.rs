@@ -3,12 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use zk_config::names::DYNAMIC_CONFIG_FILE;
 use zk_wire::properties::PropertiesDocument;
-use zk_wire::request::ReconfigRequest;
 use zk_wire::{Acl, Code};
 
-use super::{lockouts, preconditions, start};
+use super::{advertised, lockouts, preconditions, start};
 use crate::base::failure::Result;
 use crate::commands::ensemble::args::SecureEnsembleArgs;
 use crate::commands::ensemble::credentials::ADMINISTRATOR;
@@ -20,8 +18,6 @@ use crate::commands::ensemble::secured_setup::{
     self, ACCESS_SETTINGS, PLAINTEXT_KEYS, PROTECTED_ZNODES,
 };
 use crate::commands::ensemble::{application, checks};
-use crate::ensemble::remote_config::RemoteConfig;
-use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
 use crate::output::printer::printable;
 use crate::session::client_session::ClientSession;
 use crate::session::context::child;
@@ -39,8 +35,10 @@ pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Resul
     }
     let servers: Vec<_> = members.iter().map(|member| member.client_address(true)).collect();
     job.ctx.target = secured_setup::as_administrator(job, dir, &servers.join(","))?;
-    let outdated = restart::members_to_advance(&members, &with_access_control)?;
-    let tree = with_session(job, TreeAccess::read)?;
+    let outdated = outdated_members(&members)?;
+    let session = ClientSession::open(&job.ctx.target)?;
+    let tree = TreeAccess::read(&session)?;
+    session.close()?;
 
     if !outdated.is_empty() {
         lockouts::check(job, &members)?;
@@ -50,7 +48,7 @@ pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Resul
         confirm(job, &outdated, &tree)?;
     }
     if !outdated.is_empty() {
-        close_plaintext_ports(job, dir, &members, &outdated)?;
+        close_plaintext_ports(job, dir, &servers, &members, &outdated)?;
     }
     job.step("/", "allow only administrators to write", |job| {
         job.retry("/", |job| secured_setup::protect_root(job, dir, &servers.join(",")))
@@ -66,6 +64,16 @@ pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Resul
         );
     }
     job.finish(&summary)
+}
+
+/// Returns the members that need a restart. A plaintext port may be defined only in the membership.
+fn outdated_members(members: &[ManagedMember]) -> Result<Vec<&ManagedMember>> {
+    let changed = restart::members_to_advance(members, &with_access_control)?;
+    let is_changed = |id| changed.iter().any(|member| member.listed.id == id);
+    let outdated = members
+        .iter()
+        .filter(|member| member.endpoints.plain.is_some() || is_changed(member.listed.id));
+    Ok(outdated.collect())
 }
 
 /// Who can write to the top of the tree.
@@ -98,16 +106,6 @@ impl TreeAccess {
         }
         Ok(tree)
     }
-}
-
-fn with_session<T>(
-    job: &EnsembleJob<'_, '_>,
-    work: impl FnOnce(&ClientSession) -> Result<T>,
-) -> Result<T> {
-    let session = ClientSession::open(&job.ctx.target)?;
-    let value = work(&session)?;
-    session.close()?;
-    Ok(value)
 }
 
 /// Warns about the admin ports that will be unavailable, and about other ways to get access.
@@ -175,6 +173,7 @@ fn confirm(
 fn close_plaintext_ports(
     job: &mut EnsembleJob<'_, '_>,
     dir: &Path,
+    servers: &[String],
     members: &[ManagedMember],
     outdated: &[&ManagedMember],
 ) -> Result<()> {
@@ -185,75 +184,18 @@ fn close_plaintext_ports(
             secured_setup::add_administrator(member.remote(), dir)
         })?;
     }
-    remove_dynamic_client_addresses(job, members)?;
-    restart.advance(job, "accept only TLS clients that log in, restart", &with_access_control)
-}
-
-/// Removes the plaintext addresses from a membership that is not kept in `zoo.cfg`.
-fn remove_dynamic_client_addresses(
-    job: &mut EnsembleJob<'_, '_>,
-    members: &[ManagedMember],
-) -> Result<()> {
-    let description = "remove the plaintext addresses from the membership";
-    if members.iter().all(|member| member.conf.document.is_on("reconfigEnabled")) {
-        let data = with_session(job, |session| {
-            session.sync(CONFIG_ZNODE)?;
-            Ok(session.get(CONFIG_ZNODE, false)?.0)
-        })?;
-        let active = parse_config(&data.unwrap_or_default())?.unwrap_or_default();
-        if active.servers.values().all(|server| server.client.is_none()) {
-            return Ok(());
-        }
-        let mut next = active.clone();
-        for server in next.servers.values_mut() {
-            server.client = None;
-        }
-        let text = next.to_string();
-        let lines: Vec<_> = text.lines().filter(|line| !line.starts_with("version=")).collect();
-        let request = ReconfigRequest {
-            joining: None,
-            leaving: None,
-            members: Some(lines.join(",").into()),
-            config_id: active.version,
-        };
-        return job.step("ensemble", description, |job| {
-            with_session(job, |session| session.reconfig(&request).map(drop))?;
-            checks::confirm_in_sync(job, members)
-        });
-    }
-    for member in members {
-        let Some(path) = member.conf.document.path(DYNAMIC_CONFIG_FILE) else { continue };
-        let dynamic = RemoteConfig::read(member.remote(), &member.conf.sibling_path(&path))?;
-        let next = without_client_addresses(&dynamic.document);
-        if next != dynamic.document {
-            job.step(member.name(), description, |_| {
-                member.remote().install(&dynamic.path, &next.bytes())
-            })?;
-        }
-    }
-    Ok(())
+    // A member that has joined since the first phase advertises its port.
+    advertised::withdraw(job, members, dir, servers)?;
+    let description = "accept only TLS clients that log in, restart";
+    restart.apply(job, outdated.to_vec(), description, &with_access_control)
 }
 
 fn with_access_control(_: &ManagedMember, settings: &PropertiesDocument) -> PropertiesDocument {
-    let mut next = without_client_addresses(settings);
+    let mut next = settings.clone();
     next.remove(|key| PLAINTEXT_KEYS.contains(&key));
     for (key, value) in ACCESS_SETTINGS {
         if settings.value(key).is_none_or(|old| old != value && !KEPT_KEYS.contains(&key)) {
             next.set(key, value);
-        }
-    }
-    next
-}
-
-/// Removes the plaintext address from each line `server.N=PEER;PLAINTEXT;TLS`.
-fn without_client_addresses(settings: &PropertiesDocument) -> PropertiesDocument {
-    let mut next = settings.clone();
-    for (key, _) in settings.entries().filter(|(key, _)| key.starts_with("server.")) {
-        let parts: Vec<_> = settings.value(key).unwrap_or_default().split(';').collect();
-        match parts[..] {
-            [peer, _] => next.set(key, peer),
-            [peer, plain, tls] if !plain.is_empty() => next.set(key, &format!("{peer};;{tls}")),
-            _ => {}
         }
     }
     next

@@ -5,6 +5,7 @@
 //! all progress, so a repeated phase restarts only the members that still need it.
 
 mod preconditions;
+mod advertised;
 mod start;
 mod lockouts;
 mod finish;

@@ -8,13 +8,13 @@ use zk_config::hosts::is_wildcard;
 use zk_config::names::{SECURE_CLIENT_PORT, SECURE_CLIENT_PORT_ADDRESS};
 use zk_wire::properties::PropertiesDocument;
 
-use super::preconditions;
+use super::{advertised, preconditions};
 use crate::base::failure::Result;
 use crate::commands::context;
 use crate::commands::ensemble::args::SecureEnsembleArgs;
 use crate::commands::ensemble::issued_record::IssuedRecord;
 use crate::commands::ensemble::job::{EnsembleJob, refuse};
-use crate::commands::ensemble::members::{self, ManagedMember};
+use crate::commands::ensemble::members::ManagedMember;
 use crate::commands::ensemble::restart::{self, RollingRestart, SettingChanges};
 use crate::commands::ensemble::secured_setup::{self, TLS_FILES};
 use crate::commands::ensemble::stores::{self, KEY_STORE, TRUST_STORE};
@@ -69,9 +69,17 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
     }
     if let Some(restart) = restart {
         for (step, description) in ROUNDS {
-            restart.advance(job, description, &|member, settings| {
-                with_tls(member, settings, step, args.port)
-            })?;
+            let edit = |member: &_, settings: &_| with_tls(member, settings, step, args.port);
+            restart.apply(
+                job,
+                restart::members_to_advance(&members, &edit)?,
+                description,
+                &edit,
+            )?;
+            // This needs the administrator's TLS port, and takes effect in the next round.
+            if step == QuorumTlsStep::AcceptsTls {
+                advertised::withdraw(job, &members, dir, &servers)?;
+            }
         }
     }
     if !job.args.dry_run {
@@ -80,7 +88,6 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
             job.retry(name, |_| ClientSession::open(&target)?.close())?;
         }
     }
-    warn_of_advertised_ports(&members[0])?;
     let zkctl = secured_setup::save_context(job, &context_name, dir, options)?;
     let reminder = secured_setup::renewal_reminder(dir, &zkctl);
     job.finish(&format!(
@@ -167,17 +174,4 @@ fn with_tls(
     }
     let target = DesiredTlsSettings { port, key_store: path(KEY_STORE), ca: path(TRUST_STORE) };
     without_restart_marker(&advance_config(&next, Some(step), &target))
-}
-
-/// Warns if the membership would lead a TLS client back to the plaintext ports.
-fn warn_of_advertised_ports(member: &ManagedMember) -> Result<()> {
-    let membership = members::configured_membership(&member.conf)?;
-    if membership.servers.values().any(|server| server.client.is_some()) {
-        checks::warn(
-            "server.N",
-            "these lines advertise the plaintext port until the job's second phase, so a Curator \
-             client that moves to TLS needs ensembleTracker(false)",
-        );
-    }
-    Ok(())
 }

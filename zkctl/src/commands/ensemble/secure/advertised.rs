@@ -1,0 +1,109 @@
+//! Removes the plaintext client addresses from the membership.
+//!
+//! Curator replaces its connection string with these addresses, even if it uses TLS. Such a client
+//! cannot reconnect, and loses its session.
+
+use std::path::Path;
+
+use zk_config::hosts::is_wildcard;
+use zk_config::names::{CLIENT_PORT, CLIENT_PORT_ADDRESS, DYNAMIC_CONFIG_FILE};
+use zk_wire::properties::PropertiesDocument;
+use zk_wire::request::ReconfigRequest;
+
+use crate::base::failure::Result;
+use crate::commands::ensemble::job::EnsembleJob;
+use crate::commands::ensemble::members::{self, ManagedMember};
+use crate::commands::ensemble::{checks, secured_setup};
+use crate::ensemble::remote_config::RemoteConfig;
+use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
+use crate::session::client_session::{ClientSession, ConnectOptions};
+
+const RECONFIG_ENABLED: &str = "reconfigEnabled";
+
+/// Removes the addresses, but keeps each member's plaintext port open with `clientPort`.
+///
+/// The members must restart afterward. `dir` holds the administrator's certificate, and `servers`
+/// lists the members' TLS addresses.
+pub fn withdraw(
+    job: &mut EnsembleJob<'_, '_>,
+    members: &[ManagedMember],
+    dir: &Path,
+    servers: &[String],
+) -> Result<()> {
+    let mut is_advertised = false;
+    for member in members {
+        let membership = members::configured_membership(&member.conf)?;
+        is_advertised |= membership.servers.values().any(|server| server.client.is_some());
+    }
+    if !is_advertised {
+        return Ok(());
+    }
+    job.step("ensemble", "move the plaintext ports from the server.N lines to clientPort", |job| {
+        members.iter().try_for_each(update_files)?;
+        if !members.iter().all(|member| member.conf.document.is_on(RECONFIG_ENABLED)) {
+            return Ok(());
+        }
+        reconfigure(&secured_setup::as_administrator(job, dir, &servers.join(","))?)?;
+        checks::confirm_in_sync(job, members)?;
+        // A server that saves a membership with its own address removes `clientPort` again.
+        members.iter().try_for_each(update_files)
+    })
+}
+
+fn update_files(member: &ManagedMember) -> Result<()> {
+    let mut conf = member.conf.read_again()?;
+    let mut next = without_plaintext_addresses(&conf.document);
+    if let Some(plain) = &member.endpoints.plain {
+        if next.value(CLIENT_PORT).is_none() {
+            next.set(CLIENT_PORT, &plain.port.to_string());
+        }
+        if next.value(CLIENT_PORT_ADDRESS).is_none() && !is_wildcard(&plain.host) {
+            next.set(CLIENT_PORT_ADDRESS, &plain.host);
+        }
+    }
+    if next != conf.document {
+        conf.write(&next)?;
+    }
+    // With `reconfigEnabled`, only the server writes the dynamic file.
+    if let Some(path) = next.path(DYNAMIC_CONFIG_FILE)
+        && !next.is_on(RECONFIG_ENABLED)
+    {
+        let dynamic = RemoteConfig::read(&conf.remote, &conf.sibling_path(&path))?;
+        conf.remote
+            .install(&dynamic.path, &without_plaintext_addresses(&dynamic.document).bytes())?;
+    }
+    Ok(())
+}
+
+fn reconfigure(administrator: &ConnectOptions) -> Result<()> {
+    let session = ClientSession::open(administrator)?;
+    session.sync(CONFIG_ZNODE)?;
+    let (data, _) = session.get(CONFIG_ZNODE, false)?;
+    let mut membership = parse_config(&data.unwrap_or_default())?.unwrap_or_default();
+    for server in membership.servers.values_mut() {
+        server.client = None;
+    }
+    let text = membership.to_string();
+    let lines: Vec<_> = text.lines().filter(|line| !line.starts_with("version=")).collect();
+    session.reconfig(&ReconfigRequest {
+        joining: None,
+        leaving: None,
+        members: Some(lines.join(",").into()),
+        config_id: membership.version,
+    })?;
+    session.close()
+}
+
+/// Removes the plaintext address from each line `server.N=PEER;PLAINTEXT;TLS`.
+fn without_plaintext_addresses(settings: &PropertiesDocument) -> PropertiesDocument {
+    let mut next = settings.clone();
+    for (key, _) in settings.entries().filter(|(key, _)| key.starts_with("server.")) {
+        let parts: Vec<_> = settings.value(key).unwrap_or_default().split(';').collect();
+        match parts[..] {
+            [peer, _] => next.set(key, peer),
+            [peer, plain, tls] if !plain.is_empty() => next.set(key, &format!("{peer};;{tls}")),
+            _ => {}
+        }
+    }
+    next
+}
