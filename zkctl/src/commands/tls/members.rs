@@ -88,7 +88,7 @@ fn check_is_zk_agent(ctx: &CommandContext<'_>, address: &str) -> Result<()> {
         forbidden_message("srvr")
     } else if status.version.is_some() && !status.is_zk_agent() {
         "this server is not zk-agent; enable TLS manually (see \
-         docs/guides/secure-traffic-between-servers.md)"
+         docs/reference/manual-security-setup.md)"
             .to_owned()
     } else {
         // The quorum is checked before each restart.
@@ -195,7 +195,7 @@ pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<Rol
         let message = format!(
             "tls enable: the ensemble has {voters} voters, so restarting one would break the \
              quorum; add a voter with zkctl cluster join, or enable TLS manually (see \
-             docs/guides/secure-traffic-between-servers.md)"
+             docs/reference/manual-security-setup.md)"
         );
         return Err(CommandFailure::new(exit::CHECK_FAILED, message));
     }

@@ -1,7 +1,7 @@
 //! Computes the `zoo.cfg` edits that move a server from plaintext to TLS. Performs no I/O.
 //!
 //! Quorum TLS passes through the four states described in
-//! `docs/guides/secure-traffic-between-servers.md`. The first edit also adds the TLS client port. A
+//! `docs/reference/manual-security-setup.md`. The first edit also adds the TLS client port. A
 //! marker comment identifies a file that has not yet taken effect, so no other state is needed.
 //! Unrelated lines are left unchanged.
 
