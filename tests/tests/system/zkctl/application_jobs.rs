@@ -17,7 +17,9 @@ fn repeating_add_app_says_what_happens_to_edited_settings() {
     in_settings("sed -i 's/<identity>clickhouse:/&old/' clickhouse.xml");
     in_settings("sed -i 's/^ *hosts=.*/#&\\n&/' kazoo_client.py");
     in_settings("printf '# caf\\351' >> java.options && cp java.options latin-1");
+    in_settings("sed -i 's/127.0.0.2:/balancer:/' libzkclient.cpp");
     let output = hosts.job(0, "add-app clickhouse");
+    in_settings("grep balancer: libzkclient.cpp");
     has(&output, "clickhouse.xml now has the password from clickhouse.pw");
     has(&output, "kazoo_client.py: its list of servers has been edited");
     has(&output, "java.options: cannot be read, so it is not updated");

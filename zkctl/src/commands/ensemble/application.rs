@@ -18,6 +18,7 @@ use super::credentials::{client_subject, stored_password};
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, ManagedMember};
+use super::server_lists::{has_generated_list, known_servers};
 use super::{checks, expiry, newer_ca, stores};
 use crate::base::failure::Result;
 use crate::base::host;
@@ -122,7 +123,11 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
         } else {
             authority.issue_unless_valid(&subject, days)?;
         }
-        write_settings(&settings_dir, &settings)
+        write_settings(
+            &settings_dir,
+            &settings,
+            &known_servers(authority.dir(), &servers, &members),
+        )
     })?;
     record.publish(job, authority.dir(), &members)?;
     let reminder =
@@ -257,7 +262,8 @@ fn set_quota(session: &ClientSession, path: &str, args: &AddApplicationArgs) -> 
     protect(session, &child(&base, quota::USAGE))
 }
 
-fn write_settings(dir: &Path, settings: &ClientSettings<'_>) -> Result<()> {
+/// Writes or updates the settings. `known` are the servers that a generated list can contain.
+fn write_settings(dir: &Path, settings: &ClientSettings<'_>, known: &[HostPort]) -> Result<()> {
     host::create_dir(dir)?;
     let password = stored_password(&dir.join(CLICKHOUSE_PASSWORD_FILE))?;
     let texts =
@@ -267,10 +273,15 @@ fn write_settings(dir: &Path, settings: &ClientSettings<'_>) -> Result<()> {
         let name = path.display().to_string();
         let mut text = match read_settings(&path) {
             Ok(None) => generated.clone(),
-            Ok(Some(existing)) => with_servers(&existing, settings.servers).unwrap_or_else(|| {
-                checks::warn(&name, EDITED_SERVERS_WARNING);
-                existing
-            }),
+            Ok(Some(existing)) => match with_servers(&existing, settings.servers) {
+                Some(updated) if updated == existing || has_generated_list(&existing, known) => {
+                    updated
+                }
+                _ => {
+                    checks::warn(&name, EDITED_SERVERS_WARNING);
+                    existing
+                }
+            },
             Err(error) => {
                 checks::warn(&name, &format!("cannot be read, so it is not updated: {error}"));
                 continue;

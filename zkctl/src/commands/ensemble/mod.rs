@@ -20,6 +20,7 @@ mod rotate_ca;
 mod new_host;
 mod credentials;
 mod client_settings;
+mod server_lists;
 mod application;
 mod saved_applications;
 mod users;

@@ -11,11 +11,11 @@ use super::args::RevokeEverywhereArgs;
 use super::certificates::{
     PREVIOUS_CA, X509_SUPERUSER, check_no_rotation, with_installed_revocations,
 };
-use super::checks;
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
 use super::members::{self, AvailableMembers, ManagedMember, query, zkctl};
-use super::stores::{self, CRL_FILE, TRUST_STORE};
+use super::stores::{self, CRL_FILE};
+use super::{checks, newer_ca};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::commands::tls::authority::{self, CertificateAuthority};
@@ -224,15 +224,7 @@ impl<'a> Revocation<'a> {
     fn report_newer_ca(&self, job: &mut EnsembleJob<'_, '_>) {
         let own = self.authority.info();
         for member in &self.available.members {
-            // A rotation cannot change a store that a job cannot read, such as a systemd credential.
-            let trusted = stores::paths(&member.conf, TRUST_STORE).into_iter().flat_map(|path| {
-                stores::read_certificates(member.remote(), &path).unwrap_or_default()
-            });
-            let newer = trusted.filter(|ca| {
-                authority::is_zkctl_ca(&ca.subject)
-                    && ca.subject_der != own.subject_der
-                    && ca.not_before >= own.not_before
-            });
+            let newer = newer_ca::trusted_by(member, own).into_iter();
             let is_rotation = |ca: &CertificateInfo| self.record.has_issuer(&ca.subject);
             let Some(ca) = newer.max_by_key(is_rotation) else { continue };
 
