@@ -6,7 +6,7 @@ use mio::net::TcpStream;
 use zk_core::replica::{DataProblem, ServerRole};
 use zk_core::{LoadedState, Now, Replica};
 use zk_wire::status::phrases::{
-    HIGH_MEMORY, NO_DISK_SPACE, SLOW_DISK, SLOW_WRITES, SNAPSHOT_FAILED,
+    HIGH_MEMORY, NO_DISK_SPACE, SLOW_DISK, SLOW_WRITES, SNAPSHOT_FAILED, STALLED_DISK,
 };
 
 use crate::admin::info::ServerInfo;
@@ -42,6 +42,9 @@ pub struct CallerIdentity {
     /// Whether the caller is on the admin socket, and therefore the superuser.
     pub is_socket: bool,
 }
+
+/// How long a write to the log may take before it causes a warning.
+const STALLED_WRITE_S: i64 = 5;
 
 /// The server state that a query borrows between two turns of the event loop.
 pub struct ServerView<'a> {
@@ -92,6 +95,10 @@ impl ServerView<'_> {
         warnings.extend(refusal.map(|refusal| refusal.warning()));
         warnings.extend(crate::service::memory::tree_warning(self.core));
         warnings.extend(self.disk.snapshots.last_purge().obstacles.clone());
+        let busy_s = self.disk.busy_ms() / 1000;
+        if busy_s >= STALLED_WRITE_S {
+            warnings.push(format!("{STALLED_DISK} for {busy_s} s"));
+        }
         if self.disk.waits_for_space() {
             warnings.push(format!(
                 "{NO_DISK_SPACE}, so the server cannot save its state; free some space"

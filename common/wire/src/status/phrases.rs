@@ -4,6 +4,10 @@
 
 /// Starts the warning that log syncs are slow.
 pub const SLOW_DISK: &str = "the disk is slow";
+/// Starts the warning that a write to the log has not returned.
+pub const STALLED_DISK: &str = "the disk has not completed a write";
+/// Starts the warning that the server has given up on a leader before it could serve.
+pub const STALLED_SYNC: &str = "the last attempt to catch up with the leader timed out";
 /// Starts the warning that writes are slow, although the server's own disk is not.
 pub const SLOW_WRITES: &str = "writes are slow";
 /// Starts the warning that the server is waiting for disk space.

@@ -19,6 +19,8 @@ mod leader;
 mod learner;
 mod role;
 
+use zk_wire::status::phrases::STALLED_SYNC;
+
 use crate::bugs::{self, PlantedBug};
 use crate::config::{Config, EnsembleConfig};
 use crate::event::Event;
@@ -104,6 +106,7 @@ impl EnsembleMember {
                 served = served.min(replica.pipeline.durable());
             }
             replica.peers.provenance.on_served(served);
+            replica.peers.attempts.stalled_phase = None;
         }
 
         role::warn_if_not_serving(replica);
@@ -255,6 +258,9 @@ impl EnsembleMember {
     pub fn warnings(&self, now: Now) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.peers.provenance.warnings(now));
         warnings.extend(self.peers.members.warning());
+        if let Some(phase) = self.peers.attempts.stalled_phase {
+            warnings.push(format!("{STALLED_SYNC} while this server was {phase}"));
+        }
         if let MemberRole::Leading(leader) = &self.role {
             warnings.extend(leader.edit_waits().iter().cloned());
         }

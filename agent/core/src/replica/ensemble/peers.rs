@@ -84,6 +84,8 @@ pub struct JoinAttempts {
     /// The time at which this server left its role for a routine reason. It is cleared when the
     /// server serves again or logs a warning.
     pub left_ms: Option<i64>,
+    /// What this server was doing when it last gave up on a leader, unless it has served since.
+    pub stalled_phase: Option<&'static str>,
     /// The time at which this server last passed on its leadership because it refuses clients.
     pub yielded_ms: Option<i64>,
     /// The leader whose snapshot is being written to disk.

@@ -241,6 +241,9 @@ impl Learner {
         }
         if now_ms >= self.timeout.deadline_ms() {
             self.record_silent_leader(replica);
+            if !self.serves() && !matches!(self.phase, LearnerPhase::Dialing) {
+                replica.peers.attempts.stalled_phase = Some(self.phase.description());
+            }
             return leave(format!(
                 "the leader stopped responding while this server was {}",
                 self.phase.description()
