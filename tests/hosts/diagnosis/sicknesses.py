@@ -235,7 +235,7 @@ while True:
 
 @sickness
 def restore_interrupted(roles: Roles) -> Expectation:
-    flaky = f'#!/bin/sh\ncase "$1:$2" in {roles.sick}:*set-aside*) exit 255 ;; esac\nexec ssh "$@"\n'
+    flaky = '#!/bin/sh\ncase "$2" in *set-aside*) exit 255 ;; esac\nexec ssh "$@"\n'
     ADMIN.shell("rm -f zk.backup && zkctl backup zk.backup && install /dev/stdin flaky-ssh", flaky)
     ADMIN.shell("! zkctl ensemble restore zk.backup --yes --ssh ./flaky-ssh --wait 20s")
     return Expectation(

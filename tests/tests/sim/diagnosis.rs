@@ -13,6 +13,7 @@ use zk_wire::diagnosis::{
     CertificateFacts, ConfiguredMember, EnsembleFacts, Finding, FindingKind, HostFacts,
     MemberFacts, MemberState, QuorumRule, Renewal, TimerState, UnitState, VolumeFacts, diagnose,
 };
+use zk_wire::status::phrases::STALLED_SYNC;
 use zk_wire::status::{MemberStatus, Platform, ServerMode};
 
 const NOW_S: i64 = 1_000_000_000;
@@ -32,12 +33,16 @@ enum Sickness {
     Firewalled,
     ExpiredCertificate,
     PlaintextLinks,
+    Killed,
+    Overwritten,
+    StalledDisk,
+    NoInodes,
 }
 
 use Sickness::*;
 
 /// Each sickness, and the words with which the diagnosis names it.
-const SICKNESSES: [(Sickness, &str); 12] = [
+const SICKNESSES: [(Sickness, &str); 16] = [
     (Stopped, "is stopped"),
     (HostDown, "cannot be reached over SSH (no route)"),
     (Hung, "does not answer"),
@@ -50,7 +55,26 @@ const SICKNESSES: [(Sickness, &str); 12] = [
     (Firewalled, "port 3888: timeout"),
     (ExpiredCertificate, "expired"),
     (PlaintextLinks, "sslQuorum=false"),
+    (Killed, "keeps being killed"),
+    (Overwritten, "has no server lines"),
+    (StalledDisk, "has not completed a write"),
+    (NoInodes, "no free inodes"),
 ];
+
+impl Sickness {
+    fn closes_ports(self) -> bool {
+        matches!(
+            self,
+            Stopped
+                | BadSetting
+                | ReadOnlyVolume
+                | OutOfMemory
+                | Reinstalled
+                | Killed
+                | Overwritten
+        )
+    }
+}
 
 struct Model {
     voters: i64,
@@ -85,9 +109,7 @@ impl Model {
         let sickness = |id| self.sick.get(&id).copied();
         match (sickness(from), sickness(to)) {
             (Some(Firewalled), _) | (_, Some(Firewalled | HostDown)) => Some("timeout"),
-            (_, Some(Stopped | BadSetting | ReadOnlyVolume | OutOfMemory | Reinstalled)) => {
-                Some("connection refused")
-            }
+            (_, Some(sickness)) if sickness.closes_ports() => Some("connection refused"),
             (Some(PlaintextLinks), _) => None,
             (_, Some(Hung | PlaintextLinks)) => Some("the TLS handshake took too long"),
             (Some(ExpiredCertificate), _) | (_, Some(ExpiredCertificate)) => Some("alert 45"),
@@ -110,6 +132,8 @@ impl Model {
         text += match sickness {
             Some(DiskFull) => "Failed check disk: the log's disk is full; free some space\n",
             Some(DamagedLog) => "Failed check repair: damaged; see `zkctl cluster recover`\n",
+            Some(StalledDisk) => "Warning: the disk has not completed a write for 9 s\n",
+            Some(NoInodes) => "Warning: the disk is full; free some space\nCatching up with: 9\n",
             _ => "",
         };
         MemberStatus::parse(&text).unwrap()
@@ -125,10 +149,10 @@ impl Model {
             (id, ConfiguredMember { is_observer: false, host, peer_ports: [2888, 3888] })
         };
         let address = |id| (id, BTreeSet::from([IpAddr::from([127, 0, 2, id as u8])]));
-        let is_new = sickness == Some(Reinstalled);
+        let is_new = matches!(sickness, Some(Reinstalled | Overwritten));
         HostFacts {
             installed_version: Some("1.0.0".to_owned()),
-            runs_installed_version: true,
+            runs_installed_version: Some(true),
             unit: match sickness {
                 Some(Stopped) => UnitState::Stopped,
                 Some(BadSetting) => {
@@ -138,6 +162,11 @@ impl Model {
                     failed(Some("cannot write; set ReadWritePaths="), "exit-code")
                 }
                 Some(OutOfMemory) => failed(None, "oom-kill"),
+                Some(Killed) => failed(None, "signal"),
+                Some(Overwritten) => failed(
+                    Some("standalone; run `zkctl cluster remove`. Or run `zkctl cluster recover`"),
+                    "exit-code",
+                ),
                 _ => UnitState::Running,
             },
             configured: Some((1..=self.voters).filter(|_| !is_new).map(line).collect()),
@@ -146,7 +175,7 @@ impl Model {
                 mount_point: "/data".to_owned(),
                 is_read_only: sickness == Some(ReadOnlyVolume),
                 free_bytes: if sickness == Some(DiskFull) { 0 } else { 1 << 30 },
-                free_inodes: None,
+                free_inodes: (sickness == Some(NoInodes)).then_some(0),
             }],
             users: Some([("shop".to_owned(), 7)].into_iter().filter(|_| !is_new).collect()),
             last_backup_s: Some(NOW_S),
@@ -171,7 +200,7 @@ impl Model {
             Some(Hung) => MemberState::Silent,
             Some(Reinstalled) if has_ssh => MemberState::Serving(ServerMode::Standalone),
             Some(HostDown) if !has_ssh => MemberState::Unreachable("no route".to_owned()),
-            Some(Stopped | BadSetting | ReadOnlyVolume | OutOfMemory | Reinstalled | HostDown) => {
+            Some(sickness) if sickness.closes_ports() || sickness == HostDown => {
                 if has_ssh {
                     MemberState::Unknown
                 } else {
@@ -221,6 +250,12 @@ fn certificate(holder: &str, days_left: i64) -> CertificateFacts {
 
 fn host(facts: &mut EnsembleFacts, index: usize) -> &mut HostFacts {
     facts.members[index].host.as_mut().unwrap().as_mut().unwrap()
+}
+
+fn stop_unit(facts: &mut EnsembleFacts, message: Option<&str>, result: &str) {
+    let message = message.map(str::to_owned);
+    host(facts, 0).unit = UnitState::Failed { message, result: result.to_owned() };
+    host(facts, 0).runs_installed_version = None;
 }
 
 /// Returns each finding as the commands print it.
@@ -273,7 +308,8 @@ fn check(model: &Model, has_ssh: bool) -> Result<(), String> {
         "the wrong servers are started",
     )?;
     require(
-        advises("remove-user") == 0 && (!is_lost || advises("remove-member") == 0),
+        advises("remove-user") + advises("cluster remove") == 0
+            && (!is_lost || advises("remove-member") == 0),
         "a removal is unsafe",
     )?;
     require(
@@ -369,15 +405,24 @@ fn a_missing_backup_is_excused_only_before_the_first_run_of_a_timer() {
 #[test]
 fn a_fault_that_leaves_all_members_serving_is_one_finding() {
     type Change = fn(&mut EnsembleFacts);
-    let cases: [(Change, &str); 9] = [
+    let cases: [(Change, &str); 12] = [
         (
             |facts| host(facts, 0).skips_acls = true,
-            "warning: the setting skipACL is false on zk2 and zk3, but true on zk1",
+            "warning: the setting skipACL is no on zk2 and zk3, but yes on zk1",
         ),
+        (
+            |facts| host(facts, 0).configured = Some([].into()),
+            "problem: the configuration of zk1 has no server lines",
+        ),
+        (
+            |facts| stop_unit(facts, Some("locked"), "exit-code"),
+            "problem: zk1 is serving, but not as zk-agent.service",
+        ),
+        (|facts| stop_unit(facts, None, "signal"), "problem: zk1 keeps being killed"),
         (|facts| host(facts, 0).clock_offset_s = -900, "warning: the clock of zk1 is 900 s behind"),
         (
             |facts| host(facts, 0).volumes[0].free_inodes = Some(0),
-            "warning: zk1: its volume /data is full, because it has no free inodes",
+            "warning: zk1: its volume /data is full, with no free inodes",
         ),
         (
             |facts| host(facts, 0).config_error = Some("bad".to_owned()),
@@ -432,4 +477,34 @@ fn a_member_that_is_catching_up_is_left_alone() {
             "problem: zk1 is catching up with the leader; wait, because a restart would make it begin again"
         ]
     );
+}
+
+#[test]
+fn a_member_whose_attempts_time_out_is_not_said_to_be_catching_up() {
+    let mut facts = Model::healthy(3).facts(true);
+    facts.members[0].state = MemberState::CatchingUp;
+    facts.members[0].warnings.push(STALLED_SYNC.to_owned());
+    let lines = lines(&facts);
+    assert!(lines.len() == 1 && lines[0].contains("MTU"), "{lines:#?}");
+}
+
+#[test]
+fn a_recovery_is_not_passed_on_while_the_others_have_a_quorum() {
+    let mut facts = Model { voters: 3, sick: [(1, BadSetting)].into() }.facts(true);
+    let message = "wrong ID; correct myid. Otherwise, stop all members. Run `zk-agent recover`";
+    host(&mut facts, 0).unit =
+        UnitState::Failed { message: Some(message.to_owned()), result: "exit-code".to_owned() };
+    assert_eq!(
+        lines(&facts),
+        [
+            "problem: zk1 cannot start: wrong ID; correct myid, then run systemctl restart zk-agent on zk1"
+        ]
+    );
+}
+
+#[test]
+fn an_abandoned_restore_does_not_hide_a_stopped_member() {
+    let mut facts = Model { voters: 3, sick: [(1, Stopped)].into() }.facts(true);
+    host(&mut facts, 1).has_unfinished_restore = true;
+    assert!(lines(&facts)[0].starts_with("problem: zk1 is stopped"));
 }

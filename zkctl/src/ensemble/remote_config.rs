@@ -19,7 +19,7 @@ use crate::base::quoting::{sh_path, sh_quoted};
 
 /// Validates the configuration file `$n`, with the running service's credentials if it has any.
 /// A stopped unit has no credentials yet, which check-config allows for if the variable is set.
-const CHECK_SCRIPT: &str = "{ c=/run/credentials/zk-agent.service; \
+pub const CHECK_SCRIPT: &str = "{ c=/run/credentials/zk-agent.service; \
     { [ ! -r $c ] && systemctl is-active --quiet zk-agent 2> /dev/null; } || \
     export CREDENTIALS_DIRECTORY=$c; zk-agent check-config \"$n\"; }";
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::facts::{EnsembleFacts, HostFacts, MemberFacts, UnitState, group_by};
 use super::finding::{Finding, FindingKind, list, names, split_message, subject};
+use super::outages::RESTORE_CONFIGURATION;
 use crate::status::{AccessChecksums, phrases};
 
 /// The largest harmless difference between the clocks of the hosts.
@@ -30,6 +31,7 @@ pub(super) fn check(facts: &EnsembleFacts, known: &[Finding]) -> Vec<Finding> {
     findings.extend(memberships(facts));
     findings.extend(settings(facts));
     findings.extend(versions(facts));
+    findings.extend(outside_unit(facts));
     findings.extend(clocks(facts));
     findings
 }
@@ -174,11 +176,19 @@ pub(super) fn has_outdated_membership(facts: &EnsembleFacts, member: &MemberFact
 
 fn memberships(facts: &EnsembleFacts) -> Vec<Finding> {
     let outdated = facts.members.iter().filter(|member| has_outdated_membership(facts, member));
+    let (overwritten, outdated): (Vec<_>, Vec<_>) =
+        outdated.partition(|member| member.has_no_server_lines());
+    let overwritten = overwritten.into_iter().map(|member| {
+        let cause = format!(
+            "the configuration of {} has no server lines, as if it had been overwritten",
+            member.name
+        );
+        let remedy = format!("before its next restart, {RESTORE_CONFIGURATION}");
+        Finding::problem(FindingKind::Configuration, &[member], cause, remedy)
+    });
     // The server knows whether its file has missed a change or is waiting to make one.
-    let explanation = |member: &'_ MemberFacts| {
-        let mut warnings = member.warnings.iter();
-        Some(warnings.find(|warning| warning.starts_with(phrases::MEMBERSHIP_DIFFERS)).cloned())
-    };
+    let explanation =
+        |member: &MemberFacts| Some(member.warning(phrases::MEMBERSHIP_DIFFERS).map(str::to_owned));
     let finding = |(explanation, members): (Option<String>, Vec<&MemberFacts>)| {
         let (detail, remedy) = explanation.as_deref().map(split_message).unzip();
         let mut cause = format!(
@@ -191,12 +201,12 @@ fn memberships(facts: &EnsembleFacts) -> Vec<Finding> {
         );
         Finding::problem(FindingKind::Configuration, &members, cause, remedy)
     };
-    group_by(outdated, explanation).into_iter().map(finding).collect()
+    overwritten.chain(group_by(outdated, explanation).into_iter().map(finding)).collect()
 }
 
 fn settings(facts: &EnsembleFacts) -> Vec<Finding> {
     let value = |member: &MemberFacts, key: &str| match key {
-        "skipACL" => Some(member.host_facts()?.skips_acls.to_string()),
+        "skipACL" => Some(if member.host_facts()?.skips_acls { "yes" } else { "no" }.to_owned()),
         "enforce.auth.enabled" => Some(member.report.as_ref()?.requires_login.to_string()),
         _ => member.diagnostics()?.settings.get(key).cloned(),
     };
@@ -240,17 +250,12 @@ fn versions(facts: &EnsembleFacts) -> Option<Finding> {
             "repeat zkctl ensemble upgrade with the same files or --to",
         ));
     }
-    let outdated = facts
-        .hosts()
-        .filter(|(member, host)| member.is_in_quorum() && !host.runs_installed_version);
+    let outdated = facts.hosts().filter(|(member, host)| {
+        member.is_in_quorum() && host.runs_installed_version == Some(false)
+    });
     let outdated = Vec::from_iter(outdated.map(|(member, _)| member));
-    if let Some(((version, _), first)) = installed.first().zip(outdated.first()) {
-        let is_by_hand = first.host_facts().is_some_and(|host| host.unit == UnitState::Stopped);
-        let remedy = if is_by_hand {
-            "zk-agent.service is stopped there, so find the program that is serving with ss -ltnp"
-        } else {
-            "run zkctl ensemble restart"
-        };
+    if let Some((version, _)) = installed.first().filter(|_| !outdated.is_empty()) {
+        let remedy = "run zkctl ensemble restart";
         let cause = format!(
             "{} not running the installed version {version}",
             subject(&outdated, "is", "are")
@@ -261,6 +266,30 @@ fn versions(facts: &EnsembleFacts) -> Option<Finding> {
     (running.len() > 1).then(|| {
         let cause = format!("the running version is {}", describe(&running));
         Finding::warning(FindingKind::Version, &[], cause, "finish the upgrade or the rollback")
+    })
+}
+
+/// Recognizes a server that was started by hand, or a ZooKeeper that runs in place of the unit.
+fn outside_unit(facts: &EnsembleFacts) -> Option<Finding> {
+    let is_down = |unit: &UnitState| {
+        matches!(unit, UnitState::Stopped | UnitState::Masked | UnitState::Failed { .. })
+            && !unit.has_died()
+    };
+    let hosts = facts.hosts().filter(|(member, host)| {
+        member.is_in_quorum() && host.installed_version.is_some() && is_down(&host.unit)
+    });
+    let members = Vec::from_iter(hosts.map(|(member, _)| member));
+    (!members.is_empty()).then(|| {
+        Finding::problem(
+            FindingKind::Version,
+            &members,
+            format!(
+                "{} serving, but not as zk-agent.service, as after a start by hand",
+                subject(&members, "is", "are")
+            ),
+            "find the program with ss -ltnp there. If it is zk-agent, end it on one host at a \
+             time, and run systemctl restart zk-agent",
+        )
     })
 }
 

@@ -87,7 +87,8 @@ pub enum MemberState {
 pub struct HostFacts {
     /// The release of the zk-agent package, or `None` if it is not installed.
     pub installed_version: Option<String>,
-    pub runs_installed_version: bool,
+    /// Whether the unit's process runs that release, or `None` if the unit has no process.
+    pub runs_installed_version: Option<bool>,
     pub unit: UnitState,
     /// Whether systemd has recently restarted the server after a failure.
     pub has_crashed_recently: bool,
@@ -143,6 +144,13 @@ pub enum UnitState {
         /// systemd's `Result`, such as `exit-code` or `oom-kill`.
         result: String,
     },
+}
+
+impl UnitState {
+    /// Returns whether the server has ended without giving a reason, as after a kill or a crash.
+    pub(super) fn has_died(&self) -> bool {
+        matches!(self, UnitState::Failed { message: None, .. })
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -228,13 +236,9 @@ impl EnsembleFacts {
 
     /// Returns whether a server that should be a member is set up to run on its own.
     pub(super) fn is_detached(&self, member: &MemberFacts) -> bool {
-        let has_no_members = member
-            .host_facts()
-            .and_then(|host| host.configured.as_ref())
-            .is_some_and(BTreeMap::is_empty);
         let is_standalone = member.state == MemberState::Serving(ServerMode::Standalone);
         self.quorum_rule != QuorumRule::Unknown
-            && (is_standalone || has_no_members && !member.is_in_quorum())
+            && (is_standalone || member.has_no_server_lines() && !member.is_in_quorum())
     }
 
     /// Returns the members whose settings, users and certificates should agree.
@@ -280,6 +284,15 @@ impl MemberFacts {
 
     pub(super) fn host_facts(&self) -> Option<&HostFacts> {
         self.host.as_ref()?.as_ref().ok()
+    }
+
+    pub(super) fn has_no_server_lines(&self) -> bool {
+        self.host_facts().and_then(|host| host.configured.as_ref()).is_some_and(BTreeMap::is_empty)
+    }
+
+    /// Returns the server's warning that begins with a phrase.
+    pub(super) fn warning(&self, start: &str) -> Option<&str> {
+        self.warnings.iter().map(String::as_str).find(|warning| warning.starts_with(start))
     }
 
     pub(super) fn diagnostics(&self) -> Option<&MemberDiagnostics> {

@@ -49,6 +49,11 @@ impl BrokenLink<'_> {
 /// Returns a finding for each fault that breaks links. `known` are the findings so far.
 pub(super) fn explain(facts: &EnsembleFacts, known: &[Finding]) -> Vec<Finding> {
     let mut links = broken_links(facts);
+    // A server's ports are closed while systemd restarts it.
+    links.retain(|link| {
+        let has_restarted = link.to.host_facts().is_some_and(|host| host.unit.has_died());
+        !(has_restarted && link.cause.ends_with(REFUSED))
+    });
     let has_bad_certificate = |member: &MemberFacts| {
         known
             .iter()
@@ -211,7 +216,12 @@ fn wrong_name(
     let own = resolved(member)?;
     let remedy = format!("correct /etc/hosts or the DNS settings on {name}");
     if own.is_empty() {
-        return Some((format!("{name} cannot resolve the name {target_name}"), remedy));
+        let resolved = &member.host_facts()?.resolved;
+        let unresolved = facts.members.iter().filter(|peer| {
+            peer.id.and_then(|id| resolved.get(&id)).is_some_and(BTreeSet::is_empty)
+        });
+        let unresolved = list(unresolved.map(|peer| &peer.name));
+        return Some((format!("{name} cannot resolve {unresolved}"), remedy));
     }
     // Many hosts map their own names to a loopback address, so that entry is no evidence.
     let usable = |member: &MemberFacts| {

@@ -7,10 +7,16 @@ use super::facts::{EnsembleFacts, HostFacts, MemberFacts, MemberState, UnitState
 use super::finding::{Finding, FindingKind, inspect, list, restart, split_message};
 use super::volumes;
 use crate::status::Platform;
+use crate::status::phrases::{NO_DISK_SPACE, STALLED_DISK, STALLED_SYNC};
 use crate::zxid::Zxid;
 
 /// The number of log lines that a finding quotes.
 const QUOTED_LINES_MAX: usize = 2;
+/// The remedy for a configuration file that has been overwritten.
+pub(super) const RESTORE_CONFIGURATION: &str = "put its previous zoo.cfg back, or copy that of \
+    another member and adapt the settings that name the host";
+/// The remedy for a disk that hangs.
+pub(super) const CHECK_DISK: &str = "look for disk errors in the kernel log of its host";
 /// The log events that only repeat that a server is out.
 const SYMPTOMS: [&str; 3] =
     ["ensemble: not_serving", "Failed to start ", "Failed with result 'exit-code'"];
@@ -26,7 +32,8 @@ pub(super) fn explain(facts: &EnsembleFacts, member: &MemberFacts) -> Option<Fin
         .or_else(|| missing_answer(facts, member))
         .or_else(|| wrong_identity(facts, member))
         .or_else(|| failed_check(facts, member))
-        .or_else(|| catching_up(member))
+        .or_else(|| blocked_by_disk(member))
+        .or_else(|| catching_up(facts, member))
 }
 
 /// Describes a running member that is out although no rule has found a cause.
@@ -96,8 +103,9 @@ fn service_fault(facts: &EnsembleFacts, member: &MemberFacts, host: &HostFacts) 
     let name = &member.name;
     let problem =
         |kind, cause: String, remedy: &str| Some(Finding::problem(kind, &[member], cause, remedy));
-    // Another program, such as ZooKeeper, may be serving in place of the unit.
-    if member.is_in_quorum() {
+    // Another program, such as ZooKeeper, may be serving in place of the unit. A server that keeps
+    // dying also serves in between.
+    if member.is_in_quorum() && !host.unit.has_died() {
         return None;
     }
     if host.installed_version.is_none() {
@@ -113,7 +121,7 @@ fn service_fault(facts: &EnsembleFacts, member: &MemberFacts, host: &HostFacts) 
     }
     match &host.unit {
         UnitState::Failed { message, result } => {
-            Some(cannot_start(member, host, message.as_deref(), result))
+            Some(cannot_start(facts, member, host, message.as_deref(), result))
         }
         _ if facts.is_detached(member) => Some(standalone(facts, member)),
         UnitState::Masked => problem(
@@ -125,7 +133,7 @@ fn service_fault(facts: &EnsembleFacts, member: &MemberFacts, host: &HostFacts) 
             let has_read_only_volume =
                 volumes::fault(member).is_some_and(|fault| fault.is_read_only);
             if host.config_error.is_some() || has_read_only_volume {
-                return Some(cannot_start(member, host, host.config_error.as_deref(), ""));
+                return Some(cannot_start(facts, member, host, host.config_error.as_deref(), ""));
             }
             let remedy = "run systemctl start zk-agent there";
             problem(FindingKind::Stopped, format!("{name} is stopped"), remedy)
@@ -145,6 +153,7 @@ fn service_fault(facts: &EnsembleFacts, member: &MemberFacts, host: &HostFacts) 
 }
 
 fn cannot_start(
+    facts: &EnsembleFacts,
     member: &MemberFacts,
     host: &HostFacts,
     message: Option<&str>,
@@ -154,7 +163,8 @@ fn cannot_start(
     let then_restart = format!("then run systemctl restart zk-agent on {name}");
     let message = message.map(str::to_owned).or_else(|| last_log_lines(host));
     let message = message.unwrap_or_else(|| format!("systemd reports the result {result}"));
-    let (reason, advice) = split_message(&message);
+    let message = without_recovery(facts, &message);
+    let (reason, advice) = split_message(message);
     let (cause, remedy) = match volumes::fault(member) {
         // The server's own advice assumes that the volume is usable.
         Some(volume) if volume.is_read_only => (
@@ -167,6 +177,18 @@ fn cannot_start(
                 "raise MemoryMax= of zk-agent.service or give the host more memory, {then_restart}"
             ),
         ),
+        _ if ["signal", "core-dump", "watchdog"].contains(&result) => (
+            format!("{name} keeps being killed ({reason})"),
+            format!(
+                "look for a lack of memory with journalctl -k there, and for the reason of a crash \
+                 with journalctl -u zk-agent, {then_restart}"
+            ),
+        ),
+        // The server's own advice assumes that it is meant to be standalone.
+        _ if facts.is_detached(member) => (
+            format!("{name} cannot start, and its configuration has no server lines ({reason})"),
+            format!("{RESTORE_CONFIGURATION}, {then_restart}"),
+        ),
         Some(volume) => (
             format!("{name} cannot start ({message}), and {}", volume.cause),
             format!("{}. Correct any other cause, {then_restart}", volume.remedy),
@@ -177,6 +199,12 @@ fn cannot_start(
         ),
     };
     Finding::problem(FindingKind::CannotStart, &[member], cause, remedy)
+}
+
+/// Drops a recovery from a server's advice if the other members, which it cannot see, have a quorum.
+fn without_recovery<'a>(facts: &EnsembleFacts, message: &'a str) -> &'a str {
+    let recovery = message.find(" recover`").filter(|_| facts.has_quorum());
+    recovery.and_then(|at| message[..at].find(". ")).map_or(message, |end| &message[..end])
 }
 
 fn standalone(facts: &EnsembleFacts, member: &MemberFacts) -> Finding {
@@ -311,7 +339,37 @@ fn repairing(facts: &EnsembleFacts, member: &MemberFacts) -> Finding {
     Finding::problem(FindingKind::AwaitsPeers, &[member], cause, remedy)
 }
 
-fn catching_up(member: &MemberFacts) -> Option<Finding> {
+/// Recognizes a member that is out while it waits for its disk, which fails no check at first.
+fn blocked_by_disk(member: &MemberFacts) -> Option<Finding> {
+    if matches!(member.state, MemberState::Serving(_)) {
+        return None;
+    }
+    let name = &member.name;
+    let (cause, remedy) = if let Some(stall) = member.warning(STALLED_DISK) {
+        (stall.to_owned(), CHECK_DISK.to_owned())
+    } else {
+        let (cause, advice) = split_message(member.warning(NO_DISK_SPACE)?);
+        match volumes::fault(member) {
+            Some(volume) => (volume.cause, volume.remedy),
+            None => (cause.to_owned(), advice.unwrap_or("free some space").to_owned()),
+        }
+    };
+    let cause = format!("{name} cannot write, because {cause}");
+    Some(Finding::problem(FindingKind::Disk, &[member], cause, remedy))
+}
+
+fn catching_up(facts: &EnsembleFacts, member: &MemberFacts) -> Option<Finding> {
+    // The attempt may also have failed because the leader has gone, or because a link has broken.
+    let has_links = member.diagnostics().is_some_and(|own| own.dial_failures.is_empty());
+    if let Some(stall) = member.warning(STALLED_SYNC).filter(|_| facts.has_quorum() && has_links) {
+        return Some(Finding::problem(
+            FindingKind::BrokenLink,
+            &[member],
+            format!("{} reaches the leader but does not get its data: {stall}", member.name),
+            "it tries again by itself. If that fails too, check that large packets pass between \
+             the two hosts (the MTU), and that their disks work. A slow link needs a higher initLimit",
+        ));
+    }
     let has_leader = member.diagnostics().is_some_and(|own| own.catching_up_with.is_some());
     (member.state == MemberState::CatchingUp || has_leader).then(|| {
         Finding::problem(

@@ -67,7 +67,9 @@ fn lost_quorum(facts: &EnsembleFacts, known: &[Finding], able_voters: usize) -> 
     };
 
     let voters = facts.voters().count();
-    if able_voters < needed {
+    let is_undecided =
+        |finding: &Finding| finding.kind == FindingKind::BrokenLink && finding.members.len() > 1;
+    if able_voters < needed && !known.iter().any(is_undecided) {
         cause +=
             &format!(": {able_voters} of {voters} voters can take part, and {needed} are needed");
     }

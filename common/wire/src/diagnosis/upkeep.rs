@@ -15,8 +15,8 @@ pub(super) fn unfinished_restore(facts: &EnsembleFacts, known: &[Finding]) -> Op
         let is_other = |kind| !matches!(kind, FindingKind::Stopped | FindingKind::AwaitsPeers);
         known.iter().any(|finding| is_other(finding.kind) && finding.explains(member))
     };
-    let out =
-        facts.members.iter().filter(|member| !member.is_in_quorum() && !has_other_fault(member));
+    // Beside a quorum, a stopped member can safely be started, whichever data it has.
+    let out = facts.members.iter().filter(|member| !facts.has_quorum() && !has_other_fault(member));
     let out = Vec::from_iter(out);
     let cause = format!(
         "a restore is unfinished, because {} has the file restore-in-progress",
@@ -28,7 +28,8 @@ pub(super) fn unfinished_restore(facts: &EnsembleFacts, known: &[Finding]) -> Op
          member already had the backup. To keep the present data, delete that file"
     } else {
         "unless that job is still running, repeat zkctl ensemble restore with the same backup. \
-         Leave the servers stopped, because some may still have the old data"
+         Leave the servers stopped, because some may still have the old data. If the ensemble has \
+         served since that restore, delete the file instead, because a restore discards later writes"
     };
     let finding = Finding::problem(FindingKind::UnfinishedRestore, &out, cause, remedy);
     Some(Finding { is_problem: !out.is_empty(), ..finding })
@@ -61,22 +62,31 @@ fn open_access(facts: &EnsembleFacts) -> Vec<Finding> {
     let open =
         reports.iter().filter(|(_, report)| report.plain_port == PlaintextPortExposure::Open);
     let open = Vec::from_iter(open.map(|(member, _)| *member));
+    let plaintext =
+        format!("{} clients without TLS on a plaintext port", subject(&open, "accepts", "accept"));
+    let close = "remove clientPort from the configuration, and restart";
+    let is_between_phases =
+        facts.hosts().next().is_some() && !reports.iter().any(|(_, report)| report.requires_login);
+    if is_between_phases && !open.is_empty() {
+        let cause = format!("the ensemble is only partly secured, because {plaintext}");
+        let remedy = format!(
+            "once all clients use TLS, run zkctl ensemble secure finish. With your own setup, {close}"
+        );
+        return vec![Finding::warning(FindingKind::Access, &open, cause, remedy)];
+    }
+
     let mut findings = Vec::new();
     if !open.is_empty() {
-        let cause = format!(
-            "{} clients without TLS on a plaintext port",
-            subject(&open, "accepts", "accept")
-        );
-        let remedy =
-            "once no client uses that port, remove clientPort from the configuration, and restart";
-        findings.push(Finding::warning(FindingKind::Access, &open, cause, remedy));
+        let remedy = format!("once no client uses that port, {close}");
+        findings.push(Finding::warning(FindingKind::Access, &open, plaintext, remedy));
     }
     if facts.is_root_open {
         findings.push(Finding::warning(
             FindingKind::Access,
             &[],
             "the ACL of / lets every client create and delete top-level znodes",
-            "unless an application needs that, run zkctl acl set / world:anyone:r as an administrator",
+            "unless an application needs that, run zkctl acl set / world:anyone:r as an \
+             administrator",
         ));
     }
     findings

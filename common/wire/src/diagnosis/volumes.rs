@@ -34,7 +34,7 @@ fn fault_of(member: &MemberFacts, volume: &VolumeFacts) -> Option<VolumeFault> {
         )
     } else if free_inodes.is_some_and(|count| count < FREE_INODES_MIN) {
         (
-            "is full, because it has no free inodes".to_owned(),
+            "is full, with no free inodes".to_owned(),
             format!("remove other files from {mount_point} on {name}, {spare}"),
         )
     } else if *free_bytes < FREE_BYTES_MIN {

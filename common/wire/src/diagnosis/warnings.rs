@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::facts::{EnsembleFacts, MemberFacts, UnitState};
+use super::facts::{EnsembleFacts, MemberFacts};
 use super::finding::{Finding, FindingKind, inspect, names, split_message};
 use super::{certificates, comparisons, outages, volumes};
 use crate::status::phrases::{
     CLIENT_CERTIFICATE, HIGH_MEMORY, LOW_DISK_SPACE, MEMBERSHIP_DIFFERS, NAMES_OMITTED,
-    NO_DISK_SPACE, OWN_CERTIFICATE, SLOW_DISK, SLOW_WRITES, SNAPSHOT_FAILED,
+    NO_DISK_SPACE, OWN_CERTIFICATE, SLOW_DISK, SLOW_WRITES, SNAPSHOT_FAILED, STALLED_DISK,
+    STALLED_SYNC,
 };
 
 /// Returns the warnings that the findings in `known` do not already cover.
@@ -40,9 +41,6 @@ fn is_covered(
     member: &MemberFacts,
     warning: &str,
 ) -> bool {
-    let has_warning = |member: &MemberFacts, start: &str| {
-        member.warnings.iter().any(|other| other.starts_with(start))
-    };
     let is_due = |holder: &str| certificates::is_reported(facts, holder);
     // The warning for administrators repeats the public one, and adds a detail.
     let is_repeated =
@@ -50,7 +48,7 @@ fn is_covered(
     if is_repeated || member.failed_checks.values().any(|reason| reason == warning) {
         true
     } else if warning.ends_with(NAMES_OMITTED) {
-        has_warning(member, CLIENT_CERTIFICATE)
+        member.warning(CLIENT_CERTIFICATE).is_some()
     } else if warning.starts_with(CLIENT_CERTIFICATE) {
         warning.split('"').nth(1).is_some_and(|subject| is_due(subject.trim_start_matches("CN=")))
     } else if warning.starts_with(OWN_CERTIFICATE) {
@@ -58,7 +56,12 @@ fn is_covered(
     } else if warning.starts_with(MEMBERSHIP_DIFFERS) {
         comparisons::has_outdated_membership(facts, member)
     } else if warning.starts_with(SLOW_WRITES) {
-        facts.members.iter().any(|other| has_warning(other, SLOW_DISK))
+        facts.members.iter().any(|other| other.warning(SLOW_DISK).is_some())
+    } else if warning.starts_with(STALLED_SYNC) {
+        // The member is out, so it has a finding of its own, or is waiting for a quorum.
+        true
+    } else if warning.starts_with(STALLED_DISK) {
+        has_finding(known, member, FindingKind::Disk)
     } else {
         let has_bad_disk =
             has_finding(known, member, FindingKind::Disk) || volumes::fault(member).is_some();
@@ -79,6 +82,7 @@ fn pass_on(facts: &EnsembleFacts, warning: &str, members: &[&MemberFacts]) -> Fi
         None if warning.starts_with(SLOW_DISK) => {
             format!("find out what else uses that disk{}", move_leader_advice(facts, member))
         }
+        None if warning.starts_with(STALLED_DISK) => outages::CHECK_DISK.to_owned(),
         None if warning.starts_with(SLOW_WRITES) => {
             "run zkctl top slow to see which stage is slow".to_owned()
         }
@@ -104,9 +108,7 @@ fn pass_on(facts: &EnsembleFacts, warning: &str, members: &[&MemberFacts]) -> Fi
 
 /// Suggests another leader if the present one has the only slow disk.
 fn move_leader_advice(facts: &EnsembleFacts, slow: &MemberFacts) -> String {
-    let is_fast = |voter: &&MemberFacts| {
-        voter.is_in_quorum() && !voter.warnings.iter().any(|warning| warning.starts_with(SLOW_DISK))
-    };
+    let is_fast = |voter: &&MemberFacts| voter.is_in_quorum() && voter.warning(SLOW_DISK).is_none();
     let is_leader = facts.leader().is_some_and(|leader| leader.name == slow.name);
     match facts.voters().filter(is_fast).find_map(|voter| voter.id) {
         Some(id) if is_leader => format!(". Meanwhile, run zkctl cluster move-leader {id} there"),
@@ -139,7 +141,7 @@ fn host_warnings(known: &[Finding], member: &MemberFacts) -> Vec<Finding> {
         // No job can manage a member whose configuration it cannot read.
         findings.push(Finding { is_problem: host.configured.is_none(), ..finding });
     }
-    if host.has_crashed_recently && host.unit == UnitState::Running {
+    if host.has_crashed_recently {
         let mut cause =
             format!("{name} has failed in the last minutes, and systemd has restarted it");
         cause.extend(outages::last_log_lines(host).map(|lines| format!(" ({lines})")));

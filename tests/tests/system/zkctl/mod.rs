@@ -35,6 +35,7 @@ mod secure_job;
 mod setup;
 mod shell;
 mod ssh_hosts;
+mod status_job;
 mod terminal;
 mod tls;
 mod trees;

@@ -63,7 +63,10 @@ case $1 in
     restart) stop; start ;;
     reload | try-reload-or-restart) ! is_running || zk-agent reload --config "$HOME/etc/zoo.cfg" "$(cat pid)" ;;
     is-active) is_running ;;
-    show) case $* in *MainPID*) is_running && cat pid || echo 0 ;; esac ;;
+    show) case $* in
+        *ActiveState*zk-agent) is_running && echo ActiveState=active || echo ActiveState=inactive ;;
+        *MainPID*) is_running && cat pid || echo 0 ;;
+    esac ;;
 esac
 "#;
 

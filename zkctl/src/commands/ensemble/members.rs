@@ -28,10 +28,11 @@ use crate::session::four_letter::host;
 
 /// The port that `-s` implies. It also selects a server that accepts only TLS.
 const DEFAULT_PORT: u16 = 2181;
-/// Exits with an explanation unless a job can manage the host.
-const REQUIREMENTS_SCRIPT: &str = "\
-    [ \"$(id -u)\" = 0 ] || { echo 'this job needs root; add --sudo' >&2; exit 1; }; \
-    { command -v zk-agent && command -v zkctl; } > /dev/null || \
+/// Exits with an explanation unless the script runs as root.
+pub const ROOT_SCRIPT: &str =
+    "[ \"$(id -u)\" = 0 ] || { echo 'this job needs root; add --sudo' >&2; exit 1; }";
+/// Exits with an explanation unless the host has both packages.
+const PACKAGES_SCRIPT: &str = "{ command -v zk-agent && command -v zkctl; } > /dev/null || \
     { echo install the zk-agent and zkctl packages first >&2; exit 1; }";
 
 /// A row of `zkctl members`.
@@ -164,7 +165,7 @@ pub fn configured_membership(conf: &RemoteConfig) -> Result<Ensemble> {
 pub fn read_host(job: &EnsembleJob<'_, '_>, name: &str) -> Result<RemoteConfig> {
     job.ctx.check_interrupt()?;
     let remote = job.args.remote.host(name)?;
-    remote.execute(REQUIREMENTS_SCRIPT)?;
+    remote.execute(&format!("{ROOT_SCRIPT}; {PACKAGES_SCRIPT}"))?;
     RemoteConfig::read(&remote, SERVICE_CONFIG)
 }
 
@@ -199,7 +200,8 @@ pub fn wait_until_synced(job: &mut EnsembleJob<'_, '_>, remote: &RemoteHost) -> 
 
 /// Adds a server's last warnings and errors to a failure, because they usually name its cause.
 pub fn with_server_log(remote: &RemoteHost, mut failure: CommandFailure) -> CommandFailure {
-    let script = "journalctl -q -o cat -p warning -n 3 --since -5min -u zk-agent";
+    // Together with --since, -n selects the oldest lines in some versions of systemd.
+    let script = "journalctl -q -o cat -p warning --since -5min -u zk-agent | tail -n 3";
     let lines = last_lines(&remote.run(script, b"").unwrap_or_default());
     if !lines.is_empty() && !failure.message.is_empty() {
         failure.message += &format!("; the server's log ends with: {}", lines.join("; "));
@@ -236,7 +238,7 @@ struct MembershipSurvey {
 impl MembershipSurvey {
     fn ask(&mut self, job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
         let ask = || {
-            let script = format!("{REQUIREMENTS_SCRIPT}; {}", zkctl(&["members"]));
+            let script = format!("{ROOT_SCRIPT}; {PACKAGES_SCRIPT}; {}", zkctl(&["members"]));
             query(&job.args.remote.host(name)?, &script, |rows| {
                 rows.as_array()?.iter().map(|row| ListedMember::from_json(row, name)).collect()
             })

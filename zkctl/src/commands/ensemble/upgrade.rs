@@ -17,7 +17,8 @@ use crate::ensemble::remote::RemoteHost;
 /// files cannot be compared, the package's record of a postponed restart decides.
 const VERSION_SCRIPT: &str = "zk-agent --version && p=$(systemctl show --value -p MainPID zk-agent) && \
     if [ \"${p:-0}\" != 0 ]; then cmp -s \"/proc/$p/exe\" \"$(command -v zk-agent)\"; case $? in \
-    0) echo current;; 1) ;; *) [ -e /run/zk-agent-restart-required ] || echo current;; esac; fi";
+    0) echo current;; 1) echo other;; \
+    *) [ -e /run/zk-agent-restart-required ] && echo other || echo current;; esac; fi";
 const APT_INSTALL: &str = "DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-remove \
     --allow-downgrades -o DPkg::Lock::Timeout=120 -o Dpkg::Options::=--force-confold";
 /// Fails if any repository is unreachable, which neither package manager does by default. Older
@@ -31,6 +32,8 @@ pub struct InstalledVersion {
     pub number: String,
     /// Whether the service is running this version.
     pub is_running: bool,
+    /// Whether the unit has a process, of whichever version.
+    pub has_process: bool,
 }
 
 impl InstalledVersion {
@@ -40,6 +43,7 @@ impl InstalledVersion {
         Ok(InstalledVersion {
             number: output.split_whitespace().nth(1).unwrap_or("unknown").to_owned(),
             is_running: output.lines().nth(1) == Some("current"),
+            has_process: output.lines().nth(1).is_some(),
         })
     }
 }
@@ -86,7 +90,7 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
             members::control_server(remote, "restart")?;
         }
         restart.confirm_back(job, member)?;
-        let InstalledVersion { number, is_running } = InstalledVersion::read(remote)?;
+        let InstalledVersion { number, is_running, .. } = InstalledVersion::read(remote)?;
         if !is_running {
             return refuse(format!(
                 "{} is not running the installed version {number}; check the ExecStart of its unit",

@@ -17,7 +17,7 @@ use zk_wire::status::ServerMode;
 
 use super::args::{EnsembleStatusArgs, JobArgs};
 use super::job::{EnsembleJob, refuse};
-use super::members::{self, AvailableMembers, ListedMember, ManagedMember};
+use super::members::{self, AvailableMembers, ListedMember, ManagedMember, ROOT_SCRIPT};
 use super::upgrade::InstalledVersion;
 use super::users;
 use crate::base::failure::{CommandFailure, Result};
@@ -30,8 +30,6 @@ use crate::session::context::CommandContext;
 use probe::ProbeOutput;
 
 const COLUMNS: [&str; 6] = ["id", "host", "voter", "mode", "version", "last_backup"];
-const ROOT_SCRIPT: &str =
-    "[ \"$(id -u)\" = 0 ] || { echo 'this job needs root; add --sudo' >&2; exit 1; }";
 
 /// Prints the status, and fails if there is any problem.
 pub fn status(ctx: &mut CommandContext<'_>, args: &EnsembleStatusArgs) -> Result<()> {
@@ -130,7 +128,8 @@ fn probe_host(
     ProbeOutput(&String::from_utf8_lossy(&remote.run(&script, b"")?)).add_to(facts, now_s());
     let Some(Ok(host)) = &mut facts.host else { return Ok(()) };
     if host.installed_version.is_some() {
-        host.runs_installed_version = InstalledVersion::read(remote)?.is_running;
+        let installed = InstalledVersion::read(remote)?;
+        host.runs_installed_version = installed.has_process.then_some(installed.is_running);
     }
     host.configured = managed.map(|member| {
         let lines = member.configured.iter().map(|line| {
@@ -161,7 +160,7 @@ fn row(member: &MemberFacts) -> Vec<Value> {
         _ => "not serving",
     };
     let host = member.host.as_ref().and_then(|host| host.as_ref().ok());
-    let running = host.filter(|host| host.runs_installed_version);
+    let running = host.filter(|host| host.runs_installed_version == Some(true));
     let backup_s = host.and_then(|host| host.last_backup_s);
     vec![
         json!(member.id),

@@ -17,7 +17,7 @@ use crate::base::zoo_cfg::SERVICE_CONFIG;
 use crate::commands::cluster::DEFAULT_DATA_DIR;
 use crate::commands::ensemble::members::{ListedMember, command_line, zkctl};
 use crate::commands::ensemble::restore::PROGRESS_FILE;
-use crate::ensemble::remote_config::RemoteConfig;
+use crate::ensemble::remote_config::{CHECK_SCRIPT, RemoteConfig};
 
 /// How long a server may take to answer before it counts as hung. Its admin thread reports a
 /// stalled event loop after 3 seconds.
@@ -33,15 +33,18 @@ const TICKS_PER_S: f64 = 100.0;
 /// The line that systemd logs after each failure. The result follows, and then another quote.
 const FAILED_WITH: &str = "Failed with result '";
 
-/// Prints the state of the unit, its process and its log. A failing server is in the state `start`
-/// only for a moment, so the script lets that state pass.
+/// Prints the state of the unit, its process and its log. Between two attempts, a failing server
+/// passes through states that look like a start or a stop, so the script waits for those to end.
+/// With `--since`, `journalctl -n` would select the oldest lines.
 const UNIT_SCRIPT: &str = "\
-    for n in 1 2 3 4 5; do [ \"$(systemctl show --value -p SubState zk-agent)\" = start ] || break; sleep 0.3; done; \
-    systemctl show -p LoadState,ActiveState,SubState,Result,ExecMainStatus,NRestarts,StatusText zk-agent | tag unit; \
+    for n in 1 2 3 4 5; do \
+    u=$(systemctl show -p LoadState,ActiveState,SubState,Result,ExecMainStatus,NRestarts,StatusText zk-agent); \
+    case $u in *SubState=start*) ;; *NRestarts=0*) break;; *SubState=dead*|*SubState=stop*|*SubState=final*) ;; \
+    *) break;; esac; sleep 0.3; done; printf %s \"$u\" | tag unit; \
     p=$(systemctl show --value -p MainPID zk-agent); \
     tag process < \"/proc/$p/stat\"; tag uptime < /proc/uptime; \
-    since='--since -10min'; [ \"${p:-0}\" != 0 ] || since=; \
-    journalctl -q -o cat -p warning -n 12 $since -u zk-agent | tag log";
+    range='--since -10min'; [ \"${p:-0}\" != 0 ] || range='-n 12'; \
+    journalctl -q -o cat -p warning $range -u zk-agent | tail -n 12 | tag log";
 /// Prints the state of the backup timer, and the time of the newest backup in the directory that
 /// the backup service writes to.
 const BACKUP_SCRIPT: &str = "\
@@ -77,8 +80,8 @@ pub fn script(conf: Option<&RemoteConfig>, listed: &[ListedMember]) -> String {
             ask(&["cluster", "status"]),
         ),
         format!(
-            "c=$(CREDENTIALS_DIRECTORY=/run/credentials/zk-agent.service zk-agent check-config \
-             {SERVICE_CONFIG} 2>&1 > /dev/null); [ $? != {REJECTED} ] || printf %s \"$c\" | tag config"
+            "n={SERVICE_CONFIG}; r=$({CHECK_SCRIPT} 2>&1 > /dev/null); \
+             [ $? != {REJECTED} ] || printf %s \"$r\" | tag config"
         ),
         format!("for d in {}; do {VOLUME_SCRIPT}; done", command_line(&[&data_dir, &log_dir])),
         BACKUP_SCRIPT.to_owned(),

@@ -55,7 +55,7 @@ fn member(section: &str) -> MemberFacts {
     let clock_s = output.lines().find_map(|line| line.strip_prefix("clock ")?.parse().ok());
     ProbeOutput(output).add_to(&mut facts, clock_s.unwrap_or(0));
     let host = facts.host.as_mut().unwrap().as_mut().unwrap();
-    host.runs_installed_version = true;
+    host.runs_installed_version = Some(true);
     facts
 }
 
