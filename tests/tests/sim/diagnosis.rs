@@ -368,10 +368,9 @@ fn an_approaching_expiry_is_one_line_with_one_command() {
     }
     assert_eq!(
         lines(&facts),
-        [
-            "problem: the certificates of admin, zk1 and zk2 expire soon, the first on DATE; run zkctl \
-          ensemble renew admin zk1 zk2"
-        ]
+        ["problem: the certificates of admin, zk1 and zk2 expire soon, the first on DATE; run \
+             zkctl \
+          ensemble renew admin zk1 zk2"]
     );
 
     // Another administrator has renewed all but the caller's copy.
@@ -432,18 +431,21 @@ fn a_fault_that_leaves_all_members_serving_is_one_finding() {
         (|facts| facts.is_rotating_ca = true, "warning: a rotation of the CA is unfinished"),
         (
             |facts| host(facts, 0).users = Some([].into()),
-            "problem: the user shop exists only on zk2 and zk3, and not on zk1; run zkctl ensemble add-user",
+            "problem: the user shop exists only on zk2 and zk3, and not on zk1; run zkctl \
+             ensemble add-user",
         ),
         (
             |facts| host(facts, 0).installed_version = Some("0.9.0".to_owned()),
-            "problem: the installed version is 1.0.0 on zk2 and zk3, but 0.9.0 on zk1, so an upgrade or a rollback",
+            "problem: the installed version is 1.0.0 on zk2 and zk3, but 0.9.0 on zk1, so an \
+             upgrade or a rollback",
         ),
         (
             |facts| {
                 facts.members[0].warnings.push("writes are slow: 900 ms".to_owned());
                 facts.members[2].warnings.push("the disk is slow: 900 ms".to_owned());
             },
-            "warning: zk3: the disk is slow: 900 ms; find out what else uses that disk. Meanwhile, run zkctl cluster move-leader 1",
+            "warning: zk3: the disk is slow: 900 ms; find out what else uses that disk. \
+             Meanwhile, run zkctl cluster move-leader 1",
         ),
     ];
     for (change, start) in cases {
@@ -473,9 +475,8 @@ fn a_member_that_is_catching_up_is_left_alone() {
         Some(3);
     assert_eq!(
         lines(&facts),
-        [
-            "problem: zk1 is catching up with the leader; wait, because a restart would make it begin again"
-        ]
+        ["problem: zk1 is catching up with the leader; wait, because a restart would make it \
+             begin again"]
     );
 }
 
@@ -496,9 +497,8 @@ fn a_recovery_is_not_passed_on_while_the_others_have_a_quorum() {
         UnitState::Failed { message: Some(message.to_owned()), result: "exit-code".to_owned() };
     assert_eq!(
         lines(&facts),
-        [
-            "problem: zk1 cannot start: wrong ID; correct myid, then run systemctl restart zk-agent on zk1"
-        ]
+        ["problem: zk1 cannot start: wrong ID; correct myid, then run systemctl restart \
+             zk-agent on zk1"]
     );
 }
 

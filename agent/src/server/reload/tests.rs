@@ -149,7 +149,8 @@ fn the_report_has_the_values_in_use_and_comments_for_the_others() {
     let in_use = load(&format!("{applied}skipACL=yes")).to_string();
     for _ in 0..2 {
         reloader.adopt(&load(&edited));
-        let comments = reloader.settings().strip_prefix(&in_use).expect(reloader.settings());
+        let settings = reloader.settings();
+        let comments = settings.strip_prefix(&in_use).unwrap_or_else(|| panic!("{settings}"));
         let pending = comments.lines().filter_map(|line| line.strip_prefix("# needs a restart: "));
         let mut keys = Vec::from_iter(pending.map(|text| text.split('=').next().unwrap()));
         keys.sort_unstable();

@@ -197,7 +197,8 @@ fn memberships(facts: &EnsembleFacts) -> Vec<Finding> {
         );
         cause.extend(detail.map(|detail| format!(": {detail}")));
         let remedy = remedy.flatten().unwrap_or(
-            "unless you are changing the members by hand, run zkctl cluster save-list there once the server is serving",
+            "unless you are changing the members by hand, run zkctl cluster save-list there once \
+             the server is serving",
         );
         Finding::problem(FindingKind::Configuration, &members, cause, remedy)
     };

@@ -305,7 +305,8 @@ impl MemberFacts {
         matches!(self.state, MemberState::Serving(Leader | Follower | Observer))
     }
 
-    /// Returns whether the server is known to run as a member, and to accept its peers' connections.
+    /// Returns whether the server is known to run as a member, and to accept its peers'
+    /// connections.
     pub(super) fn is_running(&self) -> bool {
         let is_stalled = ["started", "loop", "running"]
             .iter()

@@ -119,8 +119,8 @@ fn suspect<'a>(facts: &'a EnsembleFacts, links: &[BrokenLink<'_>]) -> Option<&'a
     })
 }
 
-/// Returns the members whose fault the suspect's broken links could be, the suspect first. Its peers
-/// are cleared only if two of them can reach each other.
+/// Returns the members whose fault the suspect's broken links could be, the suspect first. Its
+/// peers are cleared only if two of them can reach each other.
 fn possible_ends<'a>(
     facts: &'a EnsembleFacts,
     suspect: &'a MemberFacts,
@@ -303,7 +303,8 @@ fn describe_links(
         format!("check the server lines and the name resolution of {hosts}")
     } else if outgoing.is_empty() && incoming.iter().all(|link| link.cause.ends_with(REFUSED)) {
         format!(
-            "check with ss -ltnp on {name} that the server listens on that port, and then check the firewall and the addresses of {hosts}"
+            "check with ss -ltnp on {name} that the server listens on that port, and then check \
+             the firewall and the addresses of {hosts}"
         )
     } else {
         format!("check the firewall, the routes and the addresses of {hosts}")

@@ -127,7 +127,8 @@ fn service_fault(facts: &EnsembleFacts, member: &MemberFacts, host: &HostFacts) 
         UnitState::Masked => problem(
             FindingKind::Stopped,
             format!("{name} is stopped, and its unit is masked"),
-            "unless that is intended, run systemctl unmask zk-agent && systemctl start zk-agent there",
+            "unless that is intended, run systemctl unmask zk-agent && systemctl start zk-agent \
+             there",
         ),
         UnitState::Stopped => {
             let has_read_only_volume =
@@ -201,7 +202,8 @@ fn cannot_start(
     Finding::problem(FindingKind::CannotStart, &[member], cause, remedy)
 }
 
-/// Drops a recovery from a server's advice if the other members, which it cannot see, have a quorum.
+/// Drops a recovery from a server's advice if the other members, which it cannot see, have a
+/// quorum.
 fn without_recovery<'a>(facts: &EnsembleFacts, message: &'a str) -> &'a str {
     let recovery = message.find(" recover`").filter(|_| facts.has_quorum());
     recovery.and_then(|at| message[..at].find(". ")).map_or(message, |end| &message[..end])
@@ -367,7 +369,8 @@ fn catching_up(facts: &EnsembleFacts, member: &MemberFacts) -> Option<Finding> {
             &[member],
             format!("{} reaches the leader but does not get its data: {stall}", member.name),
             "it tries again by itself. If that fails too, check that large packets pass between \
-             the two hosts (the MTU), and that their disks work. A slow link needs a higher initLimit",
+             the two hosts (the MTU), and that their disks work. A slow link needs a higher \
+             initLimit",
         ));
     }
     let has_leader = member.diagnostics().is_some_and(|own| own.catching_up_with.is_some());

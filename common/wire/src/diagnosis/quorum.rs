@@ -108,7 +108,8 @@ fn several_leaders(facts: &EnsembleFacts) -> Option<Finding> {
             &leaders,
             format!("{} each act as the leader", names(&leaders)),
             "if this lasts for more than a few seconds, they belong to separate ensembles, so \
-             compare the output of zkctl members on each, and stop the one that clients should not use",
+             compare the output of zkctl members on each, and stop the one that clients should \
+             not use",
         )
     })
 }

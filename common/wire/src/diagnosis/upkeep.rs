@@ -29,7 +29,8 @@ pub(super) fn unfinished_restore(facts: &EnsembleFacts, known: &[Finding]) -> Op
     } else {
         "unless that job is still running, repeat zkctl ensemble restore with the same backup. \
          Leave the servers stopped, because some may still have the old data. If the ensemble has \
-         served since that restore, delete the file instead, because a restore discards later writes"
+         served since that restore, delete the file instead, because a restore discards later \
+         writes"
     };
     let finding = Finding::problem(FindingKind::UnfinishedRestore, &out, cause, remedy);
     Some(Finding { is_problem: !out.is_empty(), ..finding })
@@ -70,7 +71,8 @@ fn open_access(facts: &EnsembleFacts) -> Vec<Finding> {
     if is_between_phases && !open.is_empty() {
         let cause = format!("the ensemble is only partly secured, because {plaintext}");
         let remedy = format!(
-            "once all clients use TLS, run zkctl ensemble secure finish. With your own setup, {close}"
+            "once all clients use TLS, run zkctl ensemble secure finish. With your own setup, \
+             {close}"
         );
         return vec![Finding::warning(FindingKind::Access, &open, cause, remedy)];
     }

@@ -163,6 +163,7 @@ fn client_ports(facts: &EnsembleFacts) -> Option<Finding> {
         names(&members),
         reasons.first()?
     );
-    let remedy = "if clients cannot either, check the firewall, the port's address and the server's certificate";
+    let remedy = "if clients cannot either, check the firewall, the port's address and the \
+        server's certificate";
     Some(Finding::warning(FindingKind::ServerWarning, &members, cause, remedy))
 }

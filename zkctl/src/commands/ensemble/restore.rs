@@ -32,7 +32,8 @@ const STOP_SOCKET: &str = "systemctl stop zk-agent.socket 2> /dev/null || true";
 const START_SOCKET: &str = "systemctl is-active --quiet zk-agent || \
     ! systemctl is-enabled --quiet zk-agent.socket || systemctl start zk-agent.socket";
 /// The job does not run these commands itself, because applications may need the open ACL.
-const OPEN_ROOT_WARNING: &str = "warning: the backup has an open ACL on /, so every application can \
+const OPEN_ROOT_WARNING: &str = "warning: the backup has an open ACL on /, so every application \
+    can \
     create top-level znodes and delete empty ones; unless an application needs that, run these \
     commands with this ensemble's context: zkctl acl set / world:anyone:r && \
     zkctl acl set /zookeeper world:anyone:r && zkctl acl set /zookeeper/quota world:anyone:r";

@@ -181,8 +181,8 @@ fn print(ctx: &mut CommandContext<'_>, facts: &EnsembleFacts, findings: &[Findin
             let selected = findings.iter().filter(|finding| finding.is_problem == is_problem);
             Vec::from_iter(selected.map(Finding::to_string))
         };
-        let next_expiry = next_expiry
-            .map(|certificate| json!({ "holder": certificate.holder, "expires": certificate.not_after_s }));
+        let next_expiry =
+            next_expiry.map(|next| json!({ "holder": next.holder, "expires": next.not_after_s }));
         return ctx.printer.value(&json!({
             "members": Vec::from_iter(rows.map(object)),
             "next_expiry": next_expiry,

@@ -38,8 +38,10 @@ const FAILED_WITH: &str = "Failed with result '";
 /// With `--since`, `journalctl -n` would select the oldest lines.
 const UNIT_SCRIPT: &str = "\
     for n in 1 2 3 4 5; do \
-    u=$(systemctl show -p LoadState,ActiveState,SubState,Result,ExecMainStatus,NRestarts,StatusText zk-agent); \
-    case $u in *SubState=start*) ;; *NRestarts=0*) break;; *SubState=dead*|*SubState=stop*|*SubState=final*) ;; \
+    u=$(systemctl show -p \
+    LoadState,ActiveState,SubState,Result,ExecMainStatus,NRestarts,StatusText zk-agent); \
+    case $u in *SubState=start*) ;; *NRestarts=0*) break;; \
+    *SubState=dead*|*SubState=stop*|*SubState=final*) ;; \
     *) break;; esac; sleep 0.3; done; printf %s \"$u\" | tag unit; \
     p=$(systemctl show --value -p MainPID zk-agent); \
     tag process < \"/proc/$p/stat\"; tag uptime < /proc/uptime; \
@@ -49,8 +51,10 @@ const UNIT_SCRIPT: &str = "\
 /// the backup service writes to.
 const BACKUP_SCRIPT: &str = "\
     systemctl show -p ActiveState,LastTriggerUSec zk-agent-backup.timer | tag timer; \
-    d=$(systemctl show --value -p ExecStart zk-agent-backup | grep -o -e '--to[ =][^ ;]*' | cut -c 6-); \
-    timeout 3 stat -c %Y \"${d:-/var/lib/zk-agent-backup}\"/zk-* | sort -n | tail -n 1 | tag backup";
+    d=$(systemctl show --value -p ExecStart zk-agent-backup | grep -o -e '--to[ =][^ ;]*' | cut \
+    -c 6-); \
+    timeout 3 stat -c %Y \"${d:-/var/lib/zk-agent-backup}\"/zk-* | sort -n | tail -n 1 | tag \
+    backup";
 /// Prints the free space and inodes of the directory `$d`, whether it is writable, and its volume.
 const VOLUME_SCRIPT: &str = "\
     v=$(timeout 3 stat -f -c '%a %S %d %c' -- \"$d\") && { [ -w \"$d\" ] && w=rw || w=ro; \
@@ -72,7 +76,8 @@ pub fn script(conf: Option<&RemoteConfig>, listed: &[ListedMember]) -> String {
         UNIT_SCRIPT.to_owned(),
         // With the zkctl or the server of an earlier release, `debug self` exits with code 2.
         format!(
-            "s={socket}; h=$({} 2>&1); e=$?; echo \"health_exit $e\"; printf %s \"$h\" | tag health; \
+            "s={socket}; h=$({} 2>&1); e=$?; echo \"health_exit $e\"; printf %s \"$h\" | tag \
+             health; \
              if [ $e != {TIMED_OUT} ]; then r=$({}); [ $? != 2 ] || {} | tag cluster; \
              printf %s \"$r\" | tag self; fi",
             ask(&["--timeout=60", "health"]),
