@@ -260,16 +260,18 @@ fn items_leave_a_queue_in_order_and_once() {
             scope.spawn(move || {
                 let client = server.connect();
                 let queue = Queue::new(&client, "/app/jobs/queue");
-                while let Some(item) = queue.take(NOW).unwrap() {
-                    send.send(item).unwrap();
-                }
+                let items = std::iter::from_fn(|| queue.take(NOW).unwrap());
+                send.send(Vec::from_iter(items)).unwrap();
             });
         }
     });
     drop(send);
-    let mut items: Vec<_> = taken.iter().collect();
-    assert_eq!(items.pop().unwrap(), b"last");
+    // The consumers report at different times, so only the order within each one is known.
+    let by_consumer: Vec<_> = taken.iter().collect();
+    assert!(by_consumer.iter().all(|items| items.is_sorted()), "{by_consumer:?}");
+    let mut items = by_consumer.concat();
     items.sort();
+    assert_eq!(items.pop().unwrap(), b"last");
     assert_eq!(items, (0..50u8).map(|number| vec![number]).collect::<Vec<_>>());
     std::thread::scope(|scope| {
         let waiter = scope.spawn(|| queue.take(WAIT).unwrap());
