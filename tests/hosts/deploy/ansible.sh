@@ -113,8 +113,10 @@ without 0
 secure grow only || fail "it did not grow"
 members_are '1 2 3'
 started zk1 | cmp -s - "$work/before.1" || fail "a change of the members has restarted zk1"
+host_exec zk2 sed -i '/^# Protections/d' /etc/zk-agent/zoo.cfg
 secure grown only || fail "it did not run again"
 unchanged grown
+host_exec zk2 grep -q '^# Protections' /etc/zk-agent/zoo.cfg || fail "a file from release 0.3.0 has got no record"
 say "to one member and back after $((SECONDS - began)) s"
 
 writer_ends

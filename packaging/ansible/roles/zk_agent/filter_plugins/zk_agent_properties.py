@@ -97,6 +97,13 @@ def _written_protections(text: str) -> dict[str, bool]:
     return _protections(properties(before_members[:end]))
 
 
+def ended_protections(current: str, wanted: str) -> list[str]:
+    """Returns the keys of the protections that are on in the current file, but not in the wanted one."""
+    wanted_states = _protections(properties(wanted))
+    states = _protections(properties(current))
+    return [key for key, is_on in states.items() if is_on and not wanted_states.get(key, key in STRICT_DEFAULTS)]
+
+
 def lost_protections(current: str, wanted: str) -> list[str]:
     """Returns the current file's lines whose protection would end, although the inventory has not turned it off."""
     settings = properties(current)
@@ -105,9 +112,7 @@ def lost_protections(current: str, wanted: str) -> list[str]:
     is_from_role = current.startswith(ROLE_HEADER)
     written = _written_protections(current) if is_from_role else {}
     lost = []
-    for key, is_on in _protections(settings).items():
-        if not is_on or wanted_states.get(key, key in STRICT_DEFAULTS):
-            continue
+    for key in ended_protections(current, wanted):
         if is_from_role:
             # The inventory has withdrawn its own setting, has begun to say "off", or has turned off the port's TLS.
             is_intended = written.get(key, key in wanted_states) or (
@@ -126,5 +131,6 @@ class FilterModule:
             "zk_agent_properties": properties,
             "zk_agent_without_keys": without_keys,
             "zk_agent_protection_record": protection_record,
+            "zk_agent_ended_protections": ended_protections,
             "zk_agent_lost_protections": lost_protections,
         }
