@@ -26,7 +26,7 @@ const CASES: [(&str, &[FindingKind], &str); 22] = [
     ("serving-voter-unreachable", &[BrokenLink], "cannot be reached by"),
     ("wrong-dns-entry", &[BrokenLink], "correct /etc/hosts"),
     ("quorum-tls-turned-off", &[BrokenLink], "sslQuorum=false"),
-    ("certificates-expired", &[BrokenLink, NoQuorum], "expired"),
+    ("certificates-expired", &[BrokenLink, NoQuorum], "3888: the certificate of"),
     ("user-missing", &[Access], "users or superusers"),
     ("setting-differs", &[Configuration], "agent.linearizableReads"),
     ("leaders-disk-slow", &[ServerWarning], "move-leader"),
@@ -72,8 +72,9 @@ fn every_recorded_sickness_is_named_and_no_healthy_member_is_blamed() {
         let recording = std::fs::read_to_string(dir.join(format!("{name}.txt"))).unwrap();
         let mut findings = diagnose(&facts_in(&recording));
         // The drill uses one ensemble throughout, so earlier sicknesses leave warnings behind.
-        findings
-            .retain(|finding| finding.kind != ServerWarning || finding.to_string().contains(words));
+        findings.retain(|finding| {
+            !matches!(finding.kind, ServerWarning | Backup) || finding.to_string().contains(words)
+        });
 
         assert_eq!(
             Vec::from_iter(findings.iter().map(|finding| finding.kind)),
@@ -84,7 +85,9 @@ fn every_recorded_sickness_is_named_and_no_healthy_member_is_blamed() {
         let at_fault = Vec::from_iter(
             recording.lines().next().unwrap().split(' ').filter(|word| word.starts_with("zk")),
         );
-        let mut blamed = Vec::from_iter(findings.iter().flat_map(|finding| &finding.members));
+        // An unfinished restore lists the members that it has stopped, and blames none of them.
+        let faults = findings.iter().filter(|finding| finding.kind != UnfinishedRestore);
+        let mut blamed = Vec::from_iter(faults.flat_map(|finding| &finding.members));
         blamed.retain(|host| !at_fault.contains(&host.as_str()));
         assert_eq!(blamed, [""; 0], "{name}: {findings:#?}");
     }
