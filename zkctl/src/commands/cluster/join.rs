@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 use std::net::UdpSocket;
 
 use zk_wire::Code;
-use zk_wire::ensemble::{Ensemble, MemberSpec};
+use zk_wire::ensemble::{Ensemble, HostPort, MemberSpec};
 use zk_wire::status::PlaintextPortExposure;
 
 use super::args::JoinArgs;
@@ -33,6 +33,8 @@ use crate::session::four_letter;
 struct JoiningMember {
     id: i64,
     server: MemberSpec,
+    /// The plaintext port, which `server` may omit.
+    plain_port: Option<HostPort>,
     /// The ID of the failed member that this host replaces.
     dead: Option<i64>,
 }
@@ -246,7 +248,14 @@ fn plan_member(
     }
     server.observer = replaces_observer(membership, &serving, id, dead)? || args.observer;
     let dead = dead.filter(|dead| *dead != id && membership.servers.contains_key(dead));
-    let joining = JoiningMember { id, server, dead };
+    let plain_port = server.client.clone();
+    // Curator's TLS clients would switch to the only client address in the membership.
+    if local.secure_port().is_some()
+        && membership.servers.values().all(|known| known.client.is_none())
+    {
+        server.client = None;
+    }
+    let joining = JoiningMember { id, server, plain_port, dead };
     joining.added_to(membership).complete(&zoo_cfg::RULES).map_err(|reason| {
         CommandFailure::new(
             exit::CHECK_FAILED,
@@ -382,8 +391,7 @@ fn plan_change(
     let mut change = ServerChange::member(local, &own, joining.id, data);
     // The active membership lacks this client port and may later be written to the configuration
     // file, so store the port under its own keys.
-    if let (None, Some(client)) =
-        (&new_membership.servers[&joining.id].client, &joining.server.client)
+    if let (None, Some(client)) = (&new_membership.servers[&joining.id].client, &joining.plain_port)
     {
         change.settings.set("clientPort", &client.port.to_string());
         change.settings.set("clientPortAddress", &client.host);
@@ -460,6 +468,7 @@ fn join_by_socket(
         for (observer, membership) in [(true, &membership), (false, &new_membership)] {
             let step = JoiningMember {
                 server: MemberSpec { observer, ..joining.server.clone() },
+                plain_port: joining.plain_port.clone(),
                 ..*joining
             };
             let local = LocalServerConfig::read(ctx, local.args)?;
