@@ -64,9 +64,13 @@ fn a_running_ensemble_is_secured_in_two_phases() {
         hosts.spawn(&format!("exec timeout 600 {}", as_anyone(2, "lock /shop -- sleep 600")));
     wait::until("the lock is held", || hosts.ok("zkctl ls /shop").contains("lock"));
     has(&hosts.job(10, "secure finish --yes --wait 1"), "uses the plaintext port");
+    has(&hosts.job(0, "add-app idle"), "zkctl acl set /idle world:anyone:cdrwa");
     signal(&client, "TERM");
     super::finish(client);
-    has(&hosts.job(9, "secure finish"), "close port");
+    hosts.ok("zkctl create --container /recipe && zkctl create /recipe/lock");
+    let question = hosts.job(9, "secure finish");
+    has(&question, "close port");
+    has(&question, "/recipe: Curator's recipes");
 
     hosts.search_every_nth_failure(
         STRIDE,
@@ -90,8 +94,11 @@ fn a_running_ensemble_is_secured_in_two_phases() {
         },
     );
     let output = hosts.job(0, "secure finish");
-    has(&output, "can still write to /shop");
+    has(&output, "can still write to /recipe, /shop");
     assert!(!output.contains("restart"), "{output}");
+
+    hosts.ok("zkctl acl set / world:anyone:cr");
+    has(&hosts.job(0, "secure finish"), "can still create top-level znodes");
 
     // Only a member's own line opens its plaintext port again.
     hosts.ok("sed -i \"/^server.3=/s/$/;@3:$PORT/\" @3/etc/zoo.cfg");

@@ -88,6 +88,15 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
         print_notice("the members require SASL, so the application also needs a user");
     }
 
+    let is_open_to_all = |member: &ManagedMember| {
+        member.endpoints.plain.is_some() && !member.conf.document.is_on("enforce.auth.enabled")
+    };
+    if !exists && members.iter().all(is_open_to_all) {
+        print_notice(&format!(
+            "{path} does not exist, so it will be private; if instances without a certificate use \
+             it now and then, as Curator's locks do, run: zkctl acl set {path} world:anyone:cdrwa"
+        ));
+    }
     if !exists {
         job.step(&path, &format!("create with the ACL {acl_entry}"), |_| {
             session
@@ -130,6 +139,9 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
         )
     })?;
     record.publish(job, authority.dir(), &members)?;
+    if has_unrooted_clickhouse {
+        print_notice(&format!("ClickHouse already uses {path}, so {CLICKHOUSE_FILE} sets no root"));
+    }
     let reminder =
         expiry::reminder(&authority.file_of(name), &format!("zkctl ensemble renew {name}"));
     job.finish(&format!(
@@ -295,8 +307,8 @@ fn write_settings(dir: &Path, settings: &ClientSettings<'_>, known: &[HostPort])
         }
         if !has_same_settings(&text, &generated) {
             print_notice(&format!(
-                "{name} keeps its settings, which differ from this release's; to compare them, \
-                 rename the file and repeat this job"
+                "{name} keeps its settings, which differ from those of a new file; to compare \
+                 them, rename the file and repeat this job"
             ));
         }
         if file == CLICKHOUSE_FILE {

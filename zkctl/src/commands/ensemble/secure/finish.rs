@@ -50,11 +50,20 @@ pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Resul
     if !outdated.is_empty() {
         close_plaintext_ports(job, dir, &servers, &members, &outdated)?;
     }
-    job.step("/", "allow only administrators to write", |job| {
+    let description = if tree.has_own_root_acl {
+        "keep its own ACL"
+    } else {
+        "allow only administrators to write"
+    };
+    job.step("/", description, |job| {
         job.retry("/", |job| secured_setup::protect_root(job, dir, &servers.join(",")))
     })?;
 
     let mut summary = "The ensemble is secured.".to_owned();
+    if tree.has_own_root_acl {
+        summary += "\nEvery client that can log in can still create top-level znodes. To end that, \
+                    run: zkctl acl set / world:anyone:r";
+    }
     if !tree.open_subtrees.is_empty() {
         summary += &format!(
             "\nEvery client that can log in can still write to {}.\n\
@@ -77,8 +86,13 @@ fn outdated_members(members: &[ManagedMember]) -> Result<Vec<&ManagedMember>> {
 }
 
 /// Who can write to the top of the tree.
+#[derive(Default)]
 struct TreeAccess {
     has_open_root: bool,
+    /// Whether `/` has an ACL that the job keeps although it lets anyone write.
+    has_own_root_acl: bool,
+    /// The top-level znodes that could be containers. Servers do not tell clients which ones are.
+    possible_containers: Vec<String>,
     open_subtrees: Vec<String>,
     /// The ephemeral top-level znodes, which their owners could not create again.
     ephemerals: Vec<String>,
@@ -87,21 +101,30 @@ struct TreeAccess {
 impl TreeAccess {
     fn read(session: &ClientSession) -> Result<TreeAccess> {
         session.sync("/")?;
-        let mut tree =
-            TreeAccess { has_open_root: false, open_subtrees: Vec::new(), ephemerals: Vec::new() };
+        let root_acl = session.get_acl("/")?.0;
+        let has_own_root_acl =
+            root_acl != Acl::open() && application::is_writable_by_anyone(&root_acl);
+        let mut tree = TreeAccess { has_own_root_acl, ..TreeAccess::default() };
         for path in PROTECTED_ZNODES {
             tree.has_open_root |= session.get_acl(path)?.0 == Acl::open();
         }
         let names = BTreeSet::from_iter(session.children("/", false)?.0);
         for name in names.iter().filter(|name| *name != "zookeeper").take(TOP_LEVEL_ZNODES_MAX) {
             let path = child("/", name);
-            match session.get_acl(&path) {
-                Ok((_, stat)) if stat.ephemeral_owner != 0 => tree.ephemerals.push(path),
-                Ok((acl, _)) if application::is_writable_by_anyone(&acl) => {
-                    tree.open_subtrees.push(path);
-                }
-                Err(failure) if failure.code != Some(Code::NO_NODE) => return Err(failure),
-                _ => {}
+            let (acl, stat) = match session.get_acl(&path) {
+                Err(failure) if failure.code == Some(Code::NO_NODE) => continue,
+                result => result?,
+            };
+            if stat.ephemeral_owner != 0 {
+                tree.ephemerals.push(path);
+                continue;
+            }
+            // The server deletes a container once its last child is gone.
+            if stat.num_children > 0 && stat.data_length == 0 {
+                tree.possible_containers.push(path.clone());
+            }
+            if application::is_writable_by_anyone(&acl) {
+                tree.open_subtrees.push(path);
             }
         }
         Ok(tree)
@@ -147,8 +170,15 @@ fn confirm(
     }
     if !outdated.is_empty() {
         changes.push("require a certificate or a SASL login".to_owned());
-        changes.push("secure the admin port with HTTPS and client certificates".to_owned());
-        changes.push("enforce quotas".to_owned());
+        if outdated.iter().any(|member| preconditions::needs_administrator(member)) {
+            changes.push("reject the SASL logins of unknown users".to_owned());
+        }
+        changes.push(
+            "secure the admin port with HTTPS and client certificates, and open it on all \
+             addresses unless the settings restrict it"
+                .to_owned(),
+        );
+        changes.push("enforce quotas, even exceeded ones (see zkctl quota list)".to_owned());
     }
     if tree.has_open_root {
         changes.push(
@@ -161,6 +191,13 @@ fn confirm(
                            root; to keep that possible, first give / its own ACL with zkctl \
                            acl set";
             checks::warn(&printable(path), warning);
+        }
+        if !tree.possible_containers.is_empty() {
+            let warning = "Curator's recipes create their parents as containers, which disappear \
+                           when they are empty and cannot be created again below a protected \
+                           root; if that applies, first run zkctl create PATH/keep, or, if PATH \
+                           itself is the lock, create it again as a persistent znode";
+            checks::warn(&printable(&tree.possible_containers.join(", ")), warning);
         }
     }
     job.confirm(&format!(
@@ -184,7 +221,7 @@ fn close_plaintext_ports(
             secured_setup::add_administrator(member.remote(), dir)
         })?;
     }
-    // A member that has joined since the first phase advertises its port.
+    // A member's line may have been given its port again since the first phase.
     advertised::withdraw(job, members, dir, servers)?;
     let description = "accept only TLS clients that log in, restart";
     restart.apply(job, outdated.to_vec(), description, &with_access_control)

@@ -90,10 +90,13 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
     }
     let zkctl = secured_setup::save_context(job, &context_name, dir, options)?;
     let reminder = secured_setup::renewal_reminder(dir, &zkctl);
+    let mut next_steps = format!("Next, for each application, run: {zkctl} ensemble add-app NAME");
+    if members.iter().any(|member| member.endpoints.plain.is_some()) {
+        next_steps += &format!("\nWhen all clients use TLS, run: {zkctl} ensemble secure finish");
+    }
     job.finish(&format!(
         "The members accept TLS clients. Keep a safe copy of {}, which holds the CA's key.\n\
-         {reminder}Next, for each application, run: {zkctl} ensemble add-app NAME\n\
-         When all clients use TLS, run: {zkctl} ensemble secure finish",
+         {reminder}{next_steps}",
         dir.display()
     ))
 }

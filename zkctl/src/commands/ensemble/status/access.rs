@@ -5,12 +5,12 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use zk_secure::certificate::CertificateInfo;
-use zk_wire::Acl;
 use zk_wire::diagnosis::{EnsembleFacts, MemberState, Rejection};
 
 use super::host_of;
 use crate::base::failure::Result;
 use crate::base::parallel::in_parallel;
+use crate::commands::ensemble::application::is_writable_by_anyone;
 use crate::commands::ensemble::certificates::{next_ca_dir, with_installed_revocations};
 use crate::commands::ensemble::issued_record::IssuedRecord;
 use crate::commands::ensemble::members::ManagedMember;
@@ -181,5 +181,5 @@ fn is_root_open(options: &ConnectOptions) -> Result<bool> {
     let session = ClientSession::open(options)?;
     let (acl, _) = session.get_acl("/")?;
     session.close()?;
-    Ok(acl == Acl::open())
+    Ok(is_writable_by_anyone(&acl))
 }
