@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
 
-use super::layout::list;
+use super::layout::{list, spare_path};
 use super::paths::{DataPaths, LOG_PREFIX, SNAPSHOT_PREFIX};
 use crate::disk::error::{IoErrorContext, Result};
 use crate::disk::files::{file_names, remove};
@@ -62,7 +62,26 @@ pub(crate) fn keep_as_past(path: &Path, through: Zxid) -> Result<()> {
 
 /// Removes all past files. Call this when the current data no longer descends from them.
 pub(crate) fn remove_past(paths: &DataPaths) -> Result<()> {
-    for SupersededFiles { snapshots, segments, .. } in list_past(paths)? {
+    remove_all(list_past(paths)?)
+}
+
+/// Removes all past files to make space for a new log, and returns whether there were any.
+///
+/// The newest segment becomes a spare, because another program may take the freed space at once.
+pub(crate) fn recycle_past(paths: &DataPaths) -> Result<bool> {
+    let mut past = list_past(paths)?;
+    let has_files = !past.is_empty();
+    let newest = past.iter_mut().rev().find_map(|files| files.segments.pop());
+    remove_all(past)?;
+    if let Some((serial, path)) = newest {
+        // The rename can fail on btrfs, where it needs free space.
+        fs::rename(&path, spare_path(&paths.logs, serial)).or_else(|_| remove(&path))?;
+    }
+    Ok(has_files)
+}
+
+fn remove_all(past: Vec<SupersededFiles>) -> Result<()> {
+    for SupersededFiles { snapshots, segments, .. } in past {
         for (_, path) in snapshots {
             remove(&path)?;
         }
@@ -71,4 +90,31 @@ pub(crate) fn remove_past(paths: &DataPaths) -> Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::directory::layout::{list_segments, list_spares};
+    use crate::disk::testing::{TestLog, recover_all};
+
+    #[test]
+    fn recycling_leaves_one_spare_and_the_current_log() {
+        let home = tempfile::tempdir().unwrap();
+        let (dir, recovery, _) = recover_all(home.path()).unwrap();
+        drop(TestLog::start(recovery));
+        let current = list_segments(dir.logs()).unwrap();
+        assert!(!recycle_past(dir.paths()).unwrap());
+
+        for (through, name) in
+            [(5, SNAPSHOT_PREFIX), (5, LOG_PREFIX), (9, LOG_PREFIX), (12, SNAPSHOT_PREFIX)]
+        {
+            let name = format!("{}{name}{through:016x}", prefix(Zxid(through)));
+            fs::write(dir.data().join(name), "old").unwrap();
+        }
+        assert!(recycle_past(dir.paths()).unwrap());
+        assert!(list_past(dir.paths()).unwrap().is_empty());
+        assert_eq!(list_spares(dir.logs()).unwrap(), [spare_path(dir.logs(), 9)]);
+        assert_eq!(list_segments(dir.logs()).unwrap(), current);
+    }
 }

@@ -31,7 +31,7 @@ use crate::worker::WakeFn;
 const STACK_BYTES: usize = 128 << 10;
 
 /// The state of the log after recovery, from which the writer resumes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct RecoveredLogState {
     /// The directories in which to record the log's extent, if any.
     pub paths: Option<DataPaths>,

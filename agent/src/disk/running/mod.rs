@@ -21,7 +21,8 @@ use zk_core::provenance::{Provenance, StoredMembership};
 use zk_core::{Config, EnsembleId, LoadedState, PeerId, StoredEpochs};
 use zk_wire::Zxid;
 
-use super::directory::layout::DataDir;
+use super::directory::layout::{DataDir, list_spares};
+use super::directory::past_files::recycle_past;
 use super::directory::provenance::{EncodedFile, encode_membership, encode_provenance};
 use super::error::{DiskError, IoErrorContext};
 use super::log::barrier::LogBarrier;
@@ -37,7 +38,7 @@ use super::running::schedule::SnapshotSchedule;
 use super::running::snapshotter::{SnapshotOptions, SnapshotOutcome, SnapshotWriter};
 use super::snapshots::purge::{RetentionPolicy, SnapshotRetention};
 use super::snapshots::volumes::StorageVolumes;
-use crate::log_events::SLOW_SYNC;
+use crate::log_events::{HISTORY_SHORTENED, SLOW_SYNC};
 use crate::settings::ServerSettings;
 use crate::sys::file::dir_bytes;
 use crate::worker::{ThreadPool, WakeFn, WorkerThread};
@@ -461,7 +462,7 @@ impl DiskService {
 
     fn open_log(&mut self, position: RecoveredLogState) -> Result<(), DiskError> {
         self.snapshots.protect_from_purge(position.base);
-        let log = LogWriter::start(position, self.force_sync, Arc::clone(&self.wake))?;
+        let log = self.start_writer(position)?;
         self.last_stats = log.stats();
         self.log = LogState::Open(log);
         // A writer reports only changes, and its predecessor may have reported a full disk.
@@ -469,6 +470,22 @@ impl DiskService {
         self.snapshots.request_purge(self.options.housekeeping.retention.history);
         self.expects_snapshot = false;
         Ok(())
+    }
+
+    /// Starts the log writer. If its first segment does not fit, the past files give way, because
+    /// no purge runs until the log is open.
+    fn start_writer(&self, position: RecoveredLogState) -> Result<LogWriter, DiskError> {
+        let start = |position| LogWriter::start(position, self.force_sync, Arc::clone(&self.wake));
+        match start(position.clone()) {
+            Err(error) if error.is_full() && self.retention().purges() => {
+                if !recycle_past(self.dir.paths())? {
+                    return Err(error);
+                }
+                log::warn!("{HISTORY_SHORTENED} (the disk has no space for a new log)");
+                start(RecoveredLogState { spares: list_spares(self.dir.logs())?, ..position })
+            }
+            started => started,
+        }
     }
 
     fn warn_of_slow_syncs(&mut self, stats: LogStats) {

@@ -106,6 +106,11 @@ impl RetentionPolicy {
         }
     }
 
+    /// Returns whether purging is turned on.
+    pub fn purges(&self) -> bool {
+        self.snapshots != SnapshotRetention::All
+    }
+
     /// Records that the server has loaded or written `state`, which protects it until there is a
     /// newer one.
     pub fn trust(&mut self, state: Zxid) {
@@ -162,7 +167,7 @@ impl RetentionPolicy {
         let current = &self.inventory.current;
         let newest = current.states.last().map_or(self.origin, |state| state.zxid);
         let is_short = budget.slack(self.usage(kept), SpaceMargin::Reserve).is_none();
-        let purges = self.snapshots != SnapshotRetention::All;
+        let purges = self.purges();
         if purges
             && let Err(error) =
                 discarded_tail::remove_expired(&self.paths.logs, self.history.age_ms, now_ms)
