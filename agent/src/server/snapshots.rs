@@ -19,6 +19,9 @@ impl RunningServer {
             disk.schedule.awaits_retry(now_ms)
         };
         self.disk.expect_snapshot(is_coming);
+        if self.disk.is_log_stuck(now_ms) {
+            self.step(Event::LogStuck);
+        }
     }
 
     /// Asks the core for a snapshot. Returns whether the snapshot can complete without further log

@@ -132,6 +132,7 @@ impl Replica {
             }
             Event::Stopping
             | Event::Stopped
+            | Event::LogStuck
             | Event::LeaderCommand { .. }
             | Event::MembershipReloaded { .. }
                 if ensemble.is_none() => {}
@@ -296,8 +297,9 @@ impl Replica {
 
 /// Returns whether a snapshot may start.
 ///
-/// A member that is not serving takes snapshots only while it catches up, because the transactions
-/// that it missed may not all fit on its disk at once.
+/// A member that is not serving takes snapshots only if its log may need the space that they free.
+/// The transactions that it has missed may not all fit on its disk at once. After it has left a
+/// role, it cannot take another one until its remaining transactions are on disk.
 fn may_snapshot(
     pipeline: &CommitPipeline,
     clients: &ClientManager,
@@ -307,6 +309,9 @@ fn may_snapshot(
     clients.are_served()
         || bugs::on(PlantedBug::ReleasedTreeSaved) && !pipeline.has_tree()
         || has_backlog && ensemble.as_deref().is_some_and(EnsembleMember::is_catching_up)
+        || pipeline.waits_for_space()
+            && !pipeline.is_ahead_of_disk()
+            && ensemble.as_deref().is_some_and(EnsembleMember::is_flushing)
 }
 
 /// Calls `action` with the context that the clients need in the server's current role.

@@ -92,7 +92,7 @@ impl Replica {
         if !self.pipeline.pending().is_empty() && !bugs::on(PlantedBug::AdoptedAbove) {
             return Err("the last transactions were not committed in time");
         }
-        if self.pipeline.applied() > self.pipeline.durable() {
+        if self.pipeline.is_ahead_of_disk() {
             return Err("the last transactions did not reach the disk in time");
         }
 

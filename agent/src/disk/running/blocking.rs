@@ -35,7 +35,9 @@ impl DiskService {
             return;
         }
         match self.close_log() {
-            Ok(()) => {
+            // Transactions that are still waiting for space have not been acknowledged, and the
+            // reloaded state tells the core where the log ends.
+            Ok(()) | Err(LogCloseError::DiskFull { .. }) => {
                 let report = self.perform(BlockingTask::Reload(cut), false);
                 self.local_reports.extend(report);
             }

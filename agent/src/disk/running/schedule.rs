@@ -54,6 +54,8 @@ pub struct SnapshotSchedule {
     fails_since_ms: Option<i64>,
     /// The time at which the log began to wait for a postponed snapshot.
     log_waits_since_ms: Option<i64>,
+    /// The time at which the log ran out of space, or was last reported as stuck.
+    log_full_since_ms: Option<i64>,
     rng: SeededRng,
 }
 
@@ -70,6 +72,7 @@ impl SnapshotSchedule {
             began_ms: i64::MIN,
             fails_since_ms: None,
             log_waits_since_ms: None,
+            log_full_since_ms: None,
             rng,
         }
     }
@@ -131,6 +134,14 @@ impl SnapshotSchedule {
         now_ms >= *self.log_waits_since_ms.get_or_insert(now_ms) + OVERDUE_MS
     }
 
+    /// Records whether the log is waiting for space, and returns true each time that it has waited
+    /// for another [`OVERDUE_MS`].
+    #[inline]
+    pub fn is_stuck(&mut self, is_log_full: bool, now_ms: i64) -> bool {
+        self.log_full_since_ms = is_log_full.then(|| self.log_full_since_ms.unwrap_or(now_ms));
+        self.log_full_since_ms.take_if(|since_ms| now_ms >= *since_ms + OVERDUE_MS).is_some()
+    }
+
     /// Returns the reason for taking a snapshot now, if any. Do not call this while a snapshot is
     /// in progress.
     ///
@@ -144,10 +155,9 @@ impl SnapshotSchedule {
         {
             return Some(SnapshotReason::FilesRemoved);
         }
-        let needs_space = last_purge.snapshot_interval_bytes.is_some_and(|interval| {
-            self.bytes >= interval / 100 * self.percent
-                || (last_purge.releasable_bytes > interval && !self.is_failing())
-        });
+        let interval = last_purge.snapshot_interval_bytes;
+        let needs_space = interval.is_some_and(|bytes| self.bytes >= bytes / 100 * self.percent)
+            || (last_purge.has_excess_log() && !self.is_failing());
         let is_long = self.txns_max.is_some_and(|max| self.txns > max * self.percent / 100)
             && (self.bytes >= LOG_BYTES_MIN.max(last_purge.snapshot_bytes / 2)
                 || now_ms >= *self.waits_since_ms.get_or_insert(now_ms) + wait_ms_max(last_purge));

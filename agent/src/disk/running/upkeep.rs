@@ -63,6 +63,22 @@ impl DiskService {
         self.schedule.is_overdue(is_log_waiting, now_ms)
     }
 
+    /// Returns true at intervals while transactions wait for space that only a snapshot can free.
+    ///
+    /// The tree may then be reloaded, so this is never true while files are missing, or while the
+    /// log has another fault. The tree could be the only complete copy of the data.
+    #[inline]
+    pub fn is_log_stuck(&mut self, now_ms: i64) -> bool {
+        let last_purge = self.snapshots.last_purge();
+        let is_waiting = last_purge.has_excess_log()
+            && !last_purge.is_incomplete
+            && self.snapshots.running().is_none()
+            && self.log.writer().is_some_and(|log| {
+                log.queued_bytes() > 0 && !log.has_space() && log.fault().is_none()
+            });
+        self.schedule.is_stuck(is_waiting, now_ms)
+    }
+
     /// Returns whether the log was synced recently, in which case background writes should be
     /// throttled.
     pub fn is_log_active(&mut self, now_ms: i64) -> bool {

@@ -89,6 +89,13 @@ pub struct PurgeOutcome {
     pub obstacles: Option<String>,
 }
 
+impl PurgeOutcome {
+    /// Returns whether the log since the newest snapshot exceeds its share of the volume.
+    pub fn has_excess_log(&self) -> bool {
+        self.snapshot_interval_bytes.is_some_and(|interval| self.releasable_bytes > interval)
+    }
+}
+
 impl RetentionPolicy {
     pub fn new(
         dir: &DataDir,

@@ -81,12 +81,11 @@ impl RoleContext<'_> {
         self.cx.push(Effect::ReloadState { cut });
     }
 
-    /// Reloads the tree that was released for a transfer which did not finish.
-    pub fn reload_released_tree(&mut self) {
-        let reason = "the transfer of the leader's snapshot was interrupted";
+    /// Reloads the tree from this server's files, which must still have every durable transaction.
+    pub fn reload_own_tree(&mut self, reason: &str) {
         self.cx.log(LogLevel::Info, format!("ensemble: reloading reason={reason:?}"));
         // The first zxid of an epoch has no transaction, so it is not in the log.
-        let last_txn = self.peers.provenance.lineage().txn_through(self.pipeline.logged());
+        let last_txn = self.peers.provenance.lineage().txn_through(self.pipeline.durable());
         self.peers.attempts.released_txn = (last_txn.counter() != 0).then_some(last_txn);
         self.reload(None);
     }

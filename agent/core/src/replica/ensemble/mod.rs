@@ -161,6 +161,11 @@ impl EnsembleMember {
         matches!(&self.role, MemberRole::Learning(learner) if learner.is_catching_up())
     }
 
+    /// Returns whether this server is waiting for its disk before it joins an election.
+    pub fn is_flushing(&self) -> bool {
+        matches!(self.role, MemberRole::Flushing) && !self.peers.stopping
+    }
+
     /// Returns the latest epoch that this server has entered.
     pub fn current_epoch(&self) -> i64 {
         self.peers.epochs.saved.current

@@ -91,8 +91,26 @@ impl MemberRole {
             }
             Event::HandingOver => leave("this server is stopping"),
             Event::SnapshotFailed => MemberRole::on_snapshot_write_failed(replica),
+            Event::LogStuck => self.on_log_stuck(replica),
             other => self.on_progress(replica, other),
         }
+    }
+
+    /// Discards the unwritten transactions if the tree contains some of them, as a restart would.
+    /// This server has not acknowledged them, and a quorum of other servers has the applied ones.
+    fn on_log_stuck(&self, replica: &mut RoleContext) -> RoleResult {
+        const REASON: &str = "the log has no space for transactions that are already applied";
+        let RoleContext { peers, pipeline, .. } = replica;
+        if !pipeline.waits_for_space() || !pipeline.is_ahead_of_disk() || peers.stopping {
+            return Ok(());
+        }
+        if !matches!(self, MemberRole::Flushing) {
+            return leave(REASON);
+        }
+        if !peers.epochs.saving {
+            replica.reload_own_tree(REASON);
+        }
+        Ok(())
     }
 
     fn on_order(
@@ -244,7 +262,7 @@ impl MemberRole {
         }
 
         let Some(tree) = replica.pipeline.tree_presence() else {
-            replica.reload_released_tree();
+            replica.reload_own_tree("the transfer of the leader's snapshot was interrupted");
             return Ok(());
         };
         let candidate = candidate(replica, tree);

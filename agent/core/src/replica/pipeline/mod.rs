@@ -220,6 +220,16 @@ impl CommitPipeline {
         self.has_disk_space
     }
 
+    /// Returns whether the log is full, and transactions of the tree in memory are waiting for it.
+    pub fn waits_for_space(&self) -> bool {
+        !self.has_disk_space && !self.is_all_durable() && self.has_tree()
+    }
+
+    /// Returns whether the tree contains transactions that are not on this server's disk.
+    pub fn is_ahead_of_disk(&self) -> bool {
+        self.applied() > self.durable
+    }
+
     pub fn is_consistent(&self) -> bool {
         self.consistent
     }
@@ -328,6 +338,7 @@ impl CommitPipeline {
         self.logged = last;
         self.durable = last;
         self.committed = last;
+        self.ahead = apply_ahead::ApplyAheadWindow::default();
         self.tree = TreeSlot::new(tree);
         self.sessions.replace(sessions);
         self.pending = PendingQueue::default();

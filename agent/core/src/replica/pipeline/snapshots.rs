@@ -179,7 +179,7 @@ impl CommitPipeline {
     pub fn begin_snapshot_if_idle(&mut self, cx: &mut StepContext) {
         let is_useful =
             self.snapshots.running == ActiveSnapshot::None && self.snapshots.last != self.applied();
-        let is_ahead = self.applied() > self.durable && !bugs::on(PlantedBug::Zk4882);
+        let is_ahead = self.is_ahead_of_disk() && !bugs::on(PlantedBug::Zk4882);
         self.snapshots.delay = match self.snapshots.running {
             ActiveSnapshot::Sending { disk_busy: false, .. } => Some(SnapshotDelay::Transfer),
             _ if is_useful && is_ahead => Some(SnapshotDelay::Log),

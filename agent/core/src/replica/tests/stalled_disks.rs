@@ -3,6 +3,7 @@
 use super::testbed::{TestEnsemble, line};
 use crate::event::Event;
 use crate::leader_command::LeaderCommand;
+use crate::log_events::SNAPSHOT_TAKEN;
 use crate::members::{EnsembleMembership, Sid};
 
 const LEADER: Sid = 3;
@@ -78,4 +79,53 @@ fn an_observer_stops_serving_only_if_its_data_stays_stale() {
     bed.resume_disk(4);
     bed.advance_time(1_000);
     assert!(bed.nodes[&4].serves && bed.has(4, "/waits"), "{}", bed.logs());
+}
+
+fn takes_snapshot(bed: &mut TestEnsemble, sid: Sid) -> bool {
+    let logged_before = bed.nodes[&sid].lines.len();
+    bed.step(sid, Event::SnapshotRequested);
+    bed.nodes[&sid].lines[logged_before..].iter().any(|line| line.starts_with(SNAPSHOT_TAKEN))
+}
+
+/// Goal: a member that has left because its log is full takes the snapshot that frees the log.
+#[test]
+fn a_member_whose_log_is_full_takes_a_snapshot_after_it_has_left() {
+    let mut bed = three_servers();
+    bed.slow.insert(1);
+    bed.step(1, Event::DiskSpace { available: false });
+    bed.create(2, "/waits");
+    bed.step(1, Event::LogStuck);
+    assert!(bed.nodes[&1].serves, "a tree that is not ahead of the disk is kept");
+
+    bed.crash(LEADER);
+    bed.advance_time(5_000);
+    assert!(!bed.nodes[&1].serves);
+    assert!(takes_snapshot(&mut bed, 1), "{}", bed.logs());
+}
+
+/// Goal: a tree that is ahead of a full log is reloaded rather than saved, and nothing is lost.
+#[test]
+fn a_tree_that_is_ahead_of_a_stuck_log_is_reloaded() {
+    for stuck in [1, LEADER] {
+        let mut bed = three_servers();
+        bed.slow.insert(stuck);
+        bed.create(2, "/applied-ahead");
+        bed.step(stuck, Event::LogStuck);
+        assert!(bed.nodes[&stuck].serves, "a log that has space again is only slow");
+
+        bed.step(stuck, Event::DiskSpace { available: false });
+        bed.step(stuck, Event::LogStuck);
+        bed.advance_time(2_000);
+        assert!(bed.has(stuck, "/applied-ahead") && !takes_snapshot(&mut bed, stuck));
+
+        bed.step(stuck, Event::LogStuck);
+        bed.advance_time(2_000);
+        assert!(!bed.has(stuck, "/applied-ahead"), "{}", bed.logs());
+        assert!(takes_snapshot(&mut bed, stuck), "{}", bed.logs());
+
+        bed.step(stuck, Event::DiskSpace { available: true });
+        bed.resume_disk(stuck);
+        bed.advance_time(2_000);
+        assert!(bed.nodes[&stuck].serves && bed.has(stuck, "/applied-ahead"), "{}", bed.logs());
+    }
 }

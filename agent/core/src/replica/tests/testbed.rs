@@ -400,6 +400,8 @@ impl TestEnsemble {
                 done.push_back(EffectCompletion::Read(peer, after, node.read_log(after, through)));
             }
             Effect::ReloadState { cut } => {
+                let durable = node.replica.as_ref().map(|replica| replica.pipeline.durable());
+                let cut = cut.or(durable.filter(|_| self.slow.contains(&sid)));
                 node.log.retain(|(zxid, _)| cut.is_none_or(|cut| *zxid <= cut));
                 done.push_back(EffectCompletion::Reloaded);
             }
