@@ -45,13 +45,13 @@ def read_tree(host: Host) -> tuple[Tree, int]:
     return tree, newest_zxid
 
 
-def wait_for_writes(host: Host) -> None:
+def wait_for_writes(host: Host, seconds: float = zk.DEADLINE_S) -> None:
     def accepts_write() -> bool:
         host.assert_running()
         with closing(zk.Client(host.port, 10)) as client:
             return client.call(*zk.set_data("/", b""))[0] == 0
 
-    zk.wait(f"{host.name} to accept a write", accepts_write, ignore=OSError)
+    zk.wait(f"{host.name} to accept a write", accepts_write, ignore=OSError, seconds=seconds)
 
 
 class Scenario:

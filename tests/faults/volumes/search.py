@@ -24,6 +24,7 @@ import zk
 from clock import Clock, build_library
 from drawn_settings import Settings
 from host import create_hosts, enter_namespaces
+from other_program import fill_and_free
 from scenario import SUFFICIENT_MIB, SUPPORTED_MIB, Scenario, sufficient_mib
 
 STEPS_PER_SEED = 4
@@ -48,7 +49,7 @@ def play(scenario: Scenario, seed: int, plan: list[steps.Step]) -> None:
     steps.stop_verify_and_restart(scenario)
 
 
-def run_seed(seed: int, clock_library: Path) -> tuple[bool, str]:
+def run_seed(seed: int, clock_library: Path, only_full_volumes: bool) -> tuple[bool, str]:
     """Returns whether the seed passed, and its report."""
     started = time.monotonic()
     random = Random(seed)
@@ -56,6 +57,12 @@ def run_seed(seed: int, clock_library: Path) -> tuple[bool, str]:
     settings = Settings.draw(random)
     volume_mib = max(random.choice([SUFFICIENT_MIB, SUFFICIENT_MIB, 160, SUPPORTED_MIB]), sufficient_mib(settings))
     plan = [*random.choices(steps.ENSEMBLE if count > 1 else steps.STANDALONE, k=STEPS_PER_SEED), steps.restart]
+    if only_full_volumes:
+        count, plan = 3, [fill_and_free]
+        if random.random() < 0.75:
+            # A small volume for the log alone, which the server is free to purge, fills up soonest.
+            values = {key: value for key, value in settings.values.items() if not key.startswith("autopurge.")}
+            settings, volume_mib = Settings(values | {"dataLogDir": "separate"}), SUFFICIENT_MIB
     title = f"seed {seed} ({count} x {volume_mib} MiB, {settings})"
     with tempfile.TemporaryDirectory(prefix="zk-volumes-") as directory:
         clock = Clock(clock_library, Path(directory))
@@ -75,13 +82,15 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=zk.SEED, help="the first seed")
     parser.add_argument("--seeds", type=int, default=1, help="the number of consecutive seeds")
     parser.add_argument("--jobs", type=int, default=4, help="the number of seeds that run at once")
+    parser.add_argument("--full-volumes", action="store_true", help="only fill and free the volumes of ensembles")
     options = parser.parse_args()
     enter_namespaces()
     seeds = range(options.seed, options.seed + options.seeds)
     failed = []
     with tempfile.TemporaryDirectory(prefix="zk-volumes-") as directory, ThreadPoolExecutor(options.jobs) as pool:
         library = build_library(Path(directory))
-        for seed, (passed, report) in zip(seeds, pool.map(lambda seed: run_seed(seed, library), seeds), strict=True):
+        results = pool.map(lambda seed: run_seed(seed, library, options.full_volumes), seeds)
+        for seed, (passed, report) in zip(seeds, results, strict=True):
             print(report, flush=True)
             if not passed:
                 failed.append(seed)

@@ -13,6 +13,7 @@ import zk
 from copies import restore_all, restore_member
 from damage import cleanup_job, damage_files, damage_record
 from host import MIB, Host, describe, full_volume, newest_snapshot
+from other_program import fill_and_free
 from scenario import LARGEST_WRITE, Scenario, wait_for_writes
 
 Step = Callable[[Scenario], None]
@@ -163,5 +164,5 @@ def stop_verify_and_restart(scenario: Scenario) -> None:
 
 
 DAMAGING: list[Step] = [cleanup_job, damage_files, damage_record, restore_all]
-STANDALONE: list[Step] = [flood, restart, full_disk, clock_jump, *DAMAGING]
+STANDALONE: list[Step] = [flood, restart, full_disk, fill_and_free, clock_jump, *DAMAGING]
 ENSEMBLE: list[Step] = [*STANDALONE, fall_behind, restore_member]
