@@ -173,7 +173,7 @@ impl TlsRecordEngine {
                 run(&mut ***connection, records, plaintext, out)
             }
             TlsRecordEngine::Client(connection) => run(&mut ***connection, records, plaintext, out),
-            TlsRecordEngine::Adopted(layer, _) => run_adopted(layer, records, plaintext),
+            TlsRecordEngine::Adopted(layer, _) => run_adopted(layer, records, plaintext, out),
         }
     }
 
@@ -229,6 +229,7 @@ fn run_adopted(
     layer: &mut RecordLayer,
     records: &mut [u8],
     plaintext: &mut PlaintextSink<'_>,
+    out: &mut ByteQueue,
 ) -> (usize, TlsEngineStopReason) {
     let mut consumed = 0;
     while !plaintext.is_full() {
@@ -241,7 +242,12 @@ fn run_adopted(
                 return (consumed + length, TlsEngineStopReason::Ended);
             }
             Ok(None) => return (consumed, TlsEngineStopReason::NeedsInput),
-            Err(cause) => return (consumed, TlsEngineStopReason::Failed(cause)),
+            Err(cause) => {
+                if let Some(alert) = layer.seal_alert(&cause) {
+                    out.push(&alert);
+                }
+                return (consumed, TlsEngineStopReason::Failed(cause));
+            }
         }
     }
     (consumed, TlsEngineStopReason::BufferFull)

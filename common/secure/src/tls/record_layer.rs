@@ -2,7 +2,7 @@
 //!
 //! rustls can export a connection but cannot import one, so only adopted connections use this
 //! module. It handles application data, `close_notify` and key updates. Anything else is an error,
-//! after which the caller must close the connection.
+//! after which the caller must send the alert for it and close the connection.
 //!
 //! ```text
 //! header  = type, version (2 bytes), length of the rest (2 bytes)
@@ -32,7 +32,11 @@ const HANDSHAKE: u8 = 22;
 const APPLICATION_DATA: u8 = 23;
 
 const WARNING: u8 = 1;
+const FATAL: u8 = 2;
 const CLOSE_NOTIFY: u8 = 0;
+const UNEXPECTED_MESSAGE: u8 = 10;
+const BAD_RECORD_MAC: u8 = 20;
+const RECORD_OVERFLOW: u8 = 22;
 /// Java sends this alert before `close_notify`.
 const USER_CANCELED: u8 = 90;
 const KEY_UPDATE: u8 = 24;
@@ -198,6 +202,20 @@ impl RecordLayer {
     /// Encrypts `close_notify` into the start of `out`, and returns its length.
     pub fn seal_close_notify(&mut self, out: &mut Vec<u8>) -> Result<usize, RustlsError> {
         self.seal(ALERT, &[WARNING, CLOSE_NOTIFY], out, 0)
+    }
+
+    /// Returns the record with the fatal alert for an error from [`Self::open`] (RFC 8446, section
+    /// 6.2). Returns `None` if the error is the peer's own alert, or if no nonce is left.
+    pub fn seal_alert(&mut self, cause: &RustlsError) -> Option<Vec<u8>> {
+        let alert = match cause {
+            RustlsError::AlertReceived(_) => return None,
+            RustlsError::DecryptError => BAD_RECORD_MAC,
+            RustlsError::PeerSentOversizedRecord => RECORD_OVERFLOW,
+            _ => UNEXPECTED_MESSAGE,
+        };
+        let mut record = Vec::new();
+        self.seal(ALERT, &[FATAL, alert], &mut record, 0).ok()?;
+        Some(record)
     }
 
     fn seal(

@@ -406,6 +406,33 @@ fn oversized_records_and_floods_of_key_updates_are_refused() {
 }
 
 #[test]
+fn an_invalid_record_is_answered_with_a_fatal_alert() {
+    use rustls::AlertDescription::{BadRecordMac, RecordOverflow, UnexpectedMessage};
+
+    for endpoints in all_endpoints() {
+        for alert in [BadRecordMac, RecordOverflow, UnexpectedMessage] {
+            let mut connection = Connection::open(&endpoints).hand_over();
+            let records = match alert {
+                BadRecordMac => [&[23, 3, 3, 0, 40][..], &[0; 40]].concat(),
+                RecordOverflow => vec![23, 3, 3, 0x41, 1],
+                _ if endpoints.suite.tls13().is_none() => continue,
+                _ => (0..40)
+                    .flat_map(|_| {
+                        connection.client.refresh_traffic_keys().unwrap();
+                        connection.client_sends(&[])
+                    })
+                    .collect(),
+            };
+            connection.server_reads(&records).unwrap_err();
+            connection.server.flush(&mut connection.down).unwrap();
+            connection.client.read_tls(&mut connection.down).unwrap();
+            let error = connection.client.process_new_packets().unwrap_err();
+            assert_eq!(error, rustls::Error::AlertReceived(alert), "{:?}", endpoints.suite);
+        }
+    }
+}
+
+#[test]
 fn the_clients_close_notify_ends_the_stream() {
     for endpoints in all_endpoints() {
         let mut connection = Connection::open(&endpoints).hand_over();
