@@ -43,6 +43,7 @@ pub struct TrustStore {
     /// The subjects of the trusted certificates that `crls` revoke. Every addition updates them.
     revoked_anchors: Vec<names::NormalizedName>,
     clients_are_hosts: bool,
+    issuer_signatures: signature::VerifiedSignatures,
 }
 
 impl TrustStore {

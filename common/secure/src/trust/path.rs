@@ -270,7 +270,12 @@ impl<'a> CertificatePathSearch<'a> {
             return refuse(&path[..1], &"has too many possible issuers; send the chain in order");
         };
         self.signatures_left = left;
-        if !top.signed.is_signed_by(&issuer.info.key) {
+        let is_signed = if path.len() > 1 {
+            self.trust.issuer_signatures.is_signed_by(&top.signed, &issuer.info.key)
+        } else {
+            top.signed.is_signed_by(&issuer.info.key)
+        };
+        if !is_signed {
             return refuse(path, &"was not signed by the key of its stated issuer; reissue it");
         }
         if !issuer.is_authority(is_trusted) {

@@ -1,10 +1,17 @@
 //! Verifies the signatures of certificates, revocation lists and handshakes.
 
+use std::collections::HashSet;
+use std::sync::{Mutex, MutexGuard};
+
 use rustls::pki_types::SignatureVerificationAlgorithm;
+use sha2::{Digest, Sha256};
 
 use crate::certificate::MalformedField;
 use crate::certificate::der::{self, DerReader};
 use crate::crypto::signature_algorithms;
+
+/// The maximum number of remembered signatures. All are forgotten when it is reached.
+const REMEMBERED_MAX: usize = 256;
 
 /// The candidate algorithms for verifying a signature.
 pub type SignatureAlgorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
@@ -78,5 +85,43 @@ impl SignedData {
             }
             other => other.to_owned(),
         })
+    }
+}
+
+/// Remembers valid signatures on the certificates of intermediate CAs, which many peers share.
+///
+/// Only the arithmetic is skipped. Dates, constraints and revocations are checked every time.
+#[derive(Debug, Default)]
+pub(super) struct VerifiedSignatures {
+    /// A hash of everything that each result depends on.
+    hashes: Mutex<HashSet<[u8; 32]>>,
+}
+
+impl VerifiedSignatures {
+    /// Returns the same result as [`SignedData::is_signed_by`].
+    pub fn is_signed_by(&self, signed: &SignedData, key: &[u8]) -> bool {
+        let mut hasher = Sha256::new();
+        for part in [&signed.content[..], &signed.algorithm, &signed.signature, key] {
+            hasher.update(part.len().to_be_bytes());
+            hasher.update(part);
+        }
+        let hash: [u8; 32] = hasher.finalize().into();
+        if self.hashes().contains(&hash) {
+            return true;
+        }
+        if !signed.is_signed_by(key) {
+            return false;
+        }
+
+        let mut hashes = self.hashes();
+        if hashes.len() == REMEMBERED_MAX {
+            hashes.clear();
+        }
+        hashes.insert(hash);
+        true
+    }
+
+    fn hashes(&self) -> MutexGuard<'_, HashSet<[u8; 32]>> {
+        self.hashes.lock().expect("no thread panics while it holds this lock")
     }
 }

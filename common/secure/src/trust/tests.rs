@@ -296,3 +296,28 @@ fn a_skipped_crl_entry_is_logged_once() {
     let event = r#"certificates: crl_not_applied certificate="CN=alice" issuer="CN=ca" "#;
     assert!(warnings[0].starts_with(event), "{warnings:?}");
 }
+
+#[test]
+fn a_remembered_signature_vouches_for_no_other_certificate_and_hides_no_revocation() {
+    let root = issue("root", 1, true, None);
+    let issuer = issue("issuer", 2, true, Some(&root));
+    let leaf = issue("leaf", 3, false, Some(&issuer));
+    let mut trust = TrustStore::default();
+    trust.add(&root.der).unwrap();
+    let passes = |trust: &TrustStore, issuer: &[u8]| {
+        trust.check(&leaf.der, &[issuer.into()], TlsPeerRole::Client, NOW_S).is_ok()
+    };
+    assert!(passes(&trust, &issuer.der));
+
+    let mut forged = issuer.der.to_vec();
+    *forged.last_mut().unwrap() ^= 1;
+    assert!(!passes(&trust, &forged));
+    assert!(!passes(&trust, &forged), "a failure must not be remembered as a success");
+    let signed = SignedData::read(&issuer.der, "certificate").unwrap();
+    let other_key = certificate::read(&leaf.der).unwrap().key;
+    assert!(!trust.issuer_signatures.is_signed_by(&signed, &other_key));
+
+    assert!(passes(&trust, &issuer.der));
+    trust.add_crl(list(&root, 2));
+    assert!(!passes(&trust, &issuer.der));
+}
