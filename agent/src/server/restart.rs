@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
+use std::time::{Duration, Instant};
 
 use zk_core::{ConnId, Event};
 
@@ -14,6 +15,10 @@ use crate::net::clients::readmission::TlsReadmission;
 use crate::settings::PortTlsMode;
 use crate::sys::clock;
 use crate::sys::random::random_seed;
+
+/// Certificates are verified for at least this long, so that one hold which is about to expire
+/// does not cost all TLS clients their connections.
+const VERIFICATION_MS_MIN: i64 = 100;
 
 impl RunningServer {
     /// Returns whether stopping now would hand any connections over to the service manager.
@@ -120,6 +125,14 @@ impl RunningServer {
             Err(change) => Err(change.to_string()),
         };
 
+        if let Ok(readmission) = &mut readmission {
+            let conns = inherited.conns.iter().map(|(conn, _)| conn);
+            let now_ms = clock::now().mono_ms;
+            let time = verification_time(conns.clone().map(|conn| conn.due_ms - now_ms));
+            let certificates = conns.filter_map(|conn| conn.tls.as_ref()?.certificate.as_deref());
+            readmission.verify_chains(certificates, Instant::now() + time);
+        }
+
         let mut states = Vec::new();
         let mut closed: BTreeMap<String, usize> = BTreeMap::new();
         for (conn, socket) in inherited.conns {
@@ -167,6 +180,14 @@ impl RunningServer {
     }
 }
 
+/// Returns how long certificates may be verified, given the time that is left of each hold.
+///
+/// A third of the shortest hold remains for adopting the connections and finding the leader.
+fn verification_time(holds_left_ms: impl Iterator<Item = i64>) -> Duration {
+    let shortest_ms = holds_left_ms.min().unwrap_or(0);
+    Duration::from_millis((shortest_ms - shortest_ms / 3).max(VERIFICATION_MS_MIN) as u64)
+}
+
 fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
     let count: usize = closed.values().sum();
     let mut line = format!("{HANDED_OVER} connections={connections} closed={count}");
@@ -180,5 +201,17 @@ fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
     }
     if connections + count > 0 {
         log::info!("{line}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn verification_ends_well_before_the_shortest_hold() {
+        let time_ms = |holds_ms: [i64; 2]| verification_time(holds_ms.into_iter()).as_millis();
+        assert_eq!(time_ms([3000, 900]), 600);
+        assert_eq!(time_ms([3000, -5]), 100);
     }
 }

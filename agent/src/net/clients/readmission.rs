@@ -2,9 +2,11 @@
 //!
 //! Each distinct chain is verified once. Whatever cannot be verified in time is refused.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use zk_secure::identity::ClientIdSource;
@@ -15,6 +17,12 @@ use super::hostname_verification::verify_before;
 
 /// The total time for which startup waits for DNS lookups of the names in clients' certificates.
 const LOOKUPS_TIMEOUT: Duration = Duration::from_millis(250);
+/// The maximum number of threads that verify chains, including the calling thread.
+const THREADS_MAX: usize = 8;
+/// The number of chains for which an additional thread is worthwhile.
+const CHAINS_PER_THREAD: usize = 64;
+const NOT_VERIFIED: &str =
+    "the client's certificate was not verified in time; raise agent.holdMs to allow more time";
 
 /// The TLS state of a connection while it is handed over.
 #[derive(Debug, PartialEq, Eq)]
@@ -51,6 +59,48 @@ impl TlsReadmission {
         }
     }
 
+    /// Verifies as many of the certificates as possible before `deadline`, which also limits the
+    /// later DNS lookups. [`Self::readmit`] refuses all other certificates.
+    pub fn verify_chains<'a>(
+        &mut self,
+        certificates: impl Iterator<Item = &'a ClientCertificate>,
+        deadline: Instant,
+    ) {
+        let mut seen = HashSet::new();
+        let distinct = Vec::from_iter(certificates.filter(|each| seen.insert(&each.chain)));
+        let next_index = AtomicUsize::new(0);
+        let verify_some = || {
+            let mut verdicts = Vec::new();
+            while Instant::now() < deadline
+                && let Some(certificate) = distinct.get(next_index.fetch_add(1, Ordering::Relaxed))
+            {
+                verdicts.push((certificate.chain.clone(), self.verify_chain(certificate)));
+            }
+            verdicts
+        };
+
+        let cpus = thread::available_parallelism().map_or(1, usize::from);
+        let threads = distinct.len().div_ceil(CHAINS_PER_THREAD).min(cpus).min(THREADS_MAX);
+        let verdicts = thread::scope(|scope| {
+            // If a thread cannot be started, the others do its share.
+            let spawn = |_| {
+                let builder = thread::Builder::new().name("tls-readmit".to_owned());
+                builder.spawn_scoped(scope, verify_some).ok()
+            };
+            let others = Vec::from_iter((1..threads).filter_map(spawn));
+            let mut verdicts = verify_some();
+            for other in others {
+                verdicts.extend(other.join().expect("a panic aborts the process"));
+            }
+            verdicts
+        });
+        self.chains.extend(verdicts);
+
+        if let Some(time_left) = &mut self.lookup_time_left {
+            *time_left = deadline.saturating_duration_since(Instant::now()).min(*time_left);
+        }
+    }
+
     /// Continues the TLS connection of the client at `peer`.
     ///
     /// # Errors
@@ -71,20 +121,25 @@ impl TlsReadmission {
     }
 
     fn check_chain(
-        &mut self,
+        &self,
         certificate: Option<&ClientCertificate>,
     ) -> Result<AdmittedClient, String> {
-        let chain = certificate.map(|certificate| certificate.chain.clone()).unwrap_or_default();
-        let verdict = self.chains.entry(chain).or_insert_with_key(|chain| {
-            let client = self.server.admit(chain.clone()).map_err(|error| error.to_string())?;
-            if let Some(certificate) = certificate
-                && self.ids.extract_id(&chain[0]).ok() != certificate.id
-            {
-                return Err("the client's certificate now gives it another identity".to_owned());
-            }
-            Ok(client)
-        });
-        verdict.clone()
+        let Some(certificate) = certificate else {
+            return self.admit(CertificateChain::default());
+        };
+        self.chains.get(&certificate.chain).cloned().unwrap_or_else(|| Err(NOT_VERIFIED.to_owned()))
+    }
+
+    fn verify_chain(&self, certificate: &ClientCertificate) -> Result<AdmittedClient, String> {
+        let client = self.admit(certificate.chain.clone())?;
+        if self.ids.extract_id(&certificate.chain[0]).ok() != certificate.id {
+            return Err("the client's certificate now gives it another identity".to_owned());
+        }
+        Ok(client)
+    }
+
+    fn admit(&self, chain: CertificateChain) -> Result<AdmittedClient, String> {
+        self.server.admit(chain).map_err(|error| error.to_string())
     }
 
     fn check_host(&mut self, chain: &CertificateChain, peer: IpAddr) -> Result<(), String> {
