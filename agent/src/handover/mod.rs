@@ -150,7 +150,7 @@ impl InheritedConnections {
         let sockets = pass_fds::unpark(&Vec::from_iter(pair_ends.into_iter().map(|(_, fd)| fd)));
         let count = sockets.as_ref().map_or(0, Vec::len);
         let inherited = sockets.map_err(HandoverAdoptError::ReceiveSockets).and_then(|sockets| {
-            let state = state?;
+            let mut state = state?;
             state.admission.check(admission).map_err(HandoverAdoptError::SettingsChanged)?;
             if state.conns.len() != count {
                 return Err(HandoverAdoptError::SocketCountMismatch {
@@ -161,7 +161,8 @@ impl InheritedConnections {
                 return Err(HandoverAdoptError::ForeignSockets);
             }
             let sockets = sockets.into_iter().map(|(_, socket)| socket).collect();
-            InheritedConnections::start_expiry_thread(state, sockets)
+            let conns = take_valid_connections(&mut state, sockets, admission);
+            InheritedConnections::start_expiry_thread(state, conns)
                 .map_err(HandoverAdoptError::SpawnThread)
         });
         inherited.inspect_err(|error| log_not_adopted(count, &error.to_string())).ok()
@@ -170,10 +171,9 @@ impl InheritedConnections {
     /// Starts a thread that closes each connection whose hold expires while the data is being
     /// loaded.
     fn start_expiry_thread(
-        mut state: HandoverState,
-        sockets: Vec<OwnedFd>,
+        state: HandoverState,
+        mut conns: Vec<(SavedConnection, OwnedFd)>,
     ) -> io::Result<InheritedConnections> {
-        let mut conns: Vec<_> = std::mem::take(&mut state.conns).into_iter().zip(sockets).collect();
         conns.sort_by_key(|(conn, _)| std::cmp::Reverse(conn.due_ms));
         let count = conns.len();
 
@@ -220,6 +220,21 @@ impl InheritedConnections {
         let adopted = AdoptedConnections { head: self.state.head, tls_admission, conns };
         (!adopted.conns.is_empty()).then_some(adopted)
     }
+}
+
+/// Pairs the connections with their sockets, and closes those whose logins are no longer valid.
+fn take_valid_connections(
+    state: &mut HandoverState,
+    sockets: Vec<OwnedFd>,
+    admission: &AdmissionFingerprint,
+) -> Vec<(SavedConnection, OwnedFd)> {
+    let conns = std::mem::take(&mut state.conns).into_iter().zip(sockets);
+    let (valid, invalid): (Vec<_>, Vec<_>) =
+        conns.partition(|(conn, _)| state.admission.are_logins_valid(&conn.logins, admission));
+    if !invalid.is_empty() {
+        log_not_adopted(invalid.len(), "a SASL user was removed or has a different password");
+    }
+    valid
 }
 
 fn read_state(mut files: Vec<(String, OwnedFd)>) -> Result<HandoverState, HandoverAdoptError> {

@@ -12,10 +12,15 @@
 //! state of each connection (see `tls_state`). It is used only if a connection uses TLS. Releases
 //! that know only format 1 reject it, and therefore never send plaintext on a TLS socket.
 //!
+//! Both formats may end with the [`SaslLogins`] of each connection, as a list of hashes that is
+//! null if they are unknown. Releases that ignore this part close all connections if any user has
+//! changed, and the same happens if the part is missing.
+//!
 //! The state contains client data, password hashes and session keys, so it is never written to
-//! disk. Any change to the format, including the core's parts, requires a new format number. The
+//! disk. Any change that older releases cannot safely ignore requires a new format number. The
 //! next release must still be able to read the previous formats.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::SocketAddr;
 
@@ -24,7 +29,7 @@ use zk_wire::jute::{DecodeError, Reader};
 
 use super::tls_state::{self, invalid, read_bytes};
 use crate::net::clients::readmission::SavedClientTls;
-use crate::settings::admission::AdmissionFingerprint;
+use crate::settings::admission::{AdmissionFingerprint, SaslLogins};
 
 pub const FORMAT_1: &[u8; 8] = b"zkag.ho1";
 pub const FORMAT_2: &[u8; 8] = b"zkag.ho2";
@@ -65,6 +70,7 @@ pub struct SavedConnection {
     /// The core's state for this connection, as written by `Replica::hand_over_conn`.
     pub core: Vec<u8>,
     pub tls: Option<SavedClientTls>,
+    pub logins: SaslLogins,
 }
 
 /// An error from decoding the handover state.
@@ -118,14 +124,23 @@ impl HandoverState {
         }
 
         let tls_states = Vec::from_iter(self.conns.iter().map(|conn| conn.tls.as_ref()));
-        let Some(tls) = &self.tls else {
+        let format = if let Some(tls) = &self.tls {
+            out.put_long(tls.label as i64);
+            encode_admission(&tls.admission, &mut out);
+            tls_state::encode(&tls_states, &mut out);
+            FORMAT_2
+        } else {
             assert!(tls_states.iter().all(Option::is_none), "format 1 cannot describe TLS");
-            return add_header(FORMAT_1, &out);
+            FORMAT_1
         };
-        out.put_long(tls.label as i64);
-        encode_admission(&tls.admission, &mut out);
-        tls_state::encode(&tls_states, &mut out);
-        add_header(FORMAT_2, &out)
+
+        for conn in &self.conns {
+            match &conn.logins {
+                SaslLogins::Known(users) => encode_users(users, &mut out),
+                SaslLogins::Unknown => out.put_int(-1),
+            }
+        }
+        add_header(format, &out)
     }
 
     /// Verifies the format and checksum, and decodes the state.
@@ -158,6 +173,11 @@ impl HandoverState {
                 conn.tls = tls;
             }
         }
+        if !reader.is_empty() {
+            for conn in &mut state.conns {
+                conn.logins = read_users(reader)?.map_or(SaslLogins::Unknown, SaslLogins::Known);
+            }
+        }
         Ok(state)
     }
 }
@@ -168,8 +188,12 @@ fn encode_admission(admission: &AdmissionFingerprint, out: &mut Vec<u8>) {
         out.put_string(name);
         out.put_long(*hash as i64);
     }
-    out.put_int(admission.users.len() as i32);
-    for hash in &admission.users {
+    encode_users(&admission.users, out);
+}
+
+fn encode_users(users: &BTreeSet<u64>, out: &mut Vec<u8>) {
+    out.put_int(users.len() as i32);
+    for hash in users {
         out.put_long(*hash as i64);
     }
 }
@@ -180,10 +204,15 @@ fn read_admission(reader: &mut Reader<'_>) -> Result<AdmissionFingerprint, Decod
         let name = reader.string("Setting.name")?.into_owned();
         admission.settings.insert(name, reader.long("Setting.hash")? as u64);
     }
-    for _ in 0..reader.count("State.users")?.unwrap_or(0) {
-        admission.users.insert(reader.long("User.hash")? as u64);
-    }
+    admission.users = read_users(reader)?.unwrap_or_default();
     Ok(admission)
+}
+
+/// Reads a list of user hashes, or returns `None` for a null list.
+fn read_users(reader: &mut Reader<'_>) -> Result<Option<BTreeSet<u64>>, DecodeError> {
+    let Some(count) = reader.count("State.users")? else { return Ok(None) };
+    let hashes = (0..count).map(|_| reader.long("User.hash").map(|hash| hash as u64));
+    hashes.collect::<Result<_, _>>().map(Some)
 }
 
 impl SavedConnection {
@@ -197,6 +226,7 @@ impl SavedConnection {
             output: read_bytes(reader, "Conn.output")?,
             core: read_bytes(reader, "Conn.core")?,
             tls: None,
+            logins: SaslLogins::Unknown,
         })
     }
 

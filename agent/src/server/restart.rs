@@ -112,8 +112,18 @@ impl RunningServer {
         let accepted_wall_ms = conn.accepted_wall_ms;
         let received = conn.frames_received;
         let DetachedClient { socket, input, output, tls } = table.take_for_handover(slot)?;
-        let saved =
-            SavedConnection { due_ms, peer, accepted_wall_ms, received, input, output, core, tls };
+        let logins = self.clients.sasl.logins(slot);
+        let saved = SavedConnection {
+            due_ms,
+            peer,
+            accepted_wall_ms,
+            received,
+            input,
+            output,
+            core,
+            tls,
+            logins,
+        };
         Ok((saved, socket))
     }
 
@@ -176,6 +186,7 @@ impl RunningServer {
         let slot = slot.ok_or("a connection limit was reached")?;
         let counts = (conn.accepted_wall_ms, conn.received);
         self.clients.table.restore_connection(slot, conn.input, &conn.output, tls, counts);
+        self.clients.sasl.restore_logins(slot, conn.logins);
         Ok((ConnId(slot), conn.core))
     }
 }

@@ -14,7 +14,7 @@ use zk_secure::sasl::{SaslServerStep, gssapi};
 use crate::log_events::SETTINGS_RELOADED;
 use crate::metrics::tls::count_sasl;
 use crate::settings::SaslSettings;
-use crate::settings::admission::user_hashes;
+use crate::settings::admission::{SaslLogins, user_hash, user_hashes};
 use crate::settings::sasl::SaslVerifier;
 use crate::sys::file::random_bytes;
 use crate::worker::{ThreadPool, WakeFn};
@@ -40,6 +40,8 @@ pub struct SaslAuthenticator {
     verified: Vec<TokenVerification>,
     /// The hashes of all users that any reload has loaded.
     loaded_user_hashes: BTreeSet<u64>,
+    /// The logins of the connections that may have any, keyed by connection slot.
+    logins: HashMap<u32, SaslLogins>,
 }
 
 #[derive(Debug)]
@@ -86,6 +88,7 @@ impl SaslAuthenticator {
             waiting_bytes: 0,
             verified: Vec::new(),
             loaded_user_hashes: BTreeSet::new(),
+            logins: HashMap::new(),
         }
     }
 
@@ -113,6 +116,26 @@ impl SaslAuthenticator {
 
     pub fn loaded_user_hashes(&self) -> &BTreeSet<u64> {
         &self.loaded_user_hashes
+    }
+
+    /// Returns the logins of a connection that is being handed over.
+    pub fn logins(&self, slot: u32) -> SaslLogins {
+        self.logins.get(&slot).cloned().unwrap_or_default()
+    }
+
+    /// Records the logins of an adopted connection, so that the next restart can check them too.
+    pub fn restore_logins(&mut self, slot: u32, logins: SaslLogins) {
+        if logins != SaslLogins::default() {
+            self.logins.insert(slot, logins);
+        }
+    }
+
+    /// Records a login. `users` are those of the exchange, which a reload may since have replaced.
+    fn record_login(&mut self, slot: u32, users: &DigestUsers, name: &str) {
+        let password = users.password(name).expect("only a known user can log in");
+        if let SaslLogins::Known(hashes) = self.logins.entry(slot).or_default() {
+            hashes.insert(user_hash(name, password));
+        }
     }
 
     /// Returns whether the server is waiting for the client's next token.
@@ -156,6 +179,9 @@ impl SaslAuthenticator {
         match mechanism {
             SaslMechanismState::DigestMd5(mut server, users) => {
                 let step = server.step(&users, token);
+                if let SaslServerStep::Done { id: name, .. } = &step {
+                    self.record_login(slot, &users, name);
+                }
                 let state = SaslMechanismState::DigestMd5(server, users);
                 self.verified.push(TokenVerification { slot, number, state, step });
             }
@@ -256,11 +282,14 @@ impl SaslAuthenticator {
         !self.verified.is_empty()
     }
 
-    /// Discards the exchange of a closed connection.
+    /// Discards the exchange and the logins of a closed connection.
     #[inline]
     pub fn forget(&mut self, slot: u32) {
         if !self.exchanges.is_empty() {
             self.exchanges.remove(&slot);
+        }
+        if !self.logins.is_empty() {
+            self.logins.remove(&slot);
         }
     }
 

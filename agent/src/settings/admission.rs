@@ -1,7 +1,8 @@
 //! Tracks the settings under which client connections were admitted and authenticated.
 //!
 //! A restart preserves connections only if these settings are unchanged, so that no identity
-//! outlives the rule that granted it.
+//! outlives the rule that granted it. A changed SASL user affects only the connections that may
+//! have logged in as that user.
 //!
 //! Values are stored as hashes. Settings that are not configured are left out, so that a release
 //! with additional settings still produces the same fingerprint.
@@ -26,20 +27,32 @@ pub struct AdmissionFingerprint {
     pub users: BTreeSet<u64>,
 }
 
+/// The passwords with which a connection has logged in through SASL.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SaslLogins {
+    /// The [`user_hash`] of each login. A connection can log in again after every restart.
+    Known(BTreeSet<u64>),
+    /// The connection comes from a release that recorded no logins, so it may be any user.
+    Unknown,
+}
+
+impl Default for SaslLogins {
+    fn default() -> SaslLogins {
+        SaslLogins::Known(BTreeSet::new())
+    }
+}
+
 /// A configuration change that invalidates existing connections.
 #[derive(Debug, PartialEq, Eq)]
 pub enum AdmissionChange {
     /// The setting with this name has a different value.
     Setting(String),
-    /// A SASL user was removed or has a new password.
-    SaslUser,
 }
 
 impl fmt::Display for AdmissionChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Setting(name) => write!(f, "{name} has changed"),
-            Self::SaslUser => f.write_str("a SASL user was removed or has a different password"),
         }
     }
 }
@@ -63,9 +76,12 @@ pub fn user_hashes(sasl: Option<&SaslSettings>) -> Vec<u64> {
     let Some(SaslVerifier::DigestMd5(users)) = sasl.map(|sasl| &sasl.verifier) else {
         return Vec::new();
     };
-    let hash_user =
-        |(name, password): (&str, &str)| hash(hash(0, name.as_bytes()), password.as_bytes());
-    users.iter().map(hash_user).collect()
+    users.iter().map(|(name, password)| user_hash(name, password)).collect()
+}
+
+/// Returns a hash that changes with the user's password.
+pub fn user_hash(name: &str, password: &str) -> u64 {
+    hash(hash(0, name.as_bytes()), password.as_bytes())
 }
 
 impl AdmissionFingerprint {
@@ -124,18 +140,23 @@ impl AdmissionFingerprint {
         self.settings.extend(changed.into_iter().map(|name| (name, 0)));
     }
 
-    /// Checks that existing connections remain valid under the `new` settings. Adding users is
-    /// allowed.
+    /// Checks that the `new` settings allow any connections to be kept. Each connection must also
+    /// pass [`Self::are_logins_valid`].
     ///
     /// # Errors
     /// Returns the first incompatible change.
     pub fn check(&self, new: &AdmissionFingerprint) -> Result<(), AdmissionChange> {
-        if let Some(name) = self.differing(new).next() {
-            return Err(AdmissionChange::Setting(name.clone()));
+        match self.differing(new).next() {
+            Some(name) => Err(AdmissionChange::Setting(name.clone())),
+            None => Ok(()),
         }
-        if !self.users.is_subset(&new.users) {
-            return Err(AdmissionChange::SaslUser);
+    }
+
+    /// Returns whether all of a connection's logins would succeed with the `new` users.
+    pub fn are_logins_valid(&self, logins: &SaslLogins, new: &AdmissionFingerprint) -> bool {
+        match logins {
+            SaslLogins::Known(users) => users.is_subset(&new.users),
+            SaslLogins::Unknown => self.users.is_subset(&new.users),
         }
-        Ok(())
     }
 }

@@ -104,6 +104,7 @@ pub fn corpus() -> Vec<Vec<u8>> {
             output: vec![1],
             core,
             tls: None,
+            logins: Default::default(),
         }
     };
     let head = replica.hand_over(now.mono_ms).expect("no write should be pending");

@@ -79,6 +79,11 @@ impl DigestUsers {
         self.passwords.iter().map(|(name, password)| (name.as_str(), password.as_str()))
     }
 
+    /// Returns a user's password. Use [`Self::check_password`] to compare it with a client's.
+    pub fn password(&self, user: &str) -> Option<&str> {
+        self.passwords.get(user).map(String::as_str)
+    }
+
     /// Returns whether this is the user's password, or `None` if there is no such user.
     ///
     /// Hashes are compared, so the time does not reveal how much of the password was correct.

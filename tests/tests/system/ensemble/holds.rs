@@ -380,29 +380,3 @@ fn run_until(server: &mut TestServer, call: &str, nth: usize) -> bool {
     });
     !(server.is_running() && server.terminate().success())
 }
-
-/// Goal: an identity does not outlive its user, also if that was removed by a reload before the restart. A
-/// new user disturbs nobody.
-#[test]
-fn a_removed_user_closes_the_connections() {
-    let folder = zk_tests::scratch::ScratchDir::new("users");
-    let file = folder.path().join("users");
-    let write = |text: &str| {
-        std::fs::write(&file, text).unwrap();
-        std::fs::set_permissions(&file, std::os::unix::fs::PermissionsExt::from_mode(0o600))
-            .unwrap();
-    };
-    write("ann:one\n");
-    let (mut server, mut conn) = alone(&[&format!("sasl.users={}", file.display())]);
-    write("ann:one\nbob:two\n");
-    server.terminate();
-    server.restart();
-    conn.stat("/");
-    write("ann:one\n");
-    server.signal("HUP");
-    server.wait_line("reloaded users of SASL");
-    server.terminate();
-    server.restart();
-    assert_eq!(conn.receive_or_end(), None);
-    server.wait_line("a SASL user was removed");
-}

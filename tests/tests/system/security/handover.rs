@@ -6,7 +6,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 
-use zk_agent::handover::state::{FORMAT_1, FORMAT_2, HandoverState};
+use zk_agent::handover::state::{FORMAT_1, FORMAT_2, HandoverState, add_header};
 use zk_secure::sasl::ClientStep;
 use zk_secure::sasl::digest::{CLIENTS, DigestClient};
 use zk_secure::tls::{CipherSuites, TlsClient, TlsConfig, TlsVersions};
@@ -81,6 +81,15 @@ impl SecuredServer {
         wait::until("the files are reloaded", || count() > before);
     }
 
+    /// Replaces the SASL users, and waits until the server uses them.
+    fn set_users(&self, lines: &str) {
+        let count = || self.server.output().matches("reloaded users of SASL").count();
+        let before = count();
+        fs::write(self.dir.path().join("users"), lines).unwrap();
+        self.server.signal("HUP");
+        wait::until("the users are reloaded", || count() > before);
+    }
+
     fn certificate(&self, name: &str) -> PathBuf {
         self.dir.path().join(format!("{name}.pem"))
     }
@@ -92,7 +101,11 @@ impl SecuredServer {
 }
 
 fn log_in(conn: &mut RawSession) {
-    let mut client = DigestClient::new("ann", "secret", [1; 30], CLIENTS);
+    log_in_as(conn, "ann", "secret");
+}
+
+fn log_in_as(conn: &mut RawSession, user: &str, password: &str) {
+    let mut client = DigestClient::new(user, password, [1; 30], CLIENTS);
     let mut step = client.step(&[]);
     while let ClientStep::Continue(token) = step {
         let mut request = Vec::new();
@@ -466,4 +479,57 @@ impl DirectClient {
         }
         Some(bytes)
     }
+}
+
+/// Goal: a restart closes exactly the connections with a login that would now fail, even if that
+/// login was made before an earlier restart, or is not the connection's latest.
+#[test]
+fn a_changed_or_removed_user_closes_only_its_own_connections() {
+    let mut secured = SecuredServer::start(&[]);
+    secured.set_users("ann:secret\nbob:old\neve:gone\n");
+    let [mut ann, mut bob, mut eve, mut both, mut anonymous, mut new_bob] =
+        [(); 6].map(|()| secured.connect_without_tls());
+    let mut with_certificate = secured.connect(&secured.ca.issue_client("app"));
+    log_in(&mut ann);
+    log_in_as(&mut bob, "bob", "old");
+    log_in_as(&mut both, "bob", "old");
+    secured.restart();
+    log_in(&mut both);
+    log_in_as(&mut eve, "eve", "gone");
+
+    secured.set_users("ann:secret\nbob:new\n");
+    log_in_as(&mut new_bob, "bob", "new");
+    secured.restart();
+    for kept in [&mut ann, &mut anonymous, &mut new_bob, &mut with_certificate] {
+        kept.stat("/");
+    }
+    for closed in [&mut bob, &mut eve, &mut both] {
+        assert_eq!(closed.receive_or_end(), None);
+    }
+    assert!(secured.server.wait_line("a SASL user was removed").contains("connections=3"));
+}
+
+/// Goal: a connection from a release that recorded no logins may be any user, also after further
+/// restarts and logins. A new user disturbs nobody.
+#[test]
+fn a_connection_with_unknown_logins_is_closed_if_any_user_changes() {
+    let mut secured = SecuredServer::start(&[]);
+    let mut unknown = secured.connect_without_tls();
+    secured.server.terminate();
+    let mut stored = secured.server.take_handover();
+    let state = stored.state.unwrap();
+    // The state ends with the connection's empty list of logins.
+    stored.state = Some(add_header(FORMAT_1, &state[FORMAT_1.len() + 4..state.len() - 4]));
+    secured.server.restart_with(stored);
+
+    let mut known = secured.connect_without_tls();
+    log_in(&mut unknown);
+    secured.set_users("ann:secret\nbob:old\n");
+    secured.restart();
+    unknown.stat("/");
+
+    secured.set_users("ann:secret\nbob:new\n");
+    secured.restart();
+    assert_eq!(unknown.receive_or_end(), None);
+    known.stat("/");
 }
