@@ -303,4 +303,10 @@ fn unsupported_handshake_options_are_named() {
         assert!(RawSession::with_handshake(on.address(), &handshake).is_none());
         on.wait_line(option);
     }
+
+    // The additional byte of ClickHouse's real handshake moves its timeout into the session ID.
+    let shifted =
+        ConnectRequest { protocol_version: 11, session_id: 0x30 << 56, ..new_session(30_000) };
+    assert!(RawSession::with_handshake(off.address(), &shifted).is_none());
+    off.wait_line("use_xid_64");
 }

@@ -23,6 +23,12 @@ use crate::replica::pipeline::{CommitPipeline, TxnRole};
 use crate::session::auth::constant_time_eq;
 use crate::session::table::ENDING_TIMEOUT_MS;
 
+/// Returns whether a handshake asks for a new session, or has the password of the one it resumes.
+fn has_valid_password(request: &ConnectRequest<'_>) -> bool {
+    let password = request.password.unwrap_or(&[]);
+    request.session_id == 0 || constant_time_eq(password, &session_password(request.session_id))
+}
+
 impl ClientManager {
     pub(super) fn on_connect(&mut self, server: &mut ClientEventContext, id: ConnId, bytes: &[u8]) {
         server.cx.metrics.counts.connects += 1;
@@ -42,8 +48,11 @@ impl ClientManager {
             return;
         }
 
-        if server.cx.config.keeper_features
-            && let Some(option) = keeper::handshake_option(bytes)
+        let decoded = ConnectRequest::decode(&mut Reader::new(bytes));
+        // ZooKeeper ignores the protocol version. ClickHouse's additional fields shift the later
+        // ones, however, so that its handshake looks malformed or seems to have a wrong password.
+        if let Some(option) = keeper::handshake_option(bytes)
+            && (server.cx.config.keeper_features || !decoded.as_ref().is_ok_and(has_valid_password))
         {
             let reason = format!(
                 "ClickHouse's {option} is not supported; remove it from the <zookeeper> section"
@@ -51,7 +60,7 @@ impl ClientManager {
             self.reject(server.cx, id, RefusalCause::Malformed, reason);
             return;
         }
-        let Ok(request) = ConnectRequest::decode(&mut Reader::new(bytes)) else {
+        let Ok(request) = decoded else {
             self.reject(server.cx, id, RefusalCause::Malformed, "the connect request is malformed");
             return;
         };
@@ -134,7 +143,7 @@ impl ClientManager {
         if let Some(owner) = owner.filter(|owner| *owner != id) {
             self.close(server.cx, owner);
         }
-        if !constant_time_eq(request.password.unwrap_or(&[]), &session_password(session)) {
+        if !has_valid_password(request) {
             let reason =
                 format!("the client sent the wrong password for session {session:#x}").into();
             server.cx.push(Effect::ClientRefused { conn: id, cause: RefusalCause::Auth, reason });
