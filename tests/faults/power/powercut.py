@@ -41,18 +41,30 @@ NO_LOG_FLUSH = 2
 WINDOW = 20  # children that a connection leaves behind it
 IN_FLIGHT = 64
 CONNECTIONS = 4
+LARGE_BYTES_MAX = 4_000_000
 # Large enough for several consecutive rounds without purging. The image is a sparse file.
-IMAGE_BYTES = 2 << 30
+IMAGE_BYTES = 4 << 30
 # Longer than the interval at which a server checks its files.
 UPKEEP_S = 1.2
 
 
-def payload(index):
+def is_in_burst(root, index):
+    """Whether a write is part of a burst of large znodes, with which cuts also hit batches of several MiB.
+
+    The server admits few large writes at a time, so a single znode must have that size. Only rounds with a
+    raised jute.maxbuffer allow it, and the names of their roots say so.
+    """
+    return b"-large-" in root and index % 400 >= 390
+
+
+def payload(root, index):
     """The data of the znode that write `index` makes: its number, then up to 4 KiB, or for a while much more.
 
     Large writes make the log go on in segments that were not filled with zeros.
     """
     size_max = 600_000 if index % 2000 > 1000 and index % 50 == 0 else 4096
+    if is_in_burst(root, index):
+        size_max = LARGE_BYTES_MAX
     return struct.pack(">q", index) + bytes([index & 0xFF]) * ((index * 2654435761) % size_max)
 
 
@@ -61,7 +73,7 @@ def write_of(root, index):
     number, odd = divmod(index, 2)
     if not odd:
         name = b"%s/n%d" % (root, number)
-        return create(name, payload(index))
+        return create(name, payload(root, index))
     if number >= WINDOW:
         return delete(b"%s/n%d" % (root, number - WINDOW))
     return set_data(root, struct.pack(">q", index))
@@ -292,12 +304,14 @@ def check(client, writer, may_lose):
             f"prefix that holds them leaves {held}"
         )
     for name in state[0]:
-        if read_data(client, writer.root + b"/" + name) != payload(int(name[1:]) * 2):
+        if read_data(client, writer.root + b"/" + name) != payload(writer.root, int(name[1:]) * 2):
             return None, f"{writer.root!r}/{name!r}: wrong data"
     return count, None
 
 
 def start_writers(machine: Machine, name: bytes) -> list[Writer]:
+    if machine.settings.number("jute.maxbuffer") > LARGE_BYTES_MAX:
+        name += b"-large"
     writers = [Writer(machine.voter.port, b"/%s-%d" % (name, c)) for c in range(CONNECTIONS)]
     for writer in writers:
         writer.start()
@@ -317,12 +331,19 @@ def check_writers(machine: Machine, writers: list[Writer], may_lose: bool, settl
         totals["survived"] += count
         totals["lost"] += max(0, writer.acknowledged - count)
         settled[writer.root] = read_subtree(client, writer.root)
+        # The large znodes of all rounds together would not fit.
+        for name in state_after(count)[0]:
+            if is_in_burst(writer.root, int(name[1:]) * 2):
+                assert client.call(*delete(writer.root + b"/" + name))[0] == 0
 
 
 def read_subtree(client: Client, root: bytes) -> tuple | None:
-    """Returns the data of a writer's root and the checksum of each child's data."""
+    """Returns the data of a writer's root and the checksum of each child's data, apart from those of bursts."""
     state = read_state(client, root)
-    return state and (state[1], {name: zlib.crc32(read_data(client, root + b"/" + name)) for name in state[0]})
+    if state is None:
+        return None
+    names = [name for name in state[0] if not is_in_burst(root, int(name[1:]) * 2)]
+    return state[1], {name: zlib.crc32(read_data(client, root + b"/" + name)) for name in names}
 
 
 def compare_trees(machine: Machine, settled: dict) -> None:
