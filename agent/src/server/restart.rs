@@ -16,8 +16,7 @@ use crate::settings::PortTlsMode;
 use crate::sys::clock;
 use crate::sys::random::random_seed;
 
-/// Certificates are verified for at least this long, so that one hold which is about to expire
-/// does not cost all TLS clients their connections.
+/// Certificates are verified for at least this long, even if most holds are about to expire.
 const VERIFICATION_MS_MIN: i64 = 100;
 
 impl RunningServer {
@@ -193,10 +192,13 @@ impl RunningServer {
 
 /// Returns how long certificates may be verified, given the time that is left of each hold.
 ///
-/// A third of the shortest hold remains for adopting the connections and finding the leader.
+/// A third of the median hold remains for adopting the connections and finding the leader. With the
+/// shortest hold instead, one client with a short session timeout could disconnect all the others.
 fn verification_time(holds_left_ms: impl Iterator<Item = i64>) -> Duration {
-    let shortest_ms = holds_left_ms.min().unwrap_or(0);
-    Duration::from_millis((shortest_ms - shortest_ms / 3).max(VERIFICATION_MS_MIN) as u64)
+    let mut holds_ms = Vec::from_iter(holds_left_ms);
+    holds_ms.sort_unstable();
+    let median_ms = holds_ms.get(holds_ms.len().saturating_sub(1) / 2).copied().unwrap_or(0);
+    Duration::from_millis((median_ms - median_ms / 3).max(VERIFICATION_MS_MIN) as u64)
 }
 
 fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
@@ -220,9 +222,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn verification_ends_well_before_the_shortest_hold() {
-        let time_ms = |holds_ms: [i64; 2]| verification_time(holds_ms.into_iter()).as_millis();
-        assert_eq!(time_ms([3000, 900]), 600);
-        assert_eq!(time_ms([3000, -5]), 100);
+    fn verification_ends_well_before_most_holds() {
+        let time_ms = |holds_ms: &[i64]| verification_time(holds_ms.iter().copied()).as_millis();
+        assert_eq!(time_ms(&[3000, 900]), 600);
+        assert_eq!(time_ms(&[3000, 130, 1800]), 1200);
+        assert_eq!(time_ms(&[3000, -5]), 100);
+        assert_eq!(time_ms(&[]), 100);
     }
 }
