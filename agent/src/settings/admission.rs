@@ -18,6 +18,9 @@ use super::keys::{ServerComponent, SettingKey};
 use super::sasl::{SaslSettings, SaslVerifier};
 use super::{PortTlsMode, ServerSettings};
 
+/// Names the entry for the source of SASL logins, which a reload can replace.
+const SASL_MECHANISM: &str = "the SASL mechanism, or the Kerberos principal, keytab or realm";
+
 /// A fingerprint of the settings that control client access.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AdmissionFingerprint {
@@ -92,8 +95,7 @@ impl AdmissionFingerprint {
             format!("{} {}", settings.client_address, settings.client_kind == PortTlsMode::Secure);
         hashes.insert("the client port".to_owned(), hash(0, port.as_bytes()));
         if let Some(sasl) = &settings.sasl {
-            let name = "the SASL mechanism, or the Kerberos principal, keytab or realm";
-            hashes.insert(name.to_owned(), sasl.kerberos_hash.unwrap_or(1));
+            hashes.insert(SASL_MECHANISM.to_owned(), sasl.kerberos_hash.unwrap_or(1));
         }
         AdmissionFingerprint {
             settings: hashes,
@@ -135,7 +137,9 @@ impl AdmissionFingerprint {
     /// Marks the settings that a reload has changed, since open connections may now have been
     /// admitted under either the old or the new value.
     pub fn on_reloaded(&mut self, new: &AdmissionFingerprint) {
-        let reloads = |name: &&String| super::keys::find(name).is_some_and(|key| key.reloads);
+        let reloads = |name: &&String| {
+            *name == SASL_MECHANISM || super::keys::find(name).is_some_and(|key| key.reloads)
+        };
         let changed: Vec<String> = self.differing(new).filter(reloads).cloned().collect();
         self.settings.extend(changed.into_iter().map(|name| (name, 0)));
     }
