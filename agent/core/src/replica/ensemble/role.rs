@@ -108,6 +108,8 @@ impl MemberRole {
             return leave(REASON);
         }
         if !peers.epochs.saving {
+            // With a shorter log, this server may no longer be fit to succeed the leader.
+            peers.voting.designated = None;
             replica.reload_own_tree(REASON);
         }
         Ok(())
