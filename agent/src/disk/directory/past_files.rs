@@ -18,6 +18,7 @@ use super::layout::{list, spare_path};
 use super::paths::{DataPaths, LOG_PREFIX, SNAPSHOT_PREFIX};
 use crate::disk::error::{IoErrorContext, Result};
 use crate::disk::files::{file_names, remove};
+use crate::sys::file::sync_dir;
 
 const PREFIX: &str = "past-";
 
@@ -76,6 +77,7 @@ pub(crate) fn recycle_past(paths: &DataPaths) -> Result<bool> {
     if let Some((serial, path)) = newest {
         // The rename can fail on btrfs, where it needs free space.
         fs::rename(&path, spare_path(&paths.logs, serial)).or_else(|_| remove(&path))?;
+        sync_dir(&paths.logs).context("sync", &paths.logs)?;
     }
     Ok(has_files)
 }
