@@ -130,7 +130,7 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &EnsembleUserArgs) -> Result<
         job.leave(format!("{host} {consequence}"));
     }
     if restart.is_none() && !holders.is_empty() {
-        print_notice("after this change, the next restart of each server disconnects its clients");
+        print_notice("the next restart of each server disconnects this user's clients");
     }
     complete(job, members, restart)?;
     job.finish(&format!("{name} is not in any member's users file."))
