@@ -3,6 +3,8 @@
 //! Goal: each works with default settings, changes nothing when it refuses, and can be repeated.
 //! Method: real servers on loopback addresses; see [`Hosts`].
 
+use zk_tests::ports::free_ports;
+
 use super::hosts::Hosts;
 
 #[track_caller]
@@ -293,6 +295,30 @@ fn a_host_joins_only_with_the_login_that_members_need_of_each_other() {
     has(hosts.job(4, join, 10), "this host needs quorum.auth.learnerRequireSasl=true");
     hosts.ends(4, "sed -i s/^#// zoo.cfg", 0);
     has(hosts.job(4, join, 0), "one of 4 voters");
+}
+
+/// Curator's TLS clients would switch to that address.
+#[test]
+fn a_host_with_a_tls_port_does_not_become_the_only_one_with_a_client_address() {
+    let hosts = Hosts::installed(4);
+    hosts.init();
+    (1..=3).for_each(|n| hosts.stop(n));
+    for n in 1..=3 {
+        let port = format!("clientPort=$PORT clientPortAddress=@{n}");
+        hosts.ends(n, &format!("sed -i 's/;.*//' zoo.cfg && printf '%s\\n' {port} >> zoo.cfg"), 0);
+        hosts.start(n);
+    }
+    hosts.until(1, "zkctl cluster status", 0);
+    let tls = format!(
+        "secureClientPort={} secureClientPortAddress=@4 ssl.keyStore.location=tls/@4.pem \
+         ssl.trustStore.location=tls/ca.pem",
+        free_ports(1).start
+    );
+    hosts.ends(4, &format!("zkctl tls init @4 --dir tls && printf '%s\\n' {tls} >> zoo.cfg"), 0);
+
+    has(hosts.job(4, "join --servers @1:$PORT --host @4", 0), "one of 4 voters");
+    let membership = hosts.ends(1, "zkctl sync / && zkctl -s @4:$PORT config", 0);
+    assert!(membership.contains("server.4=") && !membership.contains(';'), "{membership}");
 }
 
 #[test]
