@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use zk_wire::ensemble::Ensemble;
+use zk_wire::request::ReconfigRequest;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::zoo_cfg::parse_members;
@@ -89,4 +90,17 @@ pub fn parse_config(data: &[u8]) -> Result<Option<Ensemble>> {
 /// Returns the timeout for a single request.
 pub fn request_timeout(ctx: &CommandContext<'_>) -> Duration {
     Duration::from_millis(ctx.target.call_timeout_ms)
+}
+
+/// Reconfigures the ensemble, unless it has changed since `membership` was read.
+pub fn replace_membership(session: &ClientSession, membership: &Ensemble) -> Result<()> {
+    let text = membership.to_string();
+    let lines: Vec<_> = text.lines().filter(|line| !line.starts_with("version=")).collect();
+    let request = ReconfigRequest {
+        joining: None,
+        leaving: None,
+        members: Some(lines.join(",").into()),
+        config_id: membership.version,
+    };
+    session.reconfig(&request).map(drop)
 }

@@ -300,11 +300,17 @@ fn a_host_joins_only_with_the_login_that_members_need_of_each_other() {
 /// Curator's TLS clients would switch to that address.
 #[test]
 fn a_host_with_a_tls_port_does_not_become_the_only_one_with_a_client_address() {
+    for settings in ["", "reconfigEnabled=true skipACL=yes"] {
+        join_with_a_tls_port(settings);
+    }
+}
+
+fn join_with_a_tls_port(settings: &str) {
     let hosts = Hosts::installed(4);
     hosts.init();
     (1..=3).for_each(|n| hosts.stop(n));
     for n in 1..=3 {
-        let port = format!("clientPort=$PORT clientPortAddress=@{n}");
+        let port = format!("clientPort=$PORT clientPortAddress=@{n} {settings}");
         hosts.ends(n, &format!("sed -i 's/;.*//' zoo.cfg && printf '%s\\n' {port} >> zoo.cfg"), 0);
         hosts.start(n);
     }

@@ -24,7 +24,7 @@ use crate::base::{host, zoo_cfg};
 use crate::ensemble::member_probe::{MemberProber, ObservedMember, serving};
 use crate::ensemble::member_states::standalone_failure;
 use crate::ensemble::remote::RemoteHost;
-use crate::ensemble::servers::{CONFIG_ZNODE, configuration};
+use crate::ensemble::servers::{CONFIG_ZNODE, configuration, replace_membership};
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
 use crate::session::four_letter;
@@ -394,7 +394,10 @@ fn plan_change(
     if let (None, Some(client)) = (&new_membership.servers[&joining.id].client, &joining.plain_port)
     {
         change.settings.set("clientPort", &client.port.to_string());
-        change.settings.set("clientPortAddress", &client.host);
+        // Unlike in a member's line, 0.0.0.0 would exclude IPv6 here.
+        if !is_wildcard(&client.host) {
+            change.settings.set("clientPortAddress", &client.host);
+        }
     }
     if own.voters().count() == 1 {
         change.settings.set("standaloneEnabled", "false");
@@ -439,7 +442,14 @@ fn join_by_reconfig(ctx: &mut CommandContext<'_>, joining: &JoiningMember) -> Re
     let mut result = Ok(());
     // Retry, because the new quorum may depend on this server, which has only just started.
     host::wait_for(wait_timeout(ctx), || {
-        result = reconfig(ctx, Some(&line), joining.dead, -1).map(|_| ());
+        result = if joining.server.client.is_some() {
+            reconfig(ctx, Some(&line), joining.dead, -1).map(drop)
+        } else {
+            // An incremental reconfig requires a client address.
+            active_membership(ctx).and_then(|membership| {
+                replace_membership(&*ctx.conn()?, &joining.added_to(&membership))
+            })
+        };
         let code = result.as_ref().err().and_then(|failure| failure.code);
         !matches!(code, Some(Code::NEW_CONFIG_NO_QUORUM | Code::RECONFIG_IN_PROGRESS))
     });

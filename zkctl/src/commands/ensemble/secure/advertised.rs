@@ -8,14 +8,13 @@ use std::path::Path;
 use zk_config::hosts::is_wildcard;
 use zk_config::names::{CLIENT_PORT, CLIENT_PORT_ADDRESS, DYNAMIC_CONFIG_FILE};
 use zk_wire::properties::PropertiesDocument;
-use zk_wire::request::ReconfigRequest;
 
 use crate::base::failure::Result;
 use crate::commands::ensemble::job::EnsembleJob;
 use crate::commands::ensemble::members::{self, ManagedMember};
 use crate::commands::ensemble::{checks, secured_setup};
 use crate::ensemble::remote_config::RemoteConfig;
-use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
+use crate::ensemble::servers::{CONFIG_ZNODE, parse_config, replace_membership};
 use crate::session::client_session::{ClientSession, ConnectOptions};
 
 const RECONFIG_ENABLED: &str = "reconfigEnabled";
@@ -83,14 +82,7 @@ fn reconfigure(administrator: &ConnectOptions) -> Result<()> {
     for server in membership.servers.values_mut() {
         server.client = None;
     }
-    let text = membership.to_string();
-    let lines: Vec<_> = text.lines().filter(|line| !line.starts_with("version=")).collect();
-    session.reconfig(&ReconfigRequest {
-        joining: None,
-        leaving: None,
-        members: Some(lines.join(",").into()),
-        config_id: membership.version,
-    })?;
+    replace_membership(&session, &membership)?;
     session.close()
 }
 
