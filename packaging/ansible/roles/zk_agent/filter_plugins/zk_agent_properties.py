@@ -23,6 +23,8 @@ PROTECTION = re.compile(
 )
 # The settings whose default is their strictest value.
 STRICT_DEFAULTS = {"ssl.clientAuth": "need", "portUnification": "false"}
+# The protections under which those defaults apply.
+DEFAULT_CONDITIONS = {"ssl.clientAuth": "secureClientPort", "portUnification": "sslQuorum"}
 ROLE_STORES = re.compile(r"keyStore[.]location=/etc/zk-agent/server[.]pem\n.*trustStore[.]location=.*\n")
 # Matches a member's line, or the port that a standalone server has in its place.
 MEMBERSHIP = re.compile(
@@ -97,22 +99,28 @@ def _written_protections(text: str) -> dict[str, bool]:
     return _protections(properties(before_members[:end]))
 
 
-def ended_protections(current: str, wanted: str) -> list[str]:
-    """Returns the keys of the protections that are on in the current file, but not in the wanted one."""
+def ended_protections(current: str, wanted: str) -> dict[str, str]:
+    """Returns the settings of the protections that are on in the current file, but not in the wanted one."""
+    settings = properties(current)
+    explicit = _protections(settings)
+    defaults = {key: STRICT_DEFAULTS[key] for key, needed in DEFAULT_CONDITIONS.items() if explicit.get(needed)}
+    settings = {**defaults, **settings}
     wanted_states = _protections(properties(wanted))
-    states = _protections(properties(current))
-    return [key for key, is_on in states.items() if is_on and not wanted_states.get(key, key in STRICT_DEFAULTS)]
+    return {
+        key: settings[key]
+        for key, is_on in _protections(settings).items()
+        if is_on and not wanted_states.get(key, key in STRICT_DEFAULTS)
+    }
 
 
 def lost_protections(current: str, wanted: str) -> list[str]:
     """Returns the current file's lines whose protection would end, although the inventory has not turned it off."""
-    settings = properties(current)
     wanted_settings = properties(wanted)
     wanted_states = _protections(wanted_settings)
     is_from_role = current.startswith(ROLE_HEADER)
     written = _written_protections(current) if is_from_role else {}
     lost = []
-    for key in ended_protections(current, wanted):
+    for key, value in ended_protections(current, wanted).items():
         if is_from_role:
             # The inventory has withdrawn its own setting, has begun to say "off", or has turned off the port's TLS.
             is_intended = written.get(key, key in wanted_states) or (
@@ -121,7 +129,7 @@ def lost_protections(current: str, wanted: str) -> list[str]:
         else:
             is_intended = key in STRICT_DEFAULTS
         if not is_intended:
-            lost.append(f"{key}={settings[key]}")
+            lost.append(f"{key}={value}")
     return lost
 
 

@@ -62,7 +62,7 @@
   vars:
     ended: "{{ zk_agent_is.settings | b64decode | zk_agent_ended_protections(zk_agent_inventory_settings) }}"
   ansible.builtin.debug:
-    msg: "warning: the inventory turns off {{ ended | join(', ') }}; to keep a protection, turn it on there"
+    msg: "warning: the inventory replaces {{ ended.items() | map('join', '=') | join(', ') }}; to keep that, set it there"
   when: ended | length > 0
 
 - name: Keep the id of a member
