@@ -130,6 +130,8 @@ def main() -> None:
     ADMIN.shell("install /dev/stdin recording-ssh", RECORDING_SSH)
     # The backup timers have not run yet, which is no reason for a warning.
     wait_for_status("a new ensemble without findings", lambda status: not status.findings)
+    # An ordinary user can reach neither the admin socket nor, without a certificate, the client port.
+    MEMBERS[0].shell("cd / && setpriv --reuid 65534 --regid 65534 --clear-groups env -i zkctl health")
     written: list[str] = []
     for name in arguments.names:
         drill(name, written, arguments.record)
