@@ -98,7 +98,9 @@ fn a_running_ensemble_is_secured_in_two_phases() {
     assert!(!output.contains("restart"), "{output}");
 
     hosts.ok("zkctl acl set / world:anyone:cr");
-    has(&hosts.job(0, "secure finish"), "can still create top-level znodes");
+    let output = hosts.job(0, "secure finish");
+    has(&output, "keep its own ACL");
+    has(&output, "can still create top-level znodes");
 
     // Only a member's own line opens its plaintext port again.
     hosts.ok("sed -i \"/^server.3=/s/$/;@3:$PORT/\" @3/etc/zoo.cfg");

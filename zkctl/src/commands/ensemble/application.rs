@@ -94,7 +94,8 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
     if !exists && members.iter().all(is_open_to_all) {
         print_notice(&format!(
             "{path} does not exist, so it will be private; if instances without a certificate use \
-             it now and then, as Curator's locks do, run: zkctl acl set {path} world:anyone:cdrwa"
+             it now and then, as Curator's locks do, run zkctl acl set {path} world:anyone:cdrwa, \
+             delete {APPS_DIR}/{name} in the CA's directory, and repeat this job"
         ));
     }
     if !exists {
@@ -116,7 +117,11 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
     // A ClickHouse that uses the existing file would not find its tables with another root.
     let has_unrooted_clickhouse = match lacks_clickhouse_root(&settings_dir) {
         Some(lacks_root) => lacks_root,
-        None => has_unrooted_clickhouse(&session, &path)?,
+        None if has_unrooted_clickhouse(&session, &path)? => {
+            print_notice(&format!("ClickHouse already uses {path}, so it gets no root"));
+            true
+        }
+        None => false,
     };
     let settings = ClientSettings {
         name,
@@ -139,9 +144,6 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
         )
     })?;
     record.publish(job, authority.dir(), &members)?;
-    if has_unrooted_clickhouse {
-        print_notice(&format!("ClickHouse already uses {path}, so {CLICKHOUSE_FILE} sets no root"));
-    }
     let reminder =
         expiry::reminder(&authority.file_of(name), &format!("zkctl ensemble renew {name}"));
     job.finish(&format!(

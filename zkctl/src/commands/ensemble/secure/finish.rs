@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use zk_wire::acl::perms;
 use zk_wire::properties::PropertiesDocument;
 use zk_wire::{Acl, Code};
 
@@ -44,23 +45,22 @@ pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Resul
         lockouts::check(job, &members)?;
         check_hosts(&outdated)?;
     }
-    if !outdated.is_empty() || tree.has_open_root {
+    if !outdated.is_empty() || tree.needs_protection {
         confirm(job, &outdated, &tree)?;
     }
     if !outdated.is_empty() {
         close_plaintext_ports(job, dir, &servers, &members, &outdated)?;
     }
-    let description = if tree.has_own_root_acl {
-        "keep its own ACL"
-    } else {
-        "allow only administrators to write"
-    };
+    let has_own_acl = tree.root_acl != Acl::open()
+        && tree.root_acl.iter().any(|entry| entry.perms != perms::READ);
+    let description =
+        if has_own_acl { "keep its own ACL" } else { "allow only administrators to write" };
     job.step("/", description, |job| {
         job.retry("/", |job| secured_setup::protect_root(job, dir, &servers.join(",")))
     })?;
 
     let mut summary = "The ensemble is secured.".to_owned();
-    if tree.has_own_root_acl {
+    if has_own_acl && application::is_writable_by_anyone(&tree.root_acl) {
         summary += "\nEvery client that can log in can still create top-level znodes. To end that, \
                     run: zkctl acl set / world:anyone:r";
     }
@@ -88,9 +88,9 @@ fn outdated_members(members: &[ManagedMember]) -> Result<Vec<&ManagedMember>> {
 /// Who can write to the top of the tree.
 #[derive(Default)]
 struct TreeAccess {
-    has_open_root: bool,
-    /// Whether `/` has an ACL that the job keeps although it lets anyone write.
-    has_own_root_acl: bool,
+    /// Whether the job would change the ACL of `/` or of a znode of the servers.
+    needs_protection: bool,
+    root_acl: Vec<Acl>,
     /// The top-level znodes that could be containers. Servers do not tell clients which ones are.
     possible_containers: Vec<String>,
     open_subtrees: Vec<String>,
@@ -101,12 +101,9 @@ struct TreeAccess {
 impl TreeAccess {
     fn read(session: &ClientSession) -> Result<TreeAccess> {
         session.sync("/")?;
-        let root_acl = session.get_acl("/")?.0;
-        let has_own_root_acl =
-            root_acl != Acl::open() && application::is_writable_by_anyone(&root_acl);
-        let mut tree = TreeAccess { has_own_root_acl, ..TreeAccess::default() };
+        let mut tree = TreeAccess { root_acl: session.get_acl("/")?.0, ..TreeAccess::default() };
         for path in PROTECTED_ZNODES {
-            tree.has_open_root |= session.get_acl(path)?.0 == Acl::open();
+            tree.needs_protection |= session.get_acl(path)?.0 == Acl::open();
         }
         let names = BTreeSet::from_iter(session.children("/", false)?.0);
         for name in names.iter().filter(|name| *name != "zookeeper").take(TOP_LEVEL_ZNODES_MAX) {
@@ -180,7 +177,9 @@ fn confirm(
         );
         changes.push("enforce quotas, even exceeded ones (see zkctl quota list)".to_owned());
     }
-    if tree.has_open_root {
+    if tree.needs_protection && tree.root_acl != Acl::open() {
+        changes.push("protect /zookeeper".to_owned());
+    } else if tree.needs_protection {
         changes.push(
             "protect the root, so that creating or deleting a top-level znode fails with NoAuth, \
              even if the znode exists"
@@ -196,7 +195,7 @@ fn confirm(
             let warning = "Curator's recipes create their parents as containers, which disappear \
                            when they are empty and cannot be created again below a protected \
                            root; if that applies, first run zkctl create PATH/keep, or, if PATH \
-                           itself is the lock, create it again as a persistent znode";
+                           itself is the lock, run zkctl create PATH once it has disappeared";
             checks::warn(&printable(&tree.possible_containers.join(", ")), warning);
         }
     }
