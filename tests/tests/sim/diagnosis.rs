@@ -132,6 +132,7 @@ impl Model {
         text += match sickness {
             Some(DiskFull) => "Failed check disk: the log's disk is full; free some space\n",
             Some(DamagedLog) => "Failed check repair: damaged; see `zkctl cluster recover`\n",
+            Some(Firewalled) => "Catching up with: 9\n",
             Some(StalledDisk) => "Warning: the disk has not completed a write for 9 s\n",
             Some(NoInodes) => "Warning: the disk is full; free some space\nCatching up with: 9\n",
             _ => "",
@@ -404,7 +405,15 @@ fn a_missing_backup_is_excused_only_before_the_first_run_of_a_timer() {
 #[test]
 fn a_fault_that_leaves_all_members_serving_is_one_finding() {
     type Change = fn(&mut EnsembleFacts);
-    let cases: [(Change, &str); 12] = [
+    let cases: [(Change, &str); 14] = [
+        (|facts| host(facts, 0).has_lost_files = true, "warning: another program has removed"),
+        (
+            |facts| {
+                host(facts, 0).unit = UnitState::Stopped;
+                facts.members[0].client_port = Some(Err("Connection refused".to_owned()));
+            },
+            "problem: zk1 is stopped",
+        ),
         (
             |facts| host(facts, 0).skips_acls = true,
             "warning: the setting skipACL is no on zk2 and zk3, but yes on zk1",

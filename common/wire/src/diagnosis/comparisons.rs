@@ -277,7 +277,10 @@ fn outside_unit(facts: &EnsembleFacts) -> Option<Finding> {
             && !unit.has_died()
     };
     let hosts = facts.hosts().filter(|(member, host)| {
-        member.is_in_quorum() && host.installed_version.is_some() && is_down(&host.unit)
+        member.is_in_quorum()
+            && !member.has_just_stopped()
+            && host.installed_version.is_some()
+            && is_down(&host.unit)
     });
     let members = Vec::from_iter(hosts.map(|(member, _)| member));
     (!members.is_empty()).then(|| {

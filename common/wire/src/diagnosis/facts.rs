@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use crate::status::phrases::DISK_IS_FULL;
+use crate::status::phrases::{DISK_IS_FULL, REFUSED};
 use crate::status::{MemberDiagnostics, MemberStatus, Platform, ServerMode, ServerStatus};
 
 /// The facts about one ensemble, or about a standalone server.
@@ -96,6 +96,8 @@ pub struct HostFacts {
     pub process_state: Option<char>,
     /// The latest warnings and errors in the journal, the newest last.
     pub log: Vec<String>,
+    /// Whether the server has logged during the last day that some of its files were removed.
+    pub has_lost_files: bool,
     /// The reason why the server would reject its configuration at the next start.
     pub config_error: Option<String>,
     /// The membership in the host's files, or `None` if they cannot be read.
@@ -284,6 +286,15 @@ impl MemberFacts {
 
     pub(super) fn host_facts(&self) -> Option<&HostFacts> {
         self.host.as_ref()?.as_ref().ok()
+    }
+
+    /// Returns whether the server has stopped since another member listed it as serving.
+    pub(super) fn has_just_stopped(&self) -> bool {
+        let is_stopped =
+            |host: &HostFacts| matches!(host.unit, UnitState::Stopped | UnitState::Stopping);
+        let is_refused =
+            matches!(&self.client_port, Some(Err(cause)) if cause.to_lowercase().contains(REFUSED));
+        is_refused && self.host_facts().is_some_and(is_stopped)
     }
 
     pub(super) fn has_no_server_lines(&self) -> bool {

@@ -294,7 +294,11 @@ fn describe_links(
     }
 
     let hosts = names(ends);
-    let remedy = if links.iter().any(|link| !link.is_network_fault()) {
+    let remedy = if links.iter().any(|link| link.cause.contains(" was revoked")) {
+        "give the host with the revoked certificate a new one, with zkctl ensemble renew if zkctl \
+         has issued it"
+            .to_owned()
+    } else if links.iter().any(|link| !link.is_network_fault()) {
         format!(
             "check the certificate, the trust store, the logins and the clock of {hosts}, and put \
              back any file that differs from the one in the CA's directory"
@@ -307,7 +311,9 @@ fn describe_links(
              the firewall and the addresses of {hosts}"
         )
     } else {
-        format!("check the firewall, the routes and the addresses of {hosts}")
+        format!(
+            "check the firewall, the routes and the addresses of {hosts}, and look for packet loss"
+        )
     };
     // Observers need only one voter, and nobody needs to reach them.
     let is_problem = links.iter().any(|link| !link.from.is_observer || !link.from.is_in_quorum());

@@ -38,7 +38,15 @@ pub fn diagnose(facts: &EnsembleFacts) -> Vec<Finding> {
         findings.push(restore);
     }
     findings.extend(certificates::check(facts));
-    findings.extend(links::explain(facts, &findings));
+    let broken_links = links::explain(facts, &findings);
+    // Waiting does not help a member whose links keep failing.
+    let has_broken_link = |name: &String| {
+        broken_links.iter().any(|link| link.is_problem && link.members.contains(name))
+    };
+    findings.retain(|finding| {
+        finding.kind != FindingKind::InTransition || !finding.members.iter().any(has_broken_link)
+    });
+    findings.extend(broken_links);
     for member in facts.members.iter().filter(|member| member.state == MemberState::NotServing) {
         if !findings.iter().any(|finding| finding.explains(member)) {
             findings.extend(outages::awaits_voters(facts, member));

@@ -105,7 +105,7 @@ fn service_fault(facts: &EnsembleFacts, member: &MemberFacts, host: &HostFacts) 
         |kind, cause: String, remedy: &str| Some(Finding::problem(kind, &[member], cause, remedy));
     // Another program, such as ZooKeeper, may be serving in place of the unit. A server that keeps
     // dying also serves in between.
-    if member.is_in_quorum() && !host.unit.has_died() {
+    if member.is_in_quorum() && !host.unit.has_died() && !member.has_just_stopped() {
         return None;
     }
     if host.installed_version.is_none() {
@@ -181,8 +181,8 @@ fn cannot_start(
         _ if ["signal", "core-dump", "watchdog"].contains(&result) => (
             format!("{name} keeps being killed ({reason})"),
             format!(
-                "look for a lack of memory with journalctl -k there, and for the reason of a crash \
-                 with journalctl -u zk-agent, {then_restart}"
+                "look for a lack of memory or disk errors with journalctl -k there, and for the \
+                 reason of a crash with journalctl -u zk-agent, {then_restart}"
             ),
         ),
         // The server's own advice assumes that it is meant to be standalone.
@@ -367,10 +367,10 @@ fn catching_up(facts: &EnsembleFacts, member: &MemberFacts) -> Option<Finding> {
         return Some(Finding::problem(
             FindingKind::BrokenLink,
             &[member],
-            format!("{} reaches the leader but does not get its data: {stall}", member.name),
-            "it tries again by itself. If that fails too, check that large packets pass between \
-             the two hosts (the MTU), and that their disks work. A slow link needs a higher \
-             initLimit",
+            format!("{} reaches the leader, but {stall}", member.name),
+            "wait for its next attempt, because a restart would make it begin again. If that fails \
+             too, check that large packets pass between the two hosts (the MTU), and that their \
+             disks work. A slow link needs a higher initLimit",
         ));
     }
     let has_leader = member.diagnostics().is_some_and(|own| own.catching_up_with.is_some());

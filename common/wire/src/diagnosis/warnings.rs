@@ -141,6 +141,12 @@ fn host_warnings(known: &[Finding], member: &MemberFacts) -> Vec<Finding> {
         // No job can manage a member whose configuration it cannot read.
         findings.push(Finding { is_problem: host.configured.is_none(), ..finding });
     }
+    if host.has_lost_files {
+        let cause = format!("another program has removed data files of {name} during the last day");
+        let remedy = "exclude its dataDir and dataLogDir from cleanup jobs, because the server \
+                      purges old files itself. Its log names the files";
+        findings.push(Finding::warning(FindingKind::Disk, &[member], cause, remedy));
+    }
     if host.has_crashed_recently {
         let mut cause =
             format!("{name} has failed in the last minutes, and systemd has restarted it");
@@ -156,6 +162,7 @@ fn client_ports(facts: &EnsembleFacts) -> Option<Finding> {
     let failed = facts
         .members
         .iter()
+        .filter(|member| !member.has_just_stopped())
         .filter_map(|member| Some((member, member.client_port.as_ref()?.as_ref().err()?)));
     let (members, reasons): (Vec<_>, Vec<_>) = failed.unzip();
     let cause = format!(

@@ -27,6 +27,9 @@ pub const CLIENT_CERTIFICATE: &str = "the client certificate of";
 /// Starts the warning that the configured membership is not the active one.
 pub const MEMBERSHIP_DIFFERS: &str = "the configuration file";
 
+/// Starts the log line about a data file that another program has deleted or truncated.
+pub const FILES_REMOVED: &str = "disk: files_removed";
+
 /// Describes the line `Disk: full` in the response to `srvr`.
 pub const DISK_IS_FULL: &str = "the disk is full: writes and new sessions are refused";
 

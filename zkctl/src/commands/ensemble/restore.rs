@@ -33,9 +33,8 @@ const START_SOCKET: &str = "systemctl is-active --quiet zk-agent || \
     ! systemctl is-enabled --quiet zk-agent.socket || systemctl start zk-agent.socket";
 /// The job does not run these commands itself, because applications may need the open ACL.
 const OPEN_ROOT_WARNING: &str = "warning: the backup has an open ACL on /, so every application \
-    can \
-    create top-level znodes and delete empty ones; unless an application needs that, run these \
-    commands with this ensemble's context: zkctl acl set / world:anyone:r && \
+    can create top-level znodes and delete empty ones; unless an application needs that, run \
+    these commands with this ensemble's context: zkctl acl set / world:anyone:r && \
     zkctl acl set /zookeeper world:anyone:r && zkctl acl set /zookeeper/quota world:anyone:r";
 
 /// A backup, and the voter on which it is restored.

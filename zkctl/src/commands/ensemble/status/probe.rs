@@ -9,7 +9,7 @@ use serde_json::Value;
 use zk_config::names::{DATA_DIR, DATA_LOG_DIR};
 use zk_config::packaged_unit::SERVICE_SOCKET;
 use zk_wire::diagnosis::{HostFacts, MemberFacts, MemberState, TimerState, UnitState, VolumeFacts};
-use zk_wire::status::phrases::UNREACHABLE_FROM_PEER;
+use zk_wire::status::phrases::{FILES_REMOVED, UNREACHABLE_FROM_PEER};
 use zk_wire::status::{MemberStatus, ServerMode};
 
 use crate::base::quoting::sh_quoted;
@@ -51,10 +51,10 @@ const UNIT_SCRIPT: &str = "\
 /// the backup service writes to.
 const BACKUP_SCRIPT: &str = "\
     systemctl show -p ActiveState,LastTriggerUSec zk-agent-backup.timer | tag timer; \
-    d=$(systemctl show --value -p ExecStart zk-agent-backup | grep -o -e '--to[ =][^ ;]*' | cut \
-    -c 6-); \
-    timeout 3 stat -c %Y \"${d:-/var/lib/zk-agent-backup}\"/zk-* | sort -n | tail -n 1 | tag \
-    backup";
+    d=$(systemctl show --value -p ExecStart zk-agent-backup | grep -o -e '--to[ =][^ ;]*' | \
+    cut -c 6-); \
+    timeout 3 stat -c %Y \"${d:-/var/lib/zk-agent-backup}\"/zk-* | sort -n | tail -n 1 | \
+    tag backup";
 /// Prints the free space and inodes of the directory `$d`, whether it is writable, and its volume.
 const VOLUME_SCRIPT: &str = "\
     v=$(timeout 3 stat -f -c '%a %S %d %c' -- \"$d\") && { [ -w \"$d\" ] && w=rw || w=ro; \
@@ -76,8 +76,8 @@ pub fn script(conf: Option<&RemoteConfig>, listed: &[ListedMember]) -> String {
         UNIT_SCRIPT.to_owned(),
         // With the zkctl or the server of an earlier release, `debug self` exits with code 2.
         format!(
-            "s={socket}; h=$({} 2>&1); e=$?; echo \"health_exit $e\"; printf %s \"$h\" | tag \
-             health; \
+            "s={socket}; h=$({} 2>&1); e=$?; echo \"health_exit $e\"; printf %s \"$h\" | \
+             tag health; \
              if [ $e != {TIMED_OUT} ]; then r=$({}); [ $? != 2 ] || {} | tag cluster; \
              printf %s \"$r\" | tag self; fi",
             ask(&["--timeout=60", "health"]),
@@ -90,6 +90,11 @@ pub fn script(conf: Option<&RemoteConfig>, listed: &[ListedMember]) -> String {
         ),
         format!("for d in {}; do {VOLUME_SCRIPT}; done", command_line(&[&data_dir, &log_dir])),
         BACKUP_SCRIPT.to_owned(),
+        // A cleanup job usually runs once a day.
+        format!(
+            "timeout 3 journalctl -q -o cat -p err --since -1day -u zk-agent | \
+             grep -q '{FILES_REMOVED}' && echo files removed"
+        ),
     ];
     if let Some(conf) = conf {
         let file = sh_quoted(&conf.sibling_path(PROGRESS_FILE));
@@ -200,6 +205,7 @@ impl<'a> ProbeOutput<'a> {
             has_crashed_recently: is_young && self.has_restarted(),
             process_state: process.first().and_then(|state| state.chars().next()),
             log: self.lines("log").map(str::to_owned).collect(),
+            has_lost_files: self.first("files").is_some(),
             config_error: config_error.map(str::to_owned),
             resolved: resolved.collect(),
             volumes: self.lines("volume").filter_map(parse_volume).collect(),
