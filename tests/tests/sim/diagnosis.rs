@@ -37,12 +37,14 @@ enum Sickness {
     Overwritten,
     StalledDisk,
     NoInodes,
+    ClockAhead,
+    WrongName,
 }
 
 use Sickness::*;
 
 /// Each sickness, and the words with which the diagnosis names it.
-const SICKNESSES: [(Sickness, &str); 16] = [
+const SICKNESSES: [(Sickness, &str); 18] = [
     (Stopped, "is stopped"),
     (HostDown, "cannot be reached over SSH (no route)"),
     (Hung, "does not answer"),
@@ -59,6 +61,8 @@ const SICKNESSES: [(Sickness, &str); 16] = [
     (Overwritten, "has no server lines"),
     (StalledDisk, "has not completed a write"),
     (NoInodes, "no free inodes"),
+    (ClockAhead, "900 days ahead"),
+    (WrongName, "it names other"),
 ];
 
 impl Sickness {
@@ -89,7 +93,8 @@ impl Model {
             sick.insert(1 + rng.below(voters as usize) as i64, rng.pick(&SICKNESSES).0);
         }
         // These two would form a quorum, and the third member would be the odd one out.
-        if voters == 3 && sick.values().all(|sickness| *sickness == PlaintextLinks) {
+        let is_majority = |kind| voters == 3 && sick.values().all(|sickness| *sickness == kind);
+        if is_majority(PlaintextLinks) || is_majority(ClockAhead) {
             return Model::draw(rng);
         }
         Model { voters, sick }
@@ -112,6 +117,8 @@ impl Model {
             (_, Some(sickness)) if sickness.closes_ports() => Some("connection refused"),
             (Some(PlaintextLinks), _) => None,
             (_, Some(Hung | PlaintextLinks)) => Some("the TLS handshake took too long"),
+            (Some(ClockAhead), _) => Some("the certificate expired on DATE"),
+            (_, Some(ClockAhead | WrongName)) | (Some(WrongName), _) => Some("alert 46"),
             (Some(ExpiredCertificate), _) | (_, Some(ExpiredCertificate)) => Some("alert 45"),
             _ => None,
         }
@@ -180,6 +187,8 @@ impl Model {
             }],
             users: Some([("shop".to_owned(), 7)].into_iter().filter(|_| !is_new).collect()),
             last_backup_s: Some(NOW_S),
+            clock_offset_s: if sickness == Some(ClockAhead) { 900 * DAY_S } else { 0 },
+            certificate_refusal: (sickness == Some(WrongName)).then(|| "it names other".to_owned()),
             ..HostFacts::default()
         }
     }
@@ -482,10 +491,11 @@ fn a_member_that_is_catching_up_is_left_alone() {
     assert!(lines(&facts)[0].starts_with("problem: zk1 is running but has no quorum, unlike"));
     facts.members[0].report.as_mut().unwrap().diagnostics.as_mut().unwrap().catching_up_with =
         Some(3);
-    assert_eq!(
-        lines(&facts),
-        ["problem: zk1 is catching up with the leader; wait, because a restart would make it \
-             begin again"]
+    let lines = lines(&facts);
+    assert_eq!(lines.len(), 1, "{lines:#?}");
+    assert!(
+        lines[0].starts_with("problem: zk1 is catching up with the leader; wait"),
+        "{lines:#?}"
     );
 }
 

@@ -1,4 +1,4 @@
-//! Compares what should be the same on all members: users, trust, settings, versions and clocks.
+//! Compares what should be the same on all members: users, trust, settings and versions.
 //!
 //! A member that does not report a fact is left out of that comparison.
 
@@ -8,9 +8,6 @@ use super::facts::{EnsembleFacts, HostFacts, MemberFacts, UnitState, group_by};
 use super::finding::{Finding, FindingKind, list, names, split_message, subject};
 use super::outages::RESTORE_CONFIGURATION;
 use crate::status::{AccessChecksums, phrases};
-
-/// The largest harmless difference between the clocks of the hosts.
-const CLOCK_OFFSET_S_MAX: i64 = 60;
 
 /// Returns the differences that the findings in `known` do not already cover.
 pub(super) fn check(facts: &EnsembleFacts, known: &[Finding]) -> Vec<Finding> {
@@ -32,7 +29,6 @@ pub(super) fn check(facts: &EnsembleFacts, known: &[Finding]) -> Vec<Finding> {
     findings.extend(settings(facts));
     findings.extend(versions(facts));
     findings.extend(outside_unit(facts));
-    findings.extend(clocks(facts));
     findings
 }
 
@@ -295,27 +291,4 @@ fn outside_unit(facts: &EnsembleFacts) -> Option<Finding> {
              time, and run systemctl restart zk-agent",
         )
     })
-}
-
-fn clocks(facts: &EnsembleFacts) -> Vec<Finding> {
-    let mut offsets = Vec::from_iter(facts.hosts().map(|(_, host)| host.clock_offset_s));
-    // The caller's own clock breaks a tie.
-    if offsets.len().is_multiple_of(2) {
-        offsets.push(0);
-    }
-    offsets.sort_unstable();
-    let median_s = offsets[offsets.len() / 2];
-    let skewed = facts.hosts().filter_map(|(member, host)| {
-        let offset_s = host.clock_offset_s - median_s;
-        let direction = if offset_s > 0 { "ahead of" } else { "behind" };
-        let cause = format!(
-            "the clock of {} is {} s {direction} the others, which affects certificates and TTLs",
-            member.name,
-            offset_s.abs()
-        );
-        let remedy = "check its time synchronization with timedatectl";
-        (offset_s.abs() > CLOCK_OFFSET_S_MAX)
-            .then(|| Finding::warning(FindingKind::Configuration, &[member], cause, remedy))
-    });
-    skewed.collect()
 }

@@ -100,6 +100,8 @@ pub struct HostFacts {
     pub has_lost_files: bool,
     /// The reason why the server would reject its configuration at the next start.
     pub config_error: Option<String>,
+    /// The reason why the server expects its peers to refuse its certificate.
+    pub certificate_refusal: Option<String>,
     /// The membership in the host's files, or `None` if they cannot be read.
     pub configured: Option<BTreeMap<i64, ConfiguredMember>>,
     /// The addresses to which the host resolves the name of each member.

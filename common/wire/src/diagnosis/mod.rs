@@ -15,6 +15,7 @@ mod outages;
 mod links;
 mod quorum;
 mod certificates;
+mod clocks;
 mod comparisons;
 mod warnings;
 mod upkeep;
@@ -38,6 +39,7 @@ pub fn diagnose(facts: &EnsembleFacts) -> Vec<Finding> {
         findings.push(restore);
     }
     findings.extend(certificates::check(facts));
+    findings.extend(clocks::check(facts, &findings));
     let broken_links = links::explain(facts, &findings);
     // Waiting does not help a member whose links keep failing.
     let has_broken_link = |name: &String| {

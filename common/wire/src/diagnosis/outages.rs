@@ -33,6 +33,7 @@ pub(super) fn explain(facts: &EnsembleFacts, member: &MemberFacts) -> Option<Fin
         .or_else(|| wrong_identity(facts, member))
         .or_else(|| failed_check(facts, member))
         .or_else(|| blocked_by_disk(member))
+        .or_else(|| refused_certificate(member))
         .or_else(|| catching_up(facts, member))
 }
 
@@ -163,7 +164,11 @@ fn cannot_start(
     let name = &member.name;
     let then_restart = format!("then run systemctl restart zk-agent on {name}");
     let message = message.map(str::to_owned).or_else(|| last_log_lines(host));
-    let message = message.unwrap_or_else(|| format!("systemd reports the result {result}"));
+    let message = message.unwrap_or_else(|| {
+        format!(
+            "systemd reports the result {result}; find the reason with systemctl status zk-agent"
+        )
+    });
     let message = without_recovery(facts, &message);
     let (reason, advice) = split_message(message);
     let (cause, remedy) = match volumes::fault(member) {
@@ -360,6 +365,22 @@ fn blocked_by_disk(member: &MemberFacts) -> Option<Finding> {
     Some(Finding::problem(FindingKind::Disk, &[member], cause, remedy))
 }
 
+/// Recognizes a member that is out with a certificate that does not identify it to its peers.
+fn refused_certificate(member: &MemberFacts) -> Option<Finding> {
+    let refusal = member.host_facts()?.certificate_refusal.as_ref();
+    let (reason, _) = split_message(refusal.filter(|_| member.state == MemberState::NotServing)?);
+    let name = &member.name;
+    Some(Finding::problem(
+        FindingKind::Certificate,
+        &[member],
+        format!("the other members refuse the certificate of {name}: {reason}"),
+        format!(
+            "install a certificate that names it, such as {name}.pem from the CA's directory, and \
+             run systemctl restart zk-agent there"
+        ),
+    ))
+}
+
 fn catching_up(facts: &EnsembleFacts, member: &MemberFacts) -> Option<Finding> {
     // The attempt may also have failed because the leader has gone, or because a link has broken.
     let has_links = member.diagnostics().is_some_and(|own| own.dial_failures.is_empty());
@@ -379,7 +400,8 @@ fn catching_up(facts: &EnsembleFacts, member: &MemberFacts) -> Option<Finding> {
             FindingKind::InTransition,
             &[member],
             format!("{} is catching up with the leader", member.name),
-            "wait, because a restart would make it begin again",
+            "wait, because a restart would make it begin again. If it takes more than a few \
+             minutes, check the speed of its link to the leader, and of its disk",
         )
     })
 }
@@ -397,6 +419,9 @@ pub(super) fn awaits_voters(facts: &EnsembleFacts, member: &MemberFacts) -> Opti
         FindingKind::AwaitsPeers,
         &[member],
         format!("{} has no data, so it does not vote until every voter has answered", member.name),
-        format!("bring back {absent}, after which it copies the data by itself"),
+        format!(
+            "bring back {absent}, after which it copies the data by itself. If it had data, first \
+             check that its dataDir is right, and that the volume is mounted"
+        ),
     ))
 }

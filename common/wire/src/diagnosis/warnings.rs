@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::facts::{EnsembleFacts, MemberFacts};
 use super::finding::{Finding, FindingKind, inspect, names, split_message};
-use super::{certificates, comparisons, outages, volumes};
+use super::{certificates, clocks, comparisons, outages, volumes};
 use crate::status::phrases::{
     CLIENT_CERTIFICATE, HIGH_MEMORY, LOW_DISK_SPACE, MEMBERSHIP_DIFFERS, NAMES_OMITTED,
     NO_DISK_SPACE, OWN_CERTIFICATE, SLOW_DISK, SLOW_WRITES, SNAPSHOT_FAILED, STALLED_DISK,
@@ -41,7 +41,9 @@ fn is_covered(
     member: &MemberFacts,
     warning: &str,
 ) -> bool {
-    let is_due = |holder: &str| certificates::is_reported(facts, holder);
+    let is_settled = |holder: &str| {
+        certificates::is_reported(facts, holder) || clocks::has_wrong_date(facts, member)
+    };
     // The warning for administrators repeats the public one, and adds a detail.
     let is_repeated =
         member.warnings.iter().any(|other| other != warning && other.starts_with(warning));
@@ -50,9 +52,12 @@ fn is_covered(
     } else if warning.ends_with(NAMES_OMITTED) {
         member.warning(CLIENT_CERTIFICATE).is_some()
     } else if warning.starts_with(CLIENT_CERTIFICATE) {
-        warning.split('"').nth(1).is_some_and(|subject| is_due(subject.trim_start_matches("CN=")))
+        warning
+            .split('"')
+            .nth(1)
+            .is_some_and(|subject| is_settled(subject.trim_start_matches("CN=")))
     } else if warning.starts_with(OWN_CERTIFICATE) {
-        is_due(&member.name)
+        is_settled(&member.name)
     } else if warning.starts_with(MEMBERSHIP_DIFFERS) {
         comparisons::has_outdated_membership(facts, member)
     } else if warning.starts_with(SLOW_WRITES) {

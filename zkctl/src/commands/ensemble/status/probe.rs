@@ -11,6 +11,7 @@ use zk_config::packaged_unit::SERVICE_SOCKET;
 use zk_wire::diagnosis::{HostFacts, MemberFacts, MemberState, TimerState, UnitState, VolumeFacts};
 use zk_wire::status::phrases::{FILES_REMOVED, UNREACHABLE_FROM_PEER};
 use zk_wire::status::{MemberStatus, ServerMode};
+use zk_wire::tool_output::CERTIFICATE_REFUSED;
 
 use crate::base::quoting::sh_quoted;
 use crate::base::zoo_cfg::SERVICE_CONFIG;
@@ -86,7 +87,8 @@ pub fn script(conf: Option<&RemoteConfig>, listed: &[ListedMember]) -> String {
         ),
         format!(
             "n={SERVICE_CONFIG}; r=$({CHECK_SCRIPT} 2>&1 > /dev/null); \
-             [ $? != {REJECTED} ] || printf %s \"$r\" | tag config"
+             [ $? != {REJECTED} ] || printf %s \"$r\" | tag config; \
+             printf %s \"$r\" | sed -n 's/.*{CERTIFICATE_REFUSED}: /refusal /p'; echo"
         ),
         format!("for d in {}; do {VOLUME_SCRIPT}; done", command_line(&[&data_dir, &log_dir])),
         BACKUP_SCRIPT.to_owned(),
@@ -205,6 +207,7 @@ impl<'a> ProbeOutput<'a> {
             has_crashed_recently: is_young && self.has_restarted(),
             process_state: process.first().and_then(|state| state.chars().next()),
             log: self.lines("log").map(str::to_owned).collect(),
+            certificate_refusal: self.first("refusal").map(str::to_owned),
             has_lost_files: self.first("files").is_some(),
             config_error: config_error.map(str::to_owned),
             resolved: resolved.collect(),
