@@ -527,3 +527,14 @@ fn an_abandoned_restore_does_not_hide_a_stopped_member() {
     host(&mut facts, 1).has_unfinished_restore = true;
     assert!(lines(&facts)[0].starts_with("problem: zk1 is stopped"));
 }
+
+#[test]
+fn a_start_after_a_failure_quotes_that_failure() {
+    let mut facts = Model { voters: 3, sick: [(1, Stopped)].into() }.facts(true);
+    let retrying = host(&mut facts, 0);
+    retrying.unit = UnitState::Starting;
+    retrying.has_crashed_recently = true;
+    retrying.log.push("the port is in use".to_owned());
+    let lines = lines(&facts);
+    assert!(lines.len() == 1 && lines[0].contains("failure (the port is in use)"), "{lines:#?}");
+}

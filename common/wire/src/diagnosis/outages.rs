@@ -145,6 +145,14 @@ fn service_fault(facts: &EnsembleFacts, member: &MemberFacts, host: &HostFacts) 
             format!("{name} is stopping"),
             "wait a minute, and run this command again",
         ),
+        UnitState::Starting if host.has_crashed_recently && member.state != MemberState::Silent => {
+            let lines = last_log_lines(host).map(|lines| format!(" ({lines})")).unwrap_or_default();
+            problem(
+                FindingKind::CannotStart,
+                format!("{name} is starting again after a failure{lines}"),
+                "wait a minute. If it fails again, correct that cause",
+            )
+        }
         UnitState::Starting if member.state != MemberState::Silent => problem(
             FindingKind::InTransition,
             format!("{name} is starting, and loading its data"),

@@ -87,8 +87,12 @@ pub fn script(conf: Option<&RemoteConfig>, listed: &[ListedMember]) -> String {
         ),
         format!(
             "n={SERVICE_CONFIG}; r=$({CHECK_SCRIPT} 2>&1 > /dev/null); \
-             [ $? != {REJECTED} ] || printf %s \"$r\" | tag config; \
-             printf %s \"$r\" | sed -n 's/.*{CERTIFICATE_REFUSED}: /refusal /p'; echo"
+             [ $? != {REJECTED} ] || printf %s \"$r\" | tag config"
+        ),
+        // Only the running server knows its ID, and it logs this warning at startup.
+        format!(
+            "timeout 3 journalctl -q -o cat -p warning -b -u zk-agent \"_PID=${{p:-0}}\" | \
+             sed -n 's/.*{CERTIFICATE_REFUSED}: /refusal /p'"
         ),
         format!("for d in {}; do {VOLUME_SCRIPT}; done", command_line(&[&data_dir, &log_dir])),
         BACKUP_SCRIPT.to_owned(),
