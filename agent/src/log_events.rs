@@ -38,5 +38,5 @@ pub const AUDIT: &str = "audit:";
 pub const SNAPSHOT_BEFORE_STOP: &str = "server: snapshot_before_stop";
 pub const HANDED_OVER: &str = "server: handed_over";
 pub const NOT_HANDED_OVER: &str = "server: not_handed_over";
-pub const FILES_REMOVED: &str = zk_wire::status::phrases::FILES_REMOVED;
+pub const FILES_REMOVED: &str = "disk: files_removed";
 pub const CLIENT_REVOKED: &str = "net: client_revoked";

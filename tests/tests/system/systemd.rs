@@ -80,6 +80,8 @@ fn events_and_catalogs_are_the_same() {
             "nobody logs {line:?}"
         );
     }
+    let searched = zk_wire::status::phrases::FILES_REMOVED;
+    assert!(EVENTS.iter().any(|(_, line)| *line == searched), "zkctl looks for {searched:?}");
     assert_eq!(english.len(), EVENTS.len(), "entries of the catalog and events of the code");
     assert_eq!(chinese.len(), EVENTS.len(), "entries of the catalog and events of the code");
     let is_chinese = |text: &str| text.chars().any(|c| ('\u{4e00}'..='\u{9fff}').contains(&c));
