@@ -84,20 +84,8 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
              ensemble secure finish does"
         ));
     }
-    if members.iter().any(|member| member.conf.document.is_on("sessionRequireClientSASLAuth")) {
-        print_notice("the members require SASL, so the application also needs a user");
-    }
+    warn_of_lockouts(&members, name, exists);
 
-    let is_open_to_all = |member: &ManagedMember| {
-        member.endpoints.plain.is_some() && !member.conf.document.is_on("enforce.auth.enabled")
-    };
-    if !exists && members.iter().all(is_open_to_all) {
-        print_notice(&format!(
-            "{path} does not exist, so it will be private; if instances without a certificate use \
-             it now and then, as Curator's locks do, run zkctl acl set {path} world:anyone:cdrwa, \
-             delete {APPS_DIR}/{name} in the CA's directory, and repeat this job"
-        ));
-    }
     if !exists {
         job.step(&path, &format!("create with the ACL {acl_entry}"), |_| {
             session
@@ -194,6 +182,25 @@ fn describe_root_and_acl(name: &str, is_existing_application: bool) -> String {
          2. Then turn on the private default ACL, as the settings describe.\n\
          3. Then run: zkctl acl set -R /{name} x509:CN={name}:cdrwa"
     )
+}
+
+/// Warns if the generated settings are not enough to log in, or if a new subtree could exclude
+/// instances that are already running.
+fn warn_of_lockouts(members: &[ManagedMember], name: &str, subtree_exists: bool) {
+    if members.iter().any(|member| member.conf.document.is_on("sessionRequireClientSASLAuth")) {
+        print_notice("the members require SASL, so the application also needs a user");
+    }
+
+    let is_open_to_all = |member: &ManagedMember| {
+        member.endpoints.plain.is_some() && !member.conf.document.is_on("enforce.auth.enabled")
+    };
+    if !subtree_exists && members.iter().all(is_open_to_all) {
+        print_notice(&format!(
+            "/{name} does not exist, so it will be private; if instances without a certificate use \
+             it now and then, as Curator's locks do, run zkctl acl set /{name} world:anyone:cdrwa, \
+             delete {APPS_DIR}/{name} in the CA's directory, and repeat this job"
+        ));
+    }
 }
 
 /// Warns if another copy of the directory may be replacing the CA, without knowing this client.
