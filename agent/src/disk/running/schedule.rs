@@ -135,7 +135,7 @@ impl SnapshotSchedule {
     }
 
     /// Records whether the log is waiting for space, and returns true each time that it has waited
-    /// for another [`OVERDUE_MS`].
+    /// for another `OVERDUE_MS`.
     #[inline]
     pub fn is_stuck(&mut self, is_log_full: bool, now_ms: i64) -> bool {
         self.log_full_since_ms = is_log_full.then(|| self.log_full_since_ms.unwrap_or(now_ms));
