@@ -1,11 +1,10 @@
 //! Reports the hosts whose clocks are wrong, which can make valid certificates look invalid.
 
-use super::facts::{EnsembleFacts, MemberFacts};
+use super::facts::{DAY_S, EnsembleFacts, MemberFacts};
 use super::finding::{Finding, FindingKind};
 
 /// The largest harmless difference between the clocks of the hosts.
 const OFFSET_S_MAX: i64 = 60;
-const DAY_S: i64 = 86_400;
 /// The words with which a server rejects the dates of a peer's certificate.
 const INVALID_DATES: [&str; 2] = [" expired on ", " is not valid until "];
 

@@ -251,7 +251,9 @@ fn versions(facts: &EnsembleFacts) -> Option<Finding> {
         member.is_in_quorum() && host.runs_installed_version == Some(false)
     });
     let outdated = Vec::from_iter(outdated.map(|(member, _)| member));
-    if let Some((version, _)) = installed.first().filter(|_| !outdated.is_empty()) {
+    if !outdated.is_empty()
+        && let Some((version, _)) = installed.first()
+    {
         let remedy = "run zkctl ensemble restart";
         let cause = format!(
             "{} not running the installed version {version}",

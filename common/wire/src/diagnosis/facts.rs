@@ -9,6 +9,8 @@ use std::net::IpAddr;
 use crate::status::phrases::{DISK_IS_FULL, REFUSED};
 use crate::status::{MemberDiagnostics, MemberStatus, Platform, ServerMode, ServerStatus};
 
+pub(super) const DAY_S: i64 = 86_400;
+
 /// The facts about one ensemble, or about a standalone server.
 #[derive(Clone, Debug, Default)]
 pub struct EnsembleFacts {

@@ -94,11 +94,11 @@ fn broken_links(facts: &EnsembleFacts) -> Vec<BrokenLink<'_>> {
         for to in facts.members.iter().filter(|member| member.is_running()) {
             let Some(id) = to.id else { continue };
             // Between two serving members, a failed attempt is history.
-            let is_either_out = !from.is_in_quorum() || !to.is_in_quorum();
-            let attempt = from
-                .diagnostics()
-                .filter(|_| is_either_out)
-                .and_then(|own| own.dial_failures.get(&id));
+            let attempt = if from.is_in_quorum() && to.is_in_quorum() {
+                None
+            } else {
+                from.diagnostics().and_then(|own| own.dial_failures.get(&id))
+            };
             if let Some(cause) = from.unreachable.get(&id).or(attempt) {
                 links.push(BrokenLink { from, to, cause });
             }
@@ -133,7 +133,11 @@ fn possible_ends<'a>(
         facts.members.iter().filter(|peer| peer.name != suspect.name && is_broken(suspect, peer));
     let peers = Vec::from_iter(peers);
     let are_cleared = peers.iter().any(|one| peers.iter().any(|other| !is_broken(one, other)));
-    [suspect].into_iter().chain(peers.into_iter().filter(|_| !are_cleared)).collect()
+    let mut ends = vec![suspect];
+    if !are_cleared {
+        ends.extend(peers);
+    }
+    ends
 }
 
 /// Recognizes a member that is out because it secures its links differently from the majority.
@@ -145,7 +149,10 @@ fn other_protection(facts: &EnsembleFacts, member: &MemberFacts) -> Option<Findi
             ("quorum.auth.serverRequireSasl", report.quorum_sasl),
         ])
     };
-    let own = protection(member).filter(|_| !member.is_in_quorum())?;
+    if member.is_in_quorum() {
+        return None;
+    }
+    let own = protection(member)?;
     let groups = group_by(facts.comparable(), protection);
     // In a tie, the remedy must not be to turn a protection off.
     let (usual, others) = groups.iter().max_by_key(|(value, members)| (members.len(), *value))?;

@@ -218,7 +218,10 @@ fn cannot_start(
 /// Drops a recovery from a server's advice if the other members, which it cannot see, have a
 /// quorum.
 fn without_recovery<'a>(facts: &EnsembleFacts, message: &'a str) -> &'a str {
-    let recovery = message.find(" recover`").filter(|_| facts.has_quorum());
+    if !facts.has_quorum() {
+        return message;
+    }
+    let recovery = message.find(" recover`");
     recovery.and_then(|at| message[..at].find(". ")).map_or(message, |end| &message[..end])
 }
 
@@ -375,8 +378,10 @@ fn blocked_by_disk(member: &MemberFacts) -> Option<Finding> {
 
 /// Recognizes a member that is out with a certificate that does not identify it to its peers.
 fn refused_certificate(member: &MemberFacts) -> Option<Finding> {
-    let refusal = member.host_facts()?.certificate_refusal.as_ref();
-    let (reason, _) = split_message(refusal.filter(|_| member.state == MemberState::NotServing)?);
+    if member.state != MemberState::NotServing {
+        return None;
+    }
+    let (reason, _) = split_message(member.host_facts()?.certificate_refusal.as_ref()?);
     let name = &member.name;
     Some(Finding::problem(
         FindingKind::Certificate,
@@ -392,7 +397,10 @@ fn refused_certificate(member: &MemberFacts) -> Option<Finding> {
 fn catching_up(facts: &EnsembleFacts, member: &MemberFacts) -> Option<Finding> {
     // The attempt may also have failed because the leader has gone, or because a link has broken.
     let has_links = member.diagnostics().is_some_and(|own| own.dial_failures.is_empty());
-    if let Some(stall) = member.warning(STALLED_SYNC).filter(|_| facts.has_quorum() && has_links) {
+    if facts.has_quorum()
+        && has_links
+        && let Some(stall) = member.warning(STALLED_SYNC)
+    {
         return Some(Finding::problem(
             FindingKind::BrokenLink,
             &[member],

@@ -1,12 +1,11 @@
 //! Reports jobs that were left unfinished, missing protections and missing backups.
 
-use super::facts::{EnsembleFacts, MemberFacts, TimerState};
+use super::facts::{DAY_S, EnsembleFacts, MemberFacts, TimerState};
 use super::finding::{Finding, FindingKind, subject};
 use crate::status::PlaintextPortExposure;
 
 /// A daily backup that is older than this has been missed.
 const BACKUP_AGE_DAYS_MAX: i64 = 2;
-const DAY_S: i64 = 86_400;
 
 /// Recognizes an unfinished restore, which accounts for the members that it has stopped.
 pub(super) fn unfinished_restore(facts: &EnsembleFacts, known: &[Finding]) -> Option<Finding> {

@@ -130,7 +130,9 @@ fn host_warnings(known: &[Finding], member: &MemberFacts) -> Vec<Finding> {
     }
     let name = &member.name;
     let mut findings = Vec::new();
-    if let Some(volume) = volumes::fault(member).filter(|_| !has(FindingKind::Disk)) {
+    if !has(FindingKind::Disk)
+        && let Some(volume) = volumes::fault(member)
+    {
         findings.push(Finding::warning(
             FindingKind::Disk,
             &[member],
