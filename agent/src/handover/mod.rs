@@ -222,7 +222,7 @@ impl InheritedConnections {
     }
 }
 
-/// Pairs the connections with their sockets, and closes those whose logins are no longer valid.
+/// Pairs each connection with its socket, and closes any connection with an invalid login.
 fn take_valid_connections(
     state: &mut HandoverState,
     sockets: Vec<OwnedFd>,

@@ -130,7 +130,7 @@ impl SaslAuthenticator {
         }
     }
 
-    /// Records a login. `users` are those of the exchange, which a reload may since have replaced.
+    /// Records a login. `users` is the list from the start of the exchange, before any reload.
     fn record_login(&mut self, slot: u32, users: &DigestUsers, name: &str) {
         let password = users.password(name).expect("only a known user can log in");
         if let SaslLogins::Known(hashes) = self.logins.entry(slot).or_default() {

@@ -63,7 +63,7 @@ pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Res
 enum RemainingConnection {
     /// The client should have lost its access. The text describes the work that is left.
     Unfinished(String),
-    /// The client's certificate is probably none of those that were to be revoked.
+    /// The client probably does not use a certificate that the job revokes.
     Doubtful(String),
 }
 

@@ -134,7 +134,7 @@ pub fn existing_grants(conf: &RemoteConfig) -> Result<Vec<String>> {
     Ok(grants)
 }
 
-/// Creates the CA, its revocation list and the certificates, keeping those that are still valid.
+/// Creates the CA, its revocation list and the certificates. Files that are still valid are kept.
 pub fn create_credentials(
     job: &mut EnsembleJob<'_, '_>,
     issuer: &IssuerArgs,
@@ -166,7 +166,7 @@ pub fn as_administrator(
     target.with_tls(Tls { certificate, ..Tls::new(dir.join("ca.pem")) })
 }
 
-/// Protects those of the [`PROTECTED_ZNODES`] that are still open, through the server at `address`.
+/// Protects each open znode in [`PROTECTED_ZNODES`], through the server at `address`.
 pub fn protect_root(job: &EnsembleJob<'_, '_>, dir: &Path, address: &str) -> Result<()> {
     let session = ClientSession::open(&as_administrator(job, dir, address)?)?;
     for path in PROTECTED_ZNODES {
