@@ -134,7 +134,7 @@ impl EnsembleMember {
             MemberRole::Flushing if self.peers.stopping => return i64::MAX,
             MemberRole::Flushing if role::is_flushed(&self.peers, pipeline) => return 0,
             MemberRole::Flushing | MemberRole::Looking => i64::MAX,
-            MemberRole::Leading(leader) => leader.deadline_ms(),
+            MemberRole::Leading(leader) => leader.deadline_ms(&self.peers),
             MemberRole::Learning(learner) => learner.deadline_ms(),
         };
         role_ms.min(self.peers.voting.election.deadline_ms())

@@ -5,6 +5,7 @@
 use zk_wire::{Code, Op, Writer};
 
 use super::testbed::TestEnsemble;
+use crate::event::Event;
 use crate::members::Sid;
 use crate::provenance::RepairPhase;
 
@@ -47,4 +48,51 @@ fn a_member_has_ended_its_repair_when_it_answers_a_sync() {
     assert_eq!(bed.peers(1).provenance.repair(), Some(RepairPhase::CatchingUp));
     let xid = sync(&mut bed);
     assert_eq!((bed.answer(1, xid), bed.peers(1).provenance.repair()), (Some(Code::OK), None));
+}
+
+const LEADER: Sid = 3;
+
+/// Sends a sync to the leader, and ends its turn. Returns the xid, and whether a tick was due.
+fn sync_on_the_leader(bed: &mut TestEnsemble) -> (i32, bool) {
+    let xid = bed.request(LEADER, Op::SYNC, |out| out.put_string("/"));
+    let now = bed.now;
+    let is_due = bed.replica(LEADER).deadline(now) <= now.mono_ms;
+    if is_due {
+        bed.step(LEADER, Event::Tick);
+        bed.deliver();
+    }
+    (xid, is_due)
+}
+
+/// Goal: a sync needs one round of pings that began after it, even if other rounds are running.
+/// Method: the followers get the pings for two syncs but not for a third, and then their replies
+/// reach the leader.
+#[test]
+fn concurrent_syncs_on_the_leader_take_one_round_trip() {
+    let mut bed = TestEnsemble::of(&[1, 2, LEADER]);
+    bed.create(LEADER, "/opens-the-session");
+    bed.delayed.insert(LEADER);
+    let early = [(); 2].map(|()| sync_on_the_leader(&mut bed).0);
+    bed.delayed.extend([1, 2]);
+    let (late, _) = sync_on_the_leader(&mut bed);
+
+    bed.release(LEADER);
+    assert_eq!(early.map(|xid| bed.answer(LEADER, xid)), [Some(Code::OK); 2]);
+    assert_eq!(bed.answer(LEADER, late), None);
+    bed.release(1);
+    assert_eq!(bed.answer(LEADER, late), Some(Code::OK));
+}
+
+#[test]
+fn a_flood_of_syncs_starts_a_limited_number_of_rounds() {
+    let mut bed = TestEnsemble::of(&[1, 2, LEADER]);
+    bed.create(LEADER, "/opens-the-session");
+    bed.delayed.extend([1, 2]);
+    let syncs = [(); 300].map(|()| sync_on_the_leader(&mut bed));
+    let ticks = syncs.iter().filter(|(_, was_due)| *was_due).count();
+    assert!((60..=64).contains(&ticks), "{ticks} rounds began");
+
+    bed.release(1);
+    bed.advance_time(5);
+    assert!(syncs.iter().all(|(xid, _)| bed.answer(LEADER, *xid) == Some(Code::OK)));
 }

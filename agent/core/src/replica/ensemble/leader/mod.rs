@@ -213,7 +213,10 @@ impl Leader {
         !self.serves() || (pipeline.pending().is_empty() && self.syncs.is_empty())
     }
 
-    pub fn deadline_ms(&self) -> i64 {
+    pub fn deadline_ms(&self, peers: &PeerState) -> i64 {
+        if self.is_round_due(peers) {
+            return 0;
+        }
         let rollover_ms =
             self.rollover.as_ref().map_or(i64::MAX, rollover::EpochRollover::deadline_ms);
         self.clock.deadline_ms().min(self.deadlines.earliest_ms()).min(rollover_ms)

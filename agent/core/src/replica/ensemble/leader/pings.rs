@@ -203,6 +203,11 @@ impl Leader {
     }
 
     pub(super) fn on_tick(&mut self, replica: &mut RoleContext) -> RoleResult {
+        if self.is_round_due(replica.peers) {
+            self.begin_round(&mut replica.cx, replica.pipeline);
+            self.answer_syncs(replica);
+        }
+
         let now_ms = replica.now_ms();
         if now_ms >= self.clock.next_check_ms {
             self.clock.next_check_ms = now_ms + extension::PING_MS;

@@ -23,6 +23,10 @@ use crate::zab::extension;
 use crate::zab::message::ExtensionMessage;
 use crate::zab::packet::{QuorumPacket, kind};
 
+/// While this many rounds of pings are unconfirmed, further syncs wait and then share one round.
+/// This keeps a flood of syncs from filling the links with pings.
+const UNCONFIRMED_ROUNDS_MAX: u64 = 64;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncRequestOrigin {
     Learner(PeerId),
@@ -42,6 +46,8 @@ struct PendingSync {
 #[derive(Debug, Default)]
 pub(super) struct PendingSyncs {
     queue: VecDeque<PendingSync>,
+    /// The latest round of pings that a sync has needed. It may not have begun yet.
+    needed_round: u64,
 }
 
 impl PendingSyncs {
@@ -209,11 +215,18 @@ impl Leader {
     ) {
         let round = self.clock.round() + 1;
         self.syncs.queue.push_back(PendingSync { from, after: pipeline.logged(), round });
-        // If an earlier sync is still waiting for its round, the next round starts when that one
-        // ends.
-        if self.syncs.queue[0].round == round {
+        self.syncs.needed_round = round;
+        // Concurrent syncs wait for the tick at the end of this turn, and share its round.
+        if self.syncs.len() == 1 {
             self.begin_round(cx, pipeline);
         }
+    }
+
+    /// Returns whether a sync is waiting for a round of pings that may begin now.
+    pub(super) fn is_round_due(&self, peers: &PeerState) -> bool {
+        let round = self.clock.round();
+        self.syncs.needed_round > round
+            && round < self.confirmed_round(peers) + UNCONFIRMED_ROUNDS_MAX
     }
 
     /// Answers the confirmed syncs whose preceding transactions have been applied.
@@ -235,11 +248,7 @@ impl Leader {
     ) -> Option<ClientHandle> {
         loop {
             let first = *self.syncs.queue.front()?;
-            let is_confirmed = first.round <= self.confirmed_round(peers);
-            if !is_confirmed && first.round > self.clock.round() {
-                self.begin_round(cx, pipeline);
-            }
-            if !is_confirmed || first.after > pipeline.applied() {
+            if first.round > self.confirmed_round(peers) || first.after > pipeline.applied() {
                 return None;
             }
             self.syncs.queue.pop_front();
