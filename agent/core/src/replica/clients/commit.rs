@@ -45,7 +45,7 @@ impl ClientManager {
             body.clear();
             let code = server.pipeline.apply(server.cx, role, &txn, &request, self, &mut body);
             record_metrics(server.cx, role, &txn, &request);
-            self.write_window.on_applied(txn.header.op, bytes.len());
+            self.write_window.on_applied(txn.header.op, bytes.len(), txn.header.time_ms);
 
             match txn.body {
                 TxnBody::CreateSession(_)

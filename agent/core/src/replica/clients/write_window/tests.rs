@@ -1,0 +1,154 @@
+use zk_wire::Op;
+use zk_wire::header::RequestHeader;
+
+use super::model::{Delays, FloodedEnsemble, FloodedServer};
+use super::{IDLE_AFTER_MS, PROBE_INTERVAL_MS, WriteWindow};
+use crate::hash::SeededRng;
+use crate::pending::UnappliedWrite;
+use crate::time::Now;
+
+const UNLIMITED: usize = usize::MAX;
+const FAST: Delays = Delays { link_ms: 1, sync_ms: 1 };
+
+fn link(link_ms: i64) -> Delays {
+    Delays { link_ms, sync_ms: 0 }
+}
+
+/// Goal: a flood keeps its throughput without a long queue, whatever the hardware, and whatever
+/// its latency used to be.
+/// Method: draw the server count, the write size, the speed and a load that no window limits, and
+/// change the delay twice. Some logs are throttled.
+#[test]
+fn the_window_keeps_the_log_busy_and_its_queue_short() {
+    for seed in 0..40 {
+        let mut rng = SeededRng::new(seed);
+        let servers = 1 + rng.below(5) as i64;
+        let write_bytes = [100, 10_000, 500_000][rng.below(3) as usize];
+        let slowdown = if seed % 4 == 0 { 10 } else { 1 };
+        let ns_per_cost = slowdown * (2 + rng.below(5) as i64);
+        let demands = vec![UNLIMITED; servers as usize];
+        let mut ensemble = FloodedEnsemble::new(&demands, write_bytes, ns_per_cost);
+        ensemble.background_percent = [0, 7][rng.below(2) as usize];
+        for _ in 0..3 {
+            let delay_ms = [1, 4, 12, 60][rng.below(4) as usize];
+            ensemble.run(2 * PROBE_INTERVAL_MS, link(delay_ms));
+            ensemble.run(PROBE_INTERVAL_MS, link(delay_ms));
+            let busy_percent = ensemble.busy_percent();
+            assert!(busy_percent >= 90, "seed {seed}: the log is {busy_percent}% busy");
+
+            // The smallest windows alone may cause a queue on a slow log.
+            let smallest_ms = (ensemble.service_us / 1000).max(ns_per_cost / 3);
+            let limit_ms = 50 + 6 * delay_ms + 12 * servers * smallest_ms;
+            let worst_ms = ensemble.worst_ms();
+            assert!(worst_ms <= limit_ms, "seed {seed}: {worst_ms} ms exceed {limit_ms} ms");
+        }
+    }
+}
+
+/// Goal: no server is locked out, whichever latencies it has seen and whenever its flood begins.
+/// Method: in each phase, draw the delays and the servers that are flooded. Their floods begin one
+/// after another. Some servers restart.
+#[test]
+fn flooded_servers_share_the_log_whatever_their_past() {
+    for seed in 0..30 {
+        let mut rng = SeededRng::new(seed);
+        let write_bytes = [10_000, 240_000][rng.below(2) as usize];
+        let demand = [30, 300, UNLIMITED][rng.below(3) as usize];
+        let mut ensemble = FloodedEnsemble::new(&[1, 1, 1], write_bytes, 2);
+        ensemble.run(1000, FAST);
+        for _ in 0..3 {
+            let mut delay_ms = || [1, 5, 25, 100][rng.below(4) as usize];
+            let delays = Delays { link_ms: delay_ms(), sync_ms: delay_ms() };
+            for server in &mut ensemble.servers {
+                server.demand = 0;
+            }
+            let first = rng.below(3) as usize;
+            let flooded = [first, (first + 1) % 3];
+            for index in flooded {
+                if rng.below(4) == 0 {
+                    ensemble.run(2000, delays);
+                    ensemble.servers[index] = FloodedServer::new(0);
+                }
+                ensemble.servers[index].demand = demand;
+                ensemble.run(rng.below(4000) as i64, delays);
+            }
+            ensemble.run(4 * PROBE_INTERVAL_MS, delays);
+            ensemble.run(PROBE_INTERVAL_MS, delays);
+
+            let answered = flooded.map(|index| ensemble.servers[index].latencies_ms.len());
+            let [few, many] = [answered[0].min(answered[1]), answered[0].max(answered[1])];
+            // Windows whose probes differ by one large write share a saturated log unevenly.
+            let ratio_max = if ensemble.busy_percent() < 50 { 2 } else { 7 };
+            assert!(ratio_max * few >= many, "seed {seed}: {answered:?} with {delays:?}");
+        }
+    }
+}
+
+/// Goal: after a sudden rise of the latency, a flood does not wait for the next regular probe.
+#[test]
+fn a_window_follows_slower_commits_within_a_few_rounds() {
+    for (link_ms, sync_ms) in [(6, 4), (50, 25), (50, 75)] {
+        for (demands, write_bytes) in
+            [(&[8, 8, 8][..], 600_000), (&[64], 240_000), (&[64; 3], 10_000)]
+        {
+            let slow = Delays { link_ms, sync_ms };
+            let [was_fast, always_slow] = [FAST, slow].map(|earlier| {
+                let mut ensemble = FloodedEnsemble::new(demands, write_bytes, 2);
+                ensemble.run(PROBE_INTERVAL_MS + 1000, earlier);
+                ensemble.run(3000, slow);
+                ensemble.answered()
+            });
+            assert!(
+                4 * was_fast >= 3 * always_slow,
+                "{demands:?} with {slow:?}: {was_fast} writes instead of {always_slow}"
+            );
+        }
+    }
+}
+
+/// Goal: floods on several servers of a slow ensemble do not keep raising each other's target.
+#[test]
+fn competing_windows_settle_on_a_slow_disk() {
+    for (servers, write_bytes) in [(2, 100), (2, 10_000), (3, 10_000), (3, 100_000)] {
+        let mut ensemble = FloodedEnsemble::new(&[UNLIMITED], write_bytes, 25);
+        for _ in 1..servers {
+            ensemble.run(6000, link(4));
+            ensemble.servers.push(FloodedServer::new(UNLIMITED));
+        }
+        ensemble.run(10_000, link(4));
+        let [settled_ms, later_ms] = [10_000, 60_000].map(|duration_ms| {
+            ensemble.run(duration_ms, link(4));
+            ensemble.worst_ms()
+        });
+        assert!(
+            2 * later_ms <= 3 * settled_ms,
+            "{servers} servers, {write_bytes} bytes: {settled_ms} ms grew to {later_ms} ms"
+        );
+    }
+}
+
+/// Goal: a window grows only by being used, so that it limits the next flood.
+#[test]
+fn a_changing_latency_does_not_inflate_an_unused_window() {
+    let mut ensemble = FloodedEnsemble::new(&[1], 100, 2);
+    for delay_ms in [1, 50].repeat(10) {
+        ensemble.run(PROBE_INTERVAL_MS, link(delay_ms));
+    }
+    ensemble.run(1000, link(1));
+    ensemble.servers[0].demand = UNLIMITED;
+    ensemble.run(1000, link(1));
+    assert!(ensemble.worst_ms() <= 60, "{} ms", ensemble.worst_ms());
+}
+
+#[test]
+fn only_an_idle_window_accepts_a_burst() {
+    let header = RequestHeader { xid: 1, op: Op::SET_DATA };
+    let mut write = UnappliedWrite::new(None, header, Now::default());
+    write.bulk_cost = 4 << 20;
+    let mut window = WriteWindow { base_latency_ms: 1, ..WriteWindow::new() };
+    for (now_ms, is_full) in [(0, false), (1, true), (1 + IDLE_AFTER_MS, false)] {
+        window.on_submitted(write.bulk_cost, now_ms);
+        assert_eq!(window.is_full(), is_full, "at {now_ms} ms");
+        window.on_answered(&write, now_ms);
+    }
+}
