@@ -173,7 +173,7 @@ impl ReplicaDriver {
                 Effect::Close { conn } => {
                     self.closing.insert(conn.0);
                 }
-                Effect::Pause { conn } => {
+                Effect::Pause { conn, .. } => {
                     self.paused.insert(conn.0);
                 }
                 Effect::Resume { conn } => {

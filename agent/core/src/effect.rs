@@ -37,7 +37,11 @@ pub enum Effect {
         token: Range<usize>,
     },
     /// Stop reading requests from a connection.
-    Pause { conn: ConnId },
+    Pause {
+        conn: ConnId,
+        /// Whether the reason is too many requests in progress, which the shell counts.
+        is_backpressure: bool,
+    },
     /// Resume reading requests from a connection.
     Resume { conn: ConnId },
     /// Start writing a snapshot. The shell requests each piece with `Event::SnapshotSlice`.

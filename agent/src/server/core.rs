@@ -113,7 +113,7 @@ impl CoreDriver {
         let new_effects = &self.effects.list[*seen..];
         *seen = self.effects.list.len();
         new_effects.iter().any(|effect| match effect {
-            Effect::Pause { conn: target } | Effect::Close { conn: target } => *target == conn,
+            Effect::Pause { conn: target, .. } | Effect::Close { conn: target } => *target == conn,
             _ => false,
         })
     }

@@ -36,7 +36,12 @@ impl RunningServer {
                 }
                 Effect::Send { conn, frames } => clients.send(conn.0, &bytes[frames]),
                 Effect::Close { conn } => clients.close(conn.0, self.now.mono_ms),
-                Effect::Pause { conn } => clients.set_paused(conn.0, true),
+                Effect::Pause { conn, is_backpressure } => {
+                    clients.set_paused(conn.0, true);
+                    if is_backpressure {
+                        clients.begin_wait(conn.0, self.now.mono_ms);
+                    }
+                }
                 Effect::Authenticate { conn, token } => sasl.verify(conn.0, &bytes[token]),
                 Effect::Resume { conn } => clients.set_paused(conn.0, false),
                 Effect::SnapshotBegin { zxid, replaces } => {

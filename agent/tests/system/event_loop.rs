@@ -528,6 +528,39 @@ fn large_reads_are_queued_behind_writes_only_up_to_a_total_size() {
     }
 }
 
+/// Goal: the pause at 4 MiB of queued reads is counted, but only if a request had to wait.
+/// Method: the log is held, and a client sends a write and enough reads to reach the limit. It sends
+/// another read during the pause in the first pass, and after the pause in the second.
+#[test]
+fn a_request_that_waits_behind_queued_reads_is_counted() {
+    const READS: i32 = 35;
+    for running in both(&[]) {
+        let mut client = running.client();
+        assert_eq!(call(&mut client, &create("/large", &vec![0; 120_000])), 0);
+        let mut requests = request(1, Op::SET_DATA, |out| encode_set_data(out, "/", None, -1));
+        requests.extend(get(2, "/large", false).repeat(READS as usize));
+        let last = get(3, "/", false);
+
+        for waits in [true, false] {
+            running.visit(|server| server.registry_and_disk().1.defer_writes(true));
+            let sent = if waits { [&requests[..], &last].concat() } else { requests.clone() };
+            client.write_all(&sent).unwrap();
+            running.wait_until("the pause", |server| !server.view().clients.is_served(0));
+            running.visit(|server| server.registry_and_disk().1.defer_writes(false));
+            for _ in 0..=READS {
+                receive(&mut client);
+            }
+            if !waits {
+                client.write_all(&last).unwrap();
+            }
+            assert_eq!(receive(&mut client)[..4], 3i32.to_be_bytes());
+            let counted =
+                running.visit(|server| server.view().meters.backpressure_us.distribution().count);
+            assert_eq!(counted, 1, "only the first pass has a wait");
+        }
+    }
+}
+
 /// Goal: a cheap request is answered in the next turn, however many expensive requests came first.
 /// Method: the loop stands still while the requests are sent, and then runs a single turn.
 #[test]

@@ -259,9 +259,13 @@ impl ClientConnection {
     /// Returns whether the client may have requests that can be handled now.
     #[inline]
     pub fn has_work(&self) -> bool {
-        self.is_served()
-            && self.stage == HandshakeStage::Done
-            && (self.io.readable || self.has_backlog)
+        self.is_served() && self.stage == HandshakeStage::Done && self.has_input()
+    }
+
+    /// Returns whether the client may have sent requests that have not been handled.
+    #[inline]
+    pub fn has_input(&self) -> bool {
+        self.io.readable || self.has_backlog
     }
 
     /// Returns the number of bytes not yet written to the socket. For a handed-off socket, the

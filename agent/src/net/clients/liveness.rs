@@ -100,7 +100,7 @@ impl ClientTable {
 
             let has_waiting_input = !conn.pause.contains(ReadPauseReason::OutputFull)
                 && !conn.is_served()
-                && (conn.io.readable || conn.has_backlog);
+                && conn.has_input();
             if (std::mem::take(&mut conn.liveness.was_active) || has_waiting_input)
                 && !conn.io.hung_up
             {

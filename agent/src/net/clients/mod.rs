@@ -372,6 +372,8 @@ impl ClientTable {
         self.counters.packets_received += batch.frames as u64;
         if batch.frames > 0 {
             self.large_bytes -= std::mem::take(&mut conn.large_bytes) as usize;
+        } else if unprocessed == 0 {
+            conn.pause.cancel_wait();
         }
 
         conn.has_backlog = unprocessed > 0 && batch.missing == 0;
@@ -516,6 +518,9 @@ impl ClientTable {
             self.monitor_liveness(slot);
         } else {
             conn.pause.remove(ReadPauseReason::Requested);
+            if !conn.has_input() {
+                conn.pause.cancel_wait();
+            }
             self.schedule_read(slot);
         }
     }

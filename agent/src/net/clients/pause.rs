@@ -77,6 +77,11 @@ impl ReadPauseReasons {
         self.waiting_since_ms.get_or_insert(now_ms as u16);
     }
 
+    /// Records that no request was waiting during a pause.
+    pub fn cancel_wait(&mut self) {
+        self.waiting_since_ms = None;
+    }
+
     /// Returns how long the next request has waited, if it has. The result wraps after a minute.
     #[inline]
     pub fn take_waited_ms(&mut self, now_ms: i64) -> Option<i64> {

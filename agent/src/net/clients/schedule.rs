@@ -69,6 +69,13 @@ impl ClientTable {
         self.monitor_liveness(slot);
     }
 
+    /// Records that the core has paused a client because too many requests are in progress.
+    pub fn begin_wait(&mut self, slot: u32, now_ms: i64) {
+        if let Some(conn) = self.get_mut(slot) {
+            conn.pause.begin_wait(now_ms);
+        }
+    }
+
     /// Returns how long a client's next request was paused, if it was.
     #[inline]
     pub fn take_waited_ms(&mut self, slot: u32, now_ms: i64) -> Option<i64> {

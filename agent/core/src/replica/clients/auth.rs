@@ -9,6 +9,7 @@ use zk_wire::request::AuthPacket;
 use zk_wire::{Code, Op, Writer, Zxid};
 
 use super::ClientManager;
+use super::pause::PauseReason;
 use crate::conn::{ConnPhase, ID_BYTES_MAX, IDS_MAX};
 use crate::effect::Effect;
 use crate::event::SaslStep;
@@ -94,7 +95,7 @@ impl ClientManager {
 
         let token = cx.encode(|out| out.extend_from_slice(token.unwrap_or_default()));
         self.conns[id].sasl_xid = Some(xid);
-        self.pause(cx, id);
+        self.pause(cx, id, PauseReason::SaslCheck);
         cx.push(Effect::Authenticate { conn: id, token });
     }
 

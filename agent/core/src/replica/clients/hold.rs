@@ -15,6 +15,7 @@ use zk_wire::jute::Reader;
 use zk_wire::{Op, Zxid};
 
 use super::forwarded::{ForwardedWrite, ForwardedWrites};
+use super::pause::PauseReason;
 use super::request::{RequestFrame, estimate_reply_bytes};
 use super::upstream::ClientEventContext;
 use super::write::check_for_leader;
@@ -385,7 +386,7 @@ impl ClientManager {
 
         hold.request_bytes_left = left;
         held.parked.push_back(QueuedRequest::Frame(bytes.into(), reply_bytes));
-        self.pause(cx, id);
+        self.pause(cx, id, PauseReason::Hold);
         true
     }
 

@@ -10,6 +10,7 @@
 use zk_wire::Zxid;
 
 use super::ClientManager;
+use super::pause::PauseReason;
 use super::request::{RequestFrame, estimate_reply_bytes};
 use super::upstream::ClientEventContext;
 use crate::conn::{ClientConn, QueuedRequest};
@@ -46,7 +47,7 @@ impl ClientManager {
         // A later write would confirm a costly read regardless of the limit on answers.
         let is_admitted = self.admit_estimated_read(id, frame.header.op, reply_bytes);
         if unanswered >= UNANSWERED_SYNCS_MAX || !is_admitted {
-            self.pause(server.cx, id);
+            self.pause(server.cx, id, PauseReason::Overload);
         }
         self.pause_if_needed(server.cx, server.pipeline, id);
 

@@ -13,7 +13,7 @@ use crate::replica::context::StepContext;
 use crate::replica::pipeline::CommitPipeline;
 
 /// A reason for a connection to stay paused.
-enum PauseReason {
+pub(super) enum PauseReason {
     /// The shell is verifying a SASL token from the client.
     SaslCheck,
     /// The server is holding its clients.
@@ -24,9 +24,10 @@ enum PauseReason {
 
 impl ClientManager {
     /// Stops reading from a connection, unless it is already paused.
-    pub(super) fn pause(&mut self, cx: &mut StepContext, id: ConnId) {
+    pub(super) fn pause(&mut self, cx: &mut StepContext, id: ConnId, reason: PauseReason) {
         if !std::mem::replace(&mut self.conns[id].paused, true) {
-            cx.push(Effect::Pause { conn: id });
+            let is_backpressure = matches!(reason, PauseReason::Overload);
+            cx.push(Effect::Pause { conn: id, is_backpressure });
         }
     }
 
@@ -37,14 +38,14 @@ impl ClientManager {
         id: ConnId,
     ) {
         if !self.conns[id].paused && self.is_overloaded(cx, pipeline, id) {
-            self.pause(cx, id);
+            self.pause(cx, id, PauseReason::Overload);
         }
     }
 
     /// Stops reading from a connection whose output has to wait for a lease.
     pub(super) fn pause_for_lease(&mut self, cx: &mut StepContext, id: ConnId) {
         self.conns[id].paused = true;
-        cx.push(Effect::Pause { conn: id });
+        cx.push(Effect::Pause { conn: id, is_backpressure: false });
     }
 
     /// Records that a connection is still paused because the lease check dropped its `Resume`.

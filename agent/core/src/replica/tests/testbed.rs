@@ -431,7 +431,7 @@ impl TestEnsemble {
                 }
             }
             Effect::ClosePeer { peer } => self.disconnect((sid, peer)),
-            Effect::Pause { conn } => node.paused.extend([conn]),
+            Effect::Pause { conn, .. } => node.paused.extend([conn]),
             Effect::Resume { conn } => node.paused.retain(|paused| *paused != conn),
             Effect::MembershipActivated { .. } => {}
             Effect::ClientRefused { .. } => {}
