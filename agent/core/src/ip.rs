@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_an_id_of_the_scheme() {
+    fn only_addresses_with_an_optional_prefix_length_are_valid_ids() {
         for good in
             ["1.2.3.4", "0.0.0.0/0", "1.2.3.4/32", "::", "::1/128", "1:2:3:4:5:6:7:8", "fe80::1/64"]
         {
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn masks() {
+    fn an_address_matches_an_id_by_its_prefix() {
         assert!(matches("10.1.2.3", "10.0.0.0/8"));
         assert!(matches("10.1.2.3", "10.1.2.2/31"));
         assert!(!matches("10.1.2.3", "10.1.2.2"));

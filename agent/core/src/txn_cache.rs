@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn the_window_moves_and_stays_contiguous() {
+    fn eviction_keeps_the_cached_transactions_contiguous() {
         let mut cache = cache_after(Zxid::new(1, 4));
         let txn = vec![7u8; 40_000];
         for counter in 5..3000 {
@@ -256,7 +256,7 @@ mod tests {
 
     /// Goal: the transactions that a synchronizing learner needs stay cached, up to the limit.
     #[test]
-    fn what_stands_above_a_pin_stays() {
+    fn pinned_transactions_stay_cached_up_to_the_limit() {
         let mut cache = cache_after(Zxid::new(1, 4));
         let txn = vec![7u8; 400_000];
         cache.pin(Some(Zxid::new(1, 9)));
@@ -317,7 +317,7 @@ mod tests {
 
     /// Goal: transactions of all sizes are returned intact, and memory usage stays near the limit.
     #[test]
-    fn txns_of_all_sizes_come_back_and_waste_little() {
+    fn transactions_of_all_sizes_are_returned_intact_with_little_overhead() {
         let config = Config { cache_bytes_max: 4 << 20, cache_txns_min: 1, ..Config::default() };
         let mut cache = TxnCache::new(&config, Zxid::ZERO);
         cache.first_chunk = u32::MAX - 300;

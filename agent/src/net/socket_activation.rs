@@ -290,7 +290,7 @@ mod tests {
     /// The service manager still has the old socket open when the same port is bound on a new
     /// address.
     #[test]
-    fn a_kept_socket_is_not_in_the_way_of_another_address() {
+    fn a_kept_socket_does_not_block_binding_another_address() {
         let (_reserved, address) = reserve_port();
         let (name, fd) = kept_at(address);
         let held = fd.try_clone().unwrap();
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kept_socket_is_used_only_where_it_was() {
+    fn a_kept_socket_is_reused_only_for_the_same_address() {
         let (_reserved, address) = reserve_port();
         let (name, fd) = kept_at(address);
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_for_nothing_is_refused_with_a_remedy() {
+    fn unusable_passed_sockets_are_refused_with_a_remedy() {
         let (_, fd, _) = listening("");
         let refusal = PassedSockets::new(vec![("zk-agent.socket".to_owned(), fd)]).unwrap_err();
         assert!(refusal.contains("FileDescriptorName="), "{refusal}");

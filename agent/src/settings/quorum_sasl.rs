@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_keep_servers_out_or_let_them_in_is_refused() {
+    fn invalid_quorum_sasl_settings_are_refused() {
         let dir = tempfile::tempdir().unwrap();
         let good = jaas("zk", "hidden");
         let kerberos = good.replace("DigestLoginModule", "Krb5LoginModule");

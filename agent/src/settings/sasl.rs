@@ -583,7 +583,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_keep_clients_out_or_let_them_in_is_refused() {
+    fn invalid_client_sasl_settings_are_refused() {
         let dir = tempfile::tempdir().unwrap();
         let server = format!("Server {{ {MODULE} user_a=\"hidden\"; }};");
         let kerberos = "Server { com.sun.security.auth.module.Krb5LoginModule required";
@@ -644,7 +644,7 @@ mod tests {
     }
 
     #[test]
-    fn without_users_the_rest_has_no_effect() {
+    fn sasl_settings_have_no_effect_without_users() {
         let dir = tempfile::tempdir().unwrap();
         let settings = load_in(&dir, "Client { };", "jaas\nsuperUser=bob").unwrap();
         assert!(settings.sasl.is_none() && settings.core.sasl.is_none());

@@ -289,7 +289,7 @@ mod tests {
     /// Method: provoke EINVAL by syncing a procfs directory, and by passing a range whose end
     /// overflows.
     #[test]
-    fn what_a_filesystem_cannot_do_is_done_without() {
+    fn unsupported_sync_and_writeback_calls_are_ignored() {
         let error = File::open("/proc/self").unwrap().sync_all().unwrap_err();
         assert_eq!(error.raw_os_error(), Some(libc::EINVAL));
         sync_dir(Path::new("/proc/self")).unwrap();

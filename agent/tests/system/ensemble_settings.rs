@@ -31,7 +31,7 @@ fn an_ordinary_file_makes_an_ensemble() {
 }
 
 #[test]
-fn what_is_printed_can_be_read() {
+fn printed_ensemble_settings_load_back_unchanged() {
     let place = ConfigDir::with_myid("3");
     let lines = "server.1=a:1:2;2181\nserver.2=[::1]:1:2;2181\nserver.3=c:1:2|d:3:4:participant;\
                  2181\nserver.7=e:1:2:observer\ngroup.1=1\ngroup.2=2\ngroup.3=3\nweight.1=2";
@@ -48,7 +48,7 @@ fn what_is_printed_can_be_read() {
 }
 
 #[test]
-fn one_voter_alone_stands_alone_unless_told_not_to() {
+fn a_single_voter_runs_standalone_unless_that_is_disabled() {
     let place = ConfigDir::with_myid("1");
     let settings = place.load(&format!("{BASE}server.1=a:2888:3888")).unwrap();
     assert!(settings.core.ensemble.is_none() && settings.peers.is_none());
@@ -103,7 +103,7 @@ fn linearizable_reads_are_for_ensembles_and_warn_of_read_only_mode() {
 }
 
 #[test]
-fn what_an_operator_should_know_is_said() {
+fn ineffective_settings_and_an_even_voter_count_cause_warnings() {
     let place = ConfigDir::with_myid("4");
     let more = "server.4=d:2888:3888\npeerType=observer\nreconfigEnabled=true\ncnxTimeout=5\n\
                 localSessionsUpgradingEnabled=true\nobserverMasterPort=2191\n\
@@ -222,7 +222,7 @@ fn each_refusal_names_line_value_and_remedy() {
 
 /// Goal: without `myid` a server is the one with an address of its host, and logs that; `myid` wins.
 #[test]
-fn without_myid_the_address_says_who_this_is() {
+fn without_myid_the_server_id_is_derived_from_the_hosts_address() {
     let host = || vec!["127.0.0.1".parse().unwrap(), "10.9.0.2".parse().unwrap()];
     let list = "server.1=10.9.0.1:2888:3888\nserver.2=10.9.0.2:2888:3888\n\
                 server.3=10.9.0.3:2888:3888\n";
@@ -249,7 +249,7 @@ fn without_myid_the_address_says_who_this_is() {
 }
 
 #[test]
-fn myid_must_say_who_this_is() {
+fn a_missing_or_invalid_myid_is_refused() {
     const REMEDY: &str = "write this server's ID (the N in its server.N line) to this file";
     let lines = format!("{BASE}{THREE}");
     let missing = ConfigDir::new().load(&lines).unwrap_err();

@@ -18,7 +18,7 @@ fn warnings(settings: &ServerSettings) -> Vec<String> {
 }
 
 #[test]
-fn defaults_are_apaches() {
+fn defaults_match_zookeeper() {
     let settings = of("").unwrap();
     assert_eq!(settings.data_dir, PathBuf::from("/data"));
     assert_eq!(settings.log_dir, PathBuf::from("/data"));
@@ -38,7 +38,7 @@ fn defaults_are_apaches() {
 }
 
 #[test]
-fn without_a_file_it_is_a_server_on_loopback() {
+fn a_server_without_a_configuration_file_listens_on_loopback() {
     let source = SettingsSource { state_dir: Some("/state".into()), ..SettingsSource::default() };
     let settings = load(&source).unwrap();
     assert_eq!(settings.client_address.to_string(), "127.0.0.1:2181");
@@ -186,7 +186,7 @@ fn keys_without_effect_are_named_with_the_reason() {
 }
 
 #[test]
-fn quirks_of_apaches_switches_are_kept() {
+fn boolean_settings_keep_zookeepers_parsing_quirks() {
     let with = |text: &str| of(text).unwrap();
     assert!(with("skipACL=yes").core.skip_acl);
     assert!(!with("skipACL=true").core.skip_acl);
@@ -282,7 +282,7 @@ fn a_credential_wins_over_the_file() {
 }
 
 #[test]
-fn protection_that_cannot_work_is_named() {
+fn ineffective_security_settings_cause_warnings() {
     for (line, warned) in [
         ("enforce.auth.schemes=digest", "without enforce.auth.enabled=true"),
         ("DigestAuthenticationProvider.superDigest=super:plain", "not a valid digest"),
@@ -304,7 +304,7 @@ fn protection_that_cannot_work_is_named() {
 }
 
 #[test]
-fn the_file_wins_over_the_last_of_the_command_line() {
+fn the_file_overrides_the_command_line_where_the_last_option_wins() {
     let dir = ConfigDir::new();
     let file = dir.file(format!("{BASE}snapCount=10\n").as_bytes());
     let overrides =
@@ -323,7 +323,7 @@ fn the_file_wins_over_the_last_of_the_command_line() {
 
 /// Goal: the settings that `check-config` prints are a file that gives the same settings.
 #[test]
-fn what_is_printed_can_be_read() {
+fn printed_settings_load_back_unchanged() {
     let settings = of("tickTime=1234\nmaxClientCnxns=7\nforceSync=no").unwrap();
     let again = ConfigDir::new().load(&settings.to_string()).unwrap();
     assert_eq!(again.to_string(), settings.to_string());

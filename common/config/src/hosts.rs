@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ipv4_is_first_and_else_the_order_stays() {
+    fn ipv4_addresses_sort_first_and_the_order_is_otherwise_kept() {
         let parse_all = |texts: [&str; 4]| texts.map(|text| text.parse().unwrap()).to_vec();
         let resolved = parse_all(["[::2]:1", "10.0.0.2:1", "[::1]:1", "10.0.0.1:1"]);
         assert_eq!(
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_be_no_host_is_told_from_what_has_no_answer() {
+    fn invalid_host_names_are_distinguished_from_unresolvable_ones() {
         for host in
             ["zk-1.example.net", "my_zk", "::1", "[fe80::1%eth0]", "10.0.0.1", "bücher.example"]
         {

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_path_may_be() {
+    fn valid_paths_are_accepted_and_invalid_paths_get_a_specific_error() {
         for good in ["/", "/a", "/a/b", "/...", "/.a", "/a.", "/a..b", "/ ", "/\u{200b}", "/ä"] {
             assert_eq!(check(good), Ok(()), "{good:?}");
         }
@@ -143,7 +143,7 @@ mod tests {
     /// Method: test all paths of up to five characters, using the characters at the boundaries of
     /// the fast path's ranges.
     #[test]
-    fn the_shortcut_agrees_with_the_rules() {
+    fn the_fast_path_accepts_only_valid_paths() {
         let mut paths = vec![String::new()];
         for _ in 0..5 {
             let longer =
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_comes_apart() {
+    fn a_path_splits_into_parent_and_name() {
         assert_eq!(parent("/a"), Some(""));
         assert_eq!(parent("/a/b"), Some("/a"));
         assert_eq!(parent("a"), None);

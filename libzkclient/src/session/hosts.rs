@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn strings_are_taken_apart() {
+    fn a_connect_string_is_parsed_into_hosts_ports_and_chroot() {
         assert_eq!(parsed("a"), [("a".to_owned(), 2181)]);
         assert_eq!(parsed("a:1, b:2,"), [("a".to_owned(), 1), ("b".to_owned(), 2)]);
         assert_eq!(parsed("[::1]:3,::1"), [("::1".to_owned(), 3), ("::1".to_owned(), 2181)]);
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn errors_explain_why_a_connect_string_is_invalid() {
         for (text, expected) in [
             ("", "does not contain a server"),
             (",,", "does not contain a server"),
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn every_address_gets_its_turn() {
+    fn every_address_is_tried_once_per_round() {
         let mut hosts = HostList::new(1, true);
         assert!(!hosts.set((1..=4).map(address).collect(), None));
         for round in 0..3 {
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_is_passed_over() {
+    fn skip_advances_past_one_address() {
         let mut hosts = HostList::new(1, false);
         hosts.skip();
         hosts.set((1..=3).map(address).collect(), None);

@@ -441,7 +441,7 @@ mod tests {
     /// Goal: replaying a recording makes the server lead or follow again, so that mutations reach
     /// the later phases of the protocol.
     #[test]
-    fn what_was_recorded_happens_again() {
+    fn replaying_a_recording_makes_the_server_serve_again() {
         for input in corpus() {
             let mut server = FuzzedServer::new(1 + usize::from(input[0]));
             replay(&mut server, &input[1..]);

@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn what_happens_one_after_the_other_has_one_order() {
+    fn sequential_operations_have_only_one_valid_order() {
         let mut script = HistoryScript::new();
         script.create(1, 0).set(1, "a").is_set(1, 1).synced_read(2).sees(2, 1, "a");
         assert_eq!(script.result(), Ok(SearchSummary { znodes: 1, operations: 3, undecided: 0 }));
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn what_overlaps_may_come_in_either_order() {
+    fn concurrent_writes_may_take_effect_in_either_order() {
         for (first, second) in [("a", "b"), ("b", "a")] {
             let mut script = HistoryScript::new();
             script.create(1, 0).set(1, "a").set(2, "b").synced_read(3).sees(3, 1, first);
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_not_answered_may_have_been_heard_or_not() {
+    fn an_unanswered_write_may_or_may_not_take_effect() {
         for (version, data) in [(0, "new"), (1, "lost")] {
             let mut script = HistoryScript::new();
             script.create(1, 0).set(2, "lost").synced_read(3).sees(3, version, data);
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn ephemerals_go_by_themselves_and_others_do_not() {
+    fn only_ephemeral_and_reaped_znodes_may_disappear_without_a_delete() {
         for (flags, may_disappear) in [(0, false), (1, true), (4, true)] {
             let mut script = HistoryScript::new();
             script.create(1, flags).synced_read(2).sees_nothing(2);
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn it_gives_up_in_time() {
+    fn the_search_is_undecided_at_its_step_limit() {
         let mut script = HistoryScript::new();
         script.create(1, 0);
         for session in 2..40 {

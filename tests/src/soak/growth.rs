@@ -90,7 +90,7 @@ mod tests {
 
     /// Goal: steady growth is detected in every metric, even for a small leak.
     #[test]
-    fn what_grows_is_found() {
+    fn steady_growth_is_detected_in_every_metric() {
         let linear = |from: f64, per_sample: f64| series(|index| from + per_sample * index as f64);
         for (figure, samples) in [
             // One MiB leaks per sample, on top of 250 MiB of znodes.
@@ -116,7 +116,7 @@ mod tests {
 
     /// Goal: neither noise nor the warm-up counts as growth.
     #[test]
-    fn noise_and_a_warm_up_pass() {
+    fn noise_and_warm_up_do_not_count_as_growth() {
         for seed in 0..500 {
             let mut rng = Rng::new(seed);
             let mut noise = |bound: usize| rng.below(bound) as f64;
@@ -141,7 +141,7 @@ mod tests {
 
     /// Goal: a run passes even if another program uses the CPU for half of the last quarter.
     #[test]
-    fn a_busy_neighbour_passes() {
+    fn temporary_cpu_contention_does_not_count_as_growth() {
         for figure in [&WRITE_MEDIAN, &WRITE_P99, &READ_MEDIAN] {
             let verdict = evaluate(figure, &series(|index| if index > 51 { 500.0 } else { 4.0 }));
             assert!(!verdict.grew(), "{}: {verdict}", figure.name);
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "too few")]
-    fn a_run_of_a_moment_is_not_evaluated() {
+    fn a_run_with_too_few_samples_is_not_evaluated() {
         evaluate(&MEMORY, &[1.0; SAMPLES_MIN - 1]);
     }
 }

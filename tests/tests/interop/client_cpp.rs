@@ -16,7 +16,7 @@ use zk_tests::scratch::ScratchDir;
 use zk_tests::tools::tool;
 
 #[test]
-fn the_layer_wraps_every_function_of_c() {
+fn the_cpp_layer_wraps_every_c_function() {
     let read = |path: &str| std::fs::read_to_string(root().join(path)).unwrap();
     let parts = ["zkclient.hpp", "zkclient/types.hpp", "zkclient/recipes.hpp"];
     let text = parts.map(|part| read(&format!("include/{part}"))).concat();
@@ -92,7 +92,7 @@ fn build(scratch: &ScratchDir, name: &str) -> PathBuf {
 }
 
 #[test]
-fn what_fails_is_an_exception_and_frees_once() {
+fn failed_calls_throw_and_resources_are_freed_once() {
     let server = fixture::server();
     let scratch = ScratchDir::new("client-cpp");
     let text = run(Command::new(build(&scratch, "client_cpp"))

@@ -103,7 +103,7 @@ fn report(rule: &str, faults: &[String]) {
 }
 
 #[test]
-fn imports_between_crates_go_down() {
+fn crates_import_only_lower_layers() {
     let mut faults = Vec::new();
     for (folder, name, allowed) in CRATES {
         let manifest = root().join(folder).join("Cargo.toml");
@@ -215,7 +215,7 @@ fn paths_after(prefix: &str, text: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn files_fit_in_a_head() {
+fn source_files_stay_within_the_line_limit() {
     let faults: Vec<String> = code_without_tests()
         .iter()
         .map(|(path, text)| (path, text.lines().count()))
@@ -226,7 +226,7 @@ fn files_fit_in_a_head() {
 }
 
 #[test]
-fn unsafe_stands_in_its_modules_and_says_why() {
+fn unsafe_code_is_confined_and_has_safety_comments() {
     let mut faults = Vec::new();
     let mut seen = 0;
     for (path, text) in all_sources() {
@@ -267,7 +267,7 @@ fn unsafe_stands_in_its_modules_and_says_why() {
 }
 
 #[test]
-fn the_core_knows_no_world() {
+fn the_core_uses_no_io_clocks_or_randomness() {
     // Addresses are values; sockets are not.
     const FORBIDDEN: &[(&str, &str)] = &[
         ("HashMap::new", "a random seed: the same events must give the same effects"),
@@ -305,7 +305,7 @@ fn the_core_knows_no_world() {
 
 /// Goal: no file names a home directory, or the path of this checkout.
 #[test]
-fn nothing_committed_names_this_machine() {
+fn no_file_contains_a_machine_specific_path() {
     let mut needles = ["home", "root", "Users"].map(|name| format!("/{name}/")).to_vec();
     // A checkout at the top, as in a container, could be a znode of an example; packages name their sources.
     if root().iter().count() > 2 && !root().starts_with("/usr/src") {
@@ -322,7 +322,7 @@ fn nothing_committed_names_this_machine() {
 }
 
 #[test]
-fn scripts_read_their_pipes_to_the_end() {
+fn scripts_do_not_pipe_into_quiet_grep() {
     let is_quiet_grep = |command: &str| {
         let mut words = command.split_whitespace();
         words.next() == Some("grep")
@@ -349,7 +349,7 @@ fn lines_where(is_wrong: impl Fn(&str, &str) -> bool) -> Vec<String> {
 }
 
 #[test]
-fn every_file_of_tests_is_compiled() {
+fn every_test_file_is_compiled() {
     let files =
         [sources("tests/tests"), sources("agent/tests"), sources("common/wire/tests")].concat();
     let mut faults = Vec::new();
@@ -369,7 +369,7 @@ fn every_file_of_tests_is_compiled() {
 }
 
 #[test]
-fn the_daemon_stays_light() {
+fn the_server_stays_within_its_dependency_limit() {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let tree = Command::new(cargo)
         .arg("tree")

@@ -73,13 +73,13 @@ fn lives(seed: u64) {
 }
 
 #[test]
-fn what_is_loaded_is_what_was_running() {
+fn recovery_restores_the_state_of_the_running_server() {
     (1..=search_size(1, 4)).for_each(lives);
 }
 
 /// Goal: a snapshot that is not whole is refused, wherever it ends.
 #[test]
-fn half_a_snapshot_is_none() {
+fn an_incomplete_snapshot_is_refused() {
     let mut chaos = EventGenerator::new(9);
     let mut driver = ReplicaDriver::new(chaos::config(9), chaos::start_time());
     let mut snapshot = None;

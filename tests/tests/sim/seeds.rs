@@ -190,7 +190,7 @@ fn a_deposed_leader_lets_no_client_return() {
 
 /// Goal: the same seed gives the same run, to the byte.
 #[test]
-fn a_seed_is_a_run() {
+fn the_same_seed_reproduces_the_same_run() {
     for seed in [7, 51, 2332] {
         let run = || {
             let mut world = SimWorld::new(SimPlan::from_seed(seed), seed);
@@ -206,7 +206,7 @@ fn a_seed_is_a_run() {
 
 /// Goal: a server with nothing to do does nothing: its loop may sleep until something happens.
 #[test]
-fn who_has_nothing_to_do_sleeps() {
+fn an_idle_ensemble_handles_few_events() {
     let mut plan = SimPlan::quiet(3, 1);
     plan.think_ms = 1_000_000;
     let mut world = SimWorld::new(plan, 1);

@@ -235,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_goes_both_ways() {
+    fn quota_values_and_paths_are_parsed_and_formatted() {
         for text in ["count=5,bytes=-1", "count=5,bytes=-1=;byteHardLimit=100;countHardLimit=10"] {
             assert_eq!(QuotaValues::parse(text.as_bytes()).text(), text);
         }
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ends_a_server_of_apaches_is_known() {
+    fn quota_znodes_that_crash_zookeeper_are_detected() {
         let limits = "/zookeeper/quota/a/zookeeper_limits";
         for text in ["", "count=5,bytes=-1", "count=5,bytes=-1=;byteHardLimit=100;", "x=1"] {
             assert!(!crashes_zookeeper(limits, Some(text.as_bytes())), "{text}");

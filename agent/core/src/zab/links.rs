@@ -436,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn the_initial_message_is_apaches_and_is_read_in_pieces() {
+    fn the_initial_message_matches_zookeeper_and_may_arrive_in_pieces() {
         let golden = hex("ffffffffffff0000 0000000000000001 00000008 7a6b313a33383838");
         assert_eq!(hello_of(1), golden);
         for cut in 0..golden.len() {
@@ -453,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn the_connection_of_the_larger_id_stays_and_carries_what_was_said_last() {
+    fn the_connection_from_the_larger_id_is_kept_and_gets_the_latest_message() {
         let mut links = links();
         let mut out = Vec::new();
         links.send(3, b"first", &mut out);
@@ -502,7 +502,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_message_costs_the_connection() {
+    fn a_malformed_message_closes_the_connection() {
         let several = hex("ffffffffffff0001 0000000000000003 00000001 78");
         let unknown = hex("fffffffffffe0000 0000000000000003");
         let long = hex("ffffffffffff0000 0000000000000003 00000801");
@@ -522,7 +522,7 @@ mod tests {
     }
 
     #[test]
-    fn old_and_nameless_servers_are_taken() {
+    fn old_format_and_anonymous_initial_messages_are_accepted() {
         let mut links = links();
         let mut out = Vec::new();
         links.on_accepted(accepted(1));

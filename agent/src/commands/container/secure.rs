@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn tls_is_what_the_image_makes_of_it() {
+    fn tls_variables_become_tls_settings() {
         let stores = [(TLS, "true"), (KEY_STORE, "/k.jks"), (TRUST_STORE, "/t.jks")];
         let text = ["secureClientPort=3181", "ssl.clientAuth=need"];
         let paths = ["ssl.keyStore.location=/k.jks", "ssl.trustStore.location=/t.jks"];
@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_leave_the_server_open_is_refused() {
+    fn incomplete_or_invalid_security_variables_are_refused() {
         let on = (SASL, "yes");
         let users = (USERS, "ann,bob");
         for (given, prefix) in [
@@ -473,7 +473,7 @@ mod tests {
     }
 
     #[test]
-    fn passwords_are_for_the_servers_user_alone() {
+    fn only_the_servers_user_can_read_the_password_file() {
         let temp = tempfile::tempdir().unwrap();
         let conf = temp.path();
         let file = conf.join("given").display().to_string();
@@ -491,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_join_by_a_jaas_file() {
+    fn quorum_sasl_variables_produce_a_jaas_file() {
         let given = [
             (QUORUM, "yes"),
             (OWN_USER, "zk"),
@@ -525,7 +525,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_these_variables() {
+    fn security_variables_are_recognized_by_name() {
         for name in [TLS, KEY_STORE, "ZOO_TLS_CLIENT_KEYSTORE_FILE_FILE", "ZOO_ENABLE_AUTH_FILE"] {
             assert!(handles_variable(name), "{name}");
         }

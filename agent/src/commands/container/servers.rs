@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn forms_of_all_images_mean_the_same() {
+    fn the_server_list_formats_of_all_images_are_equivalent() {
         let expected =
             ["server.1=zk1:2888:3888", "server.2=zk2:2888:3888", "server.3=zk3:2888:3888"];
         for list in [
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_for_clients_stay_with_their_server() {
+    fn client_ports_stay_with_their_server_entry() {
         for list in [
             "server.7=zk1:2888:3888:observer;2181 server.2=[::1]:1:2;[::1]:2181",
             "server.7=zk1:2888:3888:observer;2181;server.2=[::1]:1:2;[::1]:2181",
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_means_no_server_is_refused() {
+    fn an_invalid_server_entry_is_refused() {
         for (list, invalid) in [
             ("zk1:2181,zk2:2181", "zk1:2181"),
             ("server.1=zk1:2888:3888 zk2:2888:3888", "zk2:2888:3888"),

@@ -71,7 +71,7 @@ impl TestVolume {
 }
 
 #[test]
-fn without_variables_it_stands_alone() {
+fn a_server_without_variables_runs_standalone() {
     let volume = TestVolume::new();
     let prepared = volume.prepare(&[], "box").unwrap();
     assert!(prepared.warnings.is_empty(), "{prepared:?}");
@@ -85,7 +85,7 @@ fn without_variables_it_stands_alone() {
 }
 
 #[test]
-fn the_id_counts_beside_a_mounted_file_and_confluents_list_without_one() {
+fn confluents_id_applies_with_a_mounted_file_and_its_server_list_without_one() {
     let volume = TestVolume::new();
     let given =
         [("ZOOKEEPER_SERVER_ID", "2"), ("ZOOKEEPER_SERVERS", "127.0.0.1:1:2;127.0.0.1:3:4")];
@@ -146,7 +146,7 @@ fn no_variable_for_members_or_protection_is_lost() {
 }
 
 #[test]
-fn variables_become_settings_and_extra_ones_stand_last() {
+fn variables_become_settings_and_extra_settings_come_last() {
     let volume = TestVolume::new();
     let given = [
         ("ZOO_MY_ID", "2"),
@@ -224,7 +224,7 @@ fn clients_authenticate_by_users_of_variables() {
 }
 
 #[test]
-fn a_file_goes_before_variables() {
+fn a_mounted_file_takes_precedence_over_variables() {
     let volume = TestVolume::new();
     fs::create_dir_all(volume.0.path().join("c")).unwrap();
     let config = format!("dataDir={}\n", volume.0.path().join("mounted").display());
@@ -242,7 +242,7 @@ fn a_file_goes_before_variables() {
 }
 
 #[test]
-fn confluents_port_with_tls_stays_the_only_one() {
+fn confluents_tls_port_stays_the_only_client_port() {
     let volume = TestVolume::new();
     let given = [
         ("ZOOKEEPER_SECURE_CLIENT_PORT", "2281"),
@@ -284,7 +284,7 @@ fn data_on_another_images_volume_is_not_left_behind() {
 }
 
 #[test]
-fn who_it_is() {
+fn the_server_id_is_derived_from_the_host_name_or_address() {
     let ids = [("zk-1", "2"), ("zk-1.zk.default.svc", "2"), ("other-2", "3")];
     for (host, id) in ids {
         let volume = TestVolume::new();
@@ -328,7 +328,7 @@ fn mistakes_name_the_variable() {
 }
 
 #[test]
-fn members_outlive_a_start_only_by_reconfig() {
+fn a_stored_membership_survives_a_restart_only_with_reconfig_enabled() {
     let volume = TestVolume::new();
     let extra = ("ZOO_CFG_EXTRA", "reconfigEnabled=true");
     let given = [("ZOO_SERVERS", THREE_SERVERS), ("ZOO_MY_ID", "1")];

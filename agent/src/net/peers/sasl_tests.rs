@@ -45,7 +45,7 @@ fn dial(local: &mut TestPeer, remote: &TestPeer, port: PeerPort) {
 }
 
 #[test]
-fn who_knows_the_password_is_let_in_on_both_ports() {
+fn a_peer_with_the_correct_password_is_accepted_on_both_ports() {
     for port in [PeerPort::Election, PeerPort::Quorum] {
         let mut local = server(true, true, "secret");
         let mut remote = server(true, true, "secret");
@@ -70,7 +70,7 @@ fn who_knows_the_password_is_let_in_on_both_ports() {
 }
 
 #[test]
-fn a_wrong_password_is_refused_and_the_core_of_the_other_hears_nothing() {
+fn a_wrong_password_is_refused_before_the_remote_core_is_notified() {
     for insists in [true, false] {
         for port in [PeerPort::Election, PeerPort::Quorum] {
             let mut local = server(true, true, "wrong");
@@ -95,7 +95,7 @@ fn a_wrong_password_is_refused_and_the_core_of_the_other_hears_nothing() {
 /// Goal: while SASL is optional, a server without SASL is accepted and receives the core's reply,
 /// even if it sends only its initial message.
 #[test]
-fn where_nobody_insists_others_come_in_without() {
+fn a_peer_without_sasl_is_accepted_while_sasl_is_optional() {
     let mut local = server(false, false, "");
     let mut remote = server(false, false, "");
     let endpoint = remote.port(PeerPort::Election);
@@ -119,7 +119,7 @@ fn where_nobody_insists_others_come_in_without() {
 /// Goal: the initial message is delivered even if the sender's core closes the connection during
 /// the exchange. A server does this when it wants the peer to connect back.
 #[test]
-fn a_knock_is_heard() {
+fn the_initial_message_is_delivered_if_the_sender_closes_during_the_exchange() {
     for insists in [true, false] {
         let mut local = server(true, true, "secret");
         let mut remote = server(true, insists, "secret");
@@ -160,7 +160,7 @@ fn answer(remote: &mut TestPeer, port: PeerPort, bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn outsiders_are_closed_and_hold_nobody_up() {
+fn unauthenticated_connections_are_closed_without_blocking_peers() {
     let mut remote = server(true, true, "secret");
     let silent = remote.port(PeerPort::Quorum);
     let _silent = TcpStream::connect((silent.0.as_str(), silent.1)).unwrap();

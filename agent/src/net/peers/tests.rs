@@ -168,7 +168,7 @@ fn tokens_and_numbers_are_one_to_one() {
 /// Goal: all data arrives in order even if it is read slowly, and the queue is reported as drained
 /// exactly once.
 #[test]
-fn many_bytes_leave_in_parts_and_are_drained_once() {
+fn large_output_arrives_in_order_and_is_reported_as_drained_once() {
     let (mut local, mut remote, peer, accepted) = pair();
     let sent: Vec<u8> = (0..9_000_000u32).map(|index| (index >> 3) as u8).collect();
     for piece in sent.chunks(70_001) {
@@ -203,7 +203,7 @@ fn a_turn_reads_more_after_input_was_left_unread() {
 }
 
 #[test]
-fn while_held_nobody_is_read_and_nothing_is_lost() {
+fn pausing_stops_reads_without_losing_data() {
     let (mut local, mut remote, peer, accepted) = pair();
     remote.is_paused = true;
     local.peers.send(peer, b"later");
@@ -257,7 +257,7 @@ fn unresponsive_listener() -> (PortListener, Vec<BlockingStream>) {
 /// Goal: unresponsive addresses and unknown host names do not delay connecting to a server that
 /// also has a working address.
 #[test]
-fn the_first_address_that_answers_is_the_connection() {
+fn a_dial_uses_the_first_address_that_answers() {
     let mut local = TestPeer::new();
     let mut remote = TestPeer::new();
     let (silent, _filling) = unresponsive_listener();
@@ -289,7 +289,7 @@ fn a_dial_tries_the_last_known_address_if_its_lookup_is_slow() {
 
 /// Goal: a dial that gets no answer ends after the connect timeout.
 #[test]
-fn a_dial_into_the_void_ends_in_time() {
+fn an_unanswered_dial_times_out() {
     let mut local = TestPeer::new();
     let (silent, _filling) = unresponsive_listener();
     let address = silent.address();
@@ -325,7 +325,7 @@ fn a_close_does_not_wait_for_ever() {
 }
 
 #[test]
-fn the_other_sides_end_is_told_behind_its_last_bytes() {
+fn a_remote_close_is_reported_after_the_last_bytes() {
     let mut local = TestPeer::new();
     let endpoint = local.port(PeerPort::Quorum);
     let mut outsider = BlockingStream::connect((endpoint.0.as_str(), endpoint.1)).unwrap();
@@ -339,7 +339,7 @@ fn the_other_sides_end_is_told_behind_its_last_bytes() {
 }
 
 #[test]
-fn too_many_outsiders_are_reset_and_there_is_room_again() {
+fn connections_above_the_limit_are_reset_until_a_slot_is_free() {
     let mut local = TestPeer::new();
     let endpoint = local.port(ELECTION);
     let connect = || BlockingStream::connect((endpoint.0.as_str(), endpoint.1)).unwrap();
@@ -360,7 +360,7 @@ fn too_many_outsiders_are_reset_and_there_is_room_again() {
 }
 
 #[test]
-fn who_connects_and_is_silent_is_closed() {
+fn an_accepted_connection_that_sends_nothing_is_closed() {
     let (local, mut remote, _, accepted) = pair();
     let later_ms = remote.now_ms + FIRST_BYTE_MS + 1;
     remote.peers.begin_turn(later_ms);
@@ -369,7 +369,7 @@ fn who_connects_and_is_silent_is_closed() {
 }
 
 #[test]
-fn an_endless_queue_is_cut() {
+fn exceeding_the_output_limit_closes_the_connection() {
     let (mut local, _there, peer, _) = pair();
     let piece = vec![0; 32 << 20];
     for _ in 0..=OUTPUT_BYTES_MAX / piece.len() {
@@ -380,7 +380,7 @@ fn an_endless_queue_is_cut() {
 }
 
 #[test]
-fn a_taken_port_stops_the_start_and_a_missing_address_need_not() {
+fn a_port_in_use_fails_startup_but_a_missing_address_need_not() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap();
     let settings = PeerSettings {
@@ -416,7 +416,7 @@ fn a_taken_port_stops_the_start_and_a_missing_address_need_not() {
 /// Goal: a new listening address is resolved on a worker thread and then bound. An unknown host
 /// name is retried without blocking the event loop, until another address replaces it.
 #[test]
-fn a_port_that_moves_waits_for_its_name_alone() {
+fn a_new_listening_address_is_resolved_without_blocking_the_event_loop() {
     let mut local = TestPeer::new();
     let listens = |server: &TestPeer, port: u16| {
         server.peers.addresses().any(|(_, address)| address.port() == port)

@@ -70,7 +70,7 @@ fn samples(key: &SettingKey) -> &'static [&'static str] {
 /// Goal: setting or removing any key changes the output of `check-config`, and a reload either
 /// applies the change or reports that it needs a restart.
 #[test]
-fn no_key_changes_in_silence() {
+fn a_reload_reports_every_changed_key() {
     // `electionAlg` has only one valid value, and the membership is tested separately.
     let is_tested = |key: &SettingKey| {
         let is_list = keys::is_membership_key(key.name) || key.name == "dynamicConfigFile";
@@ -110,7 +110,7 @@ fn no_key_changes_in_silence() {
 }
 
 #[test]
-fn what_needs_a_restart_is_named_until_it_is_undone() {
+fn a_change_that_needs_a_restart_is_reported_until_it_is_reverted() {
     let host = ConfigDirectory::new();
     let mut in_force = ActiveSettings::of(&host.load(STANDALONE).unwrap());
     let mut reload = |more: &str| -> Vec<String> {
@@ -127,7 +127,7 @@ fn what_needs_a_restart_is_named_until_it_is_undone() {
 }
 
 #[test]
-fn only_the_own_line_of_the_list_needs_a_restart() {
+fn only_the_servers_own_membership_line_needs_a_restart() {
     let host = ConfigDirectory::new();
     let moved = host.load(&MEMBER.replace(":3:4", ":3:11").replace(":5:6", ":5:12")).unwrap();
     let changes = ActiveSettings::of(&host.load(MEMBER).unwrap()).reload(&moved);
@@ -162,7 +162,7 @@ fn the_report_has_the_values_in_use_and_comments_for_the_others() {
 }
 
 #[test]
-fn beside_a_dynamic_file_only_ports_of_the_list_change_without_a_word() {
+fn with_a_dynamic_file_only_ports_from_the_membership_change_unreported() {
     let host = ConfigDirectory::new();
     let load = |client: &str, more: &str| {
         let list = format!("server.1=127.0.0.1:3:4{client}\nserver.2=127.0.0.1:5:6\n");

@@ -62,7 +62,7 @@ fn stores_of_java_are_read() {
 }
 
 #[test]
-fn a_store_whose_lengths_are_not_announced_is_read() {
+fn a_store_with_indefinite_lengths_is_read() {
     /// Re-encodes elements with indefinite lengths, and splits each octet string into two chunks.
     fn write_ber(mut rest: der::DerReader<'_>, out: &mut Vec<u8>) {
         while !rest.is_empty() {
@@ -96,7 +96,7 @@ fn a_store_whose_lengths_are_not_announced_is_read() {
 }
 
 #[test]
-fn pem_is_read_whatever_stands_around_it() {
+fn pem_blocks_are_read_regardless_of_surrounding_text() {
     let PemChain { root, middle, leaf, key } = pems();
     let plain = format!("{leaf}{root}{middle}{key}");
     let windows = format!("\u{feff}{}", plain.replace('\n', "  \r\n"));
@@ -126,7 +126,7 @@ fn a_key_that_does_not_belong_to_its_certificate_is_refused() {
 }
 
 #[test]
-fn what_cannot_be_used_is_named() {
+fn errors_explain_why_a_store_is_unusable() {
     let PemChain { root, leaf, key, .. } = pems();
     let headers = "KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: IDEA-CBC,0011223344556677\n\n";
     let old_key = key.replacen("KEY-----\n", headers, 1);
@@ -157,7 +157,7 @@ fn what_cannot_be_used_is_named() {
 }
 
 #[test]
-fn a_store_that_repeats_itself_costs_no_more_than_its_size() {
+fn repeated_certificates_in_a_store_are_deduplicated() {
     let PemChain { root, leaf, middle, key } = pems();
     let repeated = BYTES_MAX / (root.len() + middle.len()) - 2;
     let file = key + &leaf + &(middle + &root).repeat(repeated);

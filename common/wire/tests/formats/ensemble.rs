@@ -10,7 +10,7 @@ fn parse(text: &str) -> Result<Ensemble, MembershipErrorKind> {
 }
 
 #[test]
-fn the_normal_form_is_apaches() {
+fn the_normal_form_matches_zookeeper() {
     let given = "server.1=127.0.0.1:2888:3888:participant\n\
         server.2=127.0.0.2:2888:3888:participant;127.0.0.2:2181\n\
         server.3=[::1]:2888:3888:observer;2181\n\
@@ -40,7 +40,7 @@ fn groups_and_weights_follow_the_servers() {
 
 /// Hash order: the bucket of a key is its lowest bits, as many as the size of the table asks for.
 #[test]
-fn servers_stand_in_the_order_of_a_hash_map() {
+fn servers_are_printed_in_javas_hash_map_order() {
     let line = |sid: i64| format!("server.{sid}=h{sid}:1:2:participant\n");
     let order = |sids: &[i64]| {
         let text: String = sids.iter().map(|sid| line(*sid)).collect();
@@ -90,7 +90,7 @@ fn several_addresses_are_sorted_and_named_once() {
 }
 
 #[test]
-fn secure_clients_are_of_3_10() {
+fn secure_client_addresses_use_the_format_of_zookeeper_3_10() {
     let rules = MembershipRules { secure_clients: true, ..RULES };
     for (given, printed) in [
         (";;127.0.0.1:2281", ";;127.0.0.1:2281"),
@@ -107,7 +107,7 @@ fn secure_clients_are_of_3_10() {
 
 /// The verdicts of Apache servers: accepted, logged, or fatal for the thread that receives votes.
 #[test]
-fn the_verdicts_are_apaches() {
+fn memberships_are_accepted_or_rejected_as_in_zookeeper() {
     #[derive(Debug, PartialEq)]
     enum Verdict {
         Taken,
@@ -155,7 +155,7 @@ fn the_verdicts_are_apaches() {
 }
 
 #[test]
-fn what_could_stop_a_server_is_known_before_it_is_sent() {
+fn memberships_that_are_unsafe_for_zookeeper_are_detected() {
     let free = MembershipRules { standalone: false, ..RULES };
     let harmless =
         |text: &str| Ensemble::parse(text, &free).expect("a good text").is_safe_for_zookeeper();
@@ -166,7 +166,7 @@ fn what_could_stop_a_server_is_known_before_it_is_sent() {
 }
 
 #[test]
-fn the_version_does_not_tell_members_apart() {
+fn comparing_members_ignores_the_version() {
     let one = parse("server.1=h:1:2\nversion=1").expect("a good text");
     let other = parse("version=2\nserver.1=h:1:2:participant").expect("a good text");
     assert!(one != other && one.same_members(&other));
@@ -174,7 +174,7 @@ fn the_version_does_not_tell_members_apart() {
 }
 
 #[test]
-fn errors_name_the_key_in_bounds() {
+fn long_keys_are_truncated_in_errors_and_oversized_text_is_refused() {
     let key = "ü".repeat(100);
     let error = Ensemble::parse(&format!("{key}=1"), &RULES).unwrap_err();
     assert_eq!(

@@ -68,7 +68,7 @@ fn a_second_process_is_refused() {
 /// Goal: a server that comes back takes its place at once when its old connection is closed, and
 /// after a second of silence when it is half open.
 #[test]
-fn a_server_that_comes_back_is_taken() {
+fn a_reconnecting_server_is_accepted() {
     let (mut stage, first) = led();
     stage.hang_up(first);
     let (second, heard) = comes(&mut stage, &info(1));
@@ -85,7 +85,7 @@ fn a_server_that_comes_back_is_taken() {
 
 /// Goal: a refused server logs the reason, waits, and then tries again.
 #[test]
-fn who_is_refused_says_why_and_tries_again() {
+fn a_refused_server_logs_the_reason_and_retries() {
     let mut stage = PeerHarness::new(1, 3);
     let vote = Vote { leader: 3, zxid: Zxid::ZERO, round: 1, epoch: 1 };
     let links = [(2, ElectionState::Following), (3, ElectionState::Leading)]

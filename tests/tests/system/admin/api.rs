@@ -50,7 +50,7 @@ fn many_children_are_paged_in_order() {
 }
 
 #[test]
-fn what_an_acl_hides_is_in_no_answer() {
+fn no_response_reveals_a_znode_that_an_acl_hides() {
     let (_server, admin, mut conn) = standalone(&["agent.slowRequestMs=1"]);
     conn.ok(Op::AUTH, &record::auth("digest", b"alice:secret"));
     conn.create("/closed", 0);
@@ -182,7 +182,7 @@ fn the_log_level_changes_while_the_server_runs() {
 }
 
 #[test]
-fn each_member_shows_who_is_missing() {
+fn each_member_reports_a_missing_member() {
     let (mut ensemble, admins, leader) = ensemble(&["participant"; 3]);
     let lost = (leader + 1) % 3;
     let follower = (leader + 2) % 3;

@@ -48,7 +48,7 @@ fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> Code {
 }
 
 #[test]
-fn every_kind_of_create() {
+fn znodes_can_be_created_in_every_mode() {
     let server = fixture::server();
     let client = connect(&server);
     assert_eq!(client.create1("/old", b"x", Mode::Persistent).unwrap(), "/old");
@@ -75,7 +75,7 @@ fn every_kind_of_create() {
 }
 
 #[test]
-fn data_acls_and_children() {
+fn data_acls_and_children_can_be_read_and_changed() {
     let server = fixture::server();
     let client = connect(&server);
     client.create_with("/a", None, &Acl::open(), Mode::Persistent).unwrap();
@@ -100,7 +100,7 @@ fn data_acls_and_children() {
 }
 
 #[test]
-fn several_in_one() {
+fn a_multi_returns_the_outcome_of_each_operation() {
     let server = fixture::server();
     let client = connect(&server);
     let acl = Acl::open();
@@ -119,7 +119,7 @@ fn several_in_one() {
 }
 
 #[test]
-fn watches_are_told() {
+fn watchers_receive_their_events() {
     let server = fixture::server();
     let client = connect(&server);
     let writer = connect(&server);
@@ -146,7 +146,7 @@ fn watches_are_told() {
 }
 
 #[test]
-fn paths_stand_below_the_chroot() {
+fn paths_are_relative_to_the_chroot() {
     let server = fixture::server();
     let plain = connect(&server);
     plain.create("/root", b"", Mode::Persistent).unwrap();
@@ -170,7 +170,7 @@ fn paths_stand_below_the_chroot() {
 }
 
 #[test]
-fn what_is_wrong_is_told_without_a_server() {
+fn invalid_arguments_are_rejected_without_a_request() {
     let server = fixture::server();
     let client = connect(&server);
     let sent = client.counters().requests;
@@ -187,7 +187,7 @@ fn what_is_wrong_is_told_without_a_server() {
 }
 
 #[test]
-fn a_session_and_its_watches_go_on_after_the_server() {
+fn a_session_and_its_watches_survive_a_server_restart() {
     let mut server = fixture::server();
     let (own, states) = watcher();
     let client = Client::connect(Settings { watcher: Some(own), ..settings(&server) }).unwrap();
@@ -215,7 +215,7 @@ fn a_session_and_its_watches_go_on_after_the_server() {
 }
 
 #[test]
-fn an_idle_session_lives() {
+fn an_idle_session_does_not_expire() {
     let server = fixture::server_with(|options| options.line("tickTime=200").line(NO_SYNC));
     let client =
         Client::connect(Settings { session_timeout_ms: 4000, ..settings(&server) }).unwrap();
@@ -226,7 +226,7 @@ fn an_idle_session_lives() {
 }
 
 #[test]
-fn an_expired_session_is_made_anew_with_its_watches() {
+fn an_expired_session_is_recreated_with_its_watches() {
     let server = fixture::server_with(|options| options.line("tickTime=200").line(NO_SYNC));
     let (own, states) = watcher();
     let client = Client::connect(Settings {
@@ -263,7 +263,7 @@ fn an_expired_session_is_made_anew_with_its_watches() {
 }
 
 #[test]
-fn a_server_that_says_nothing_costs_the_call_its_time() {
+fn a_call_to_an_unresponsive_server_times_out() {
     let server = fixture::server_with(|options| options.line(NO_SYNC));
     let client = Client::connect(Settings { call_timeout_ms: 3000, ..settings(&server) }).unwrap();
     let (send, answers) = std::sync::mpsc::channel();
@@ -339,7 +339,7 @@ fn many_threads_share_a_session() {
 }
 
 #[test]
-fn names_that_fail_are_passed_over() {
+fn unresolvable_host_names_are_skipped() {
     let server = fixture::server();
     let port = server.address().port();
     let servers = format!("no-such-host.invalid:1,localhost:{port}");
@@ -353,7 +353,7 @@ fn names_that_fail_are_passed_over() {
 }
 
 #[test]
-fn a_loop_of_the_callers_own_drives_a_session() {
+fn the_callers_event_loop_can_drive_a_session() {
     let server = fixture::server();
     let mut driver = Driver::open(settings(&server)).unwrap();
     let (send, seen) = std::sync::mpsc::channel();

@@ -143,7 +143,7 @@ fn a_stream_ends_when_an_identity_is_refused() {
 }
 
 #[test]
-fn what_is_dropped_harms_nothing_else() {
+fn dropping_a_future_or_stream_does_not_affect_the_others() {
     let server = fixture::server();
     let client = connect(&server);
     let mode = AddWatchMode::Persistent;

@@ -62,7 +62,7 @@ fn away_and_back(kinds: [ServerKind; 3], lines: &[&str], data_bytes: usize) -> S
 }
 
 #[test]
-fn who_was_away_for_long_is_sent_the_log() {
+fn a_member_that_is_far_behind_catches_up_from_the_log_on_disk() {
     let ours = [ServerKind::Ours; 3];
     let said = away_and_back(ours, &["snapshotSizeFactor=0"], DATA_BYTES);
     assert!(said.contains("by=DIFF") && said.contains("log=disk"), "{said}");
@@ -124,7 +124,7 @@ fn a_member_that_cannot_reload_its_files_after_a_failed_transfer_repairs_itself(
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
-fn learners_of_apache_take_the_log() {
+fn zookeeper_learners_catch_up_from_the_log_on_disk() {
     for release in [ZooKeeperRelease::Debian38, ZooKeeperRelease::Current] {
         let kinds = [ServerKind::Ours, ServerKind::Ours, ServerKind::Apache(release)];
         let said = away_and_back(kinds, &["snapshotSizeFactor=0"], DATA_BYTES);

@@ -30,7 +30,7 @@ fn nobody_serves(ensemble: &TestEnsemble) {
 
 /// Goal: a server whose disk was replaced does not help one that lacks acknowledged writes to lead.
 #[test]
-fn a_replaced_disk_elects_nobody() {
+fn a_server_with_a_replaced_disk_does_not_elect_a_lagging_member() {
     let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let lagging = (leader + 1) % 3;
@@ -59,7 +59,7 @@ fn a_replaced_disk_elects_nobody() {
 /// Goal: empty servers wait for each other, unless the operator declares the ensemble new; that
 /// declaration counts once.
 #[test]
-fn a_new_ensemble_begins_with_all_of_its_servers_or_a_word_of_the_operator() {
+fn a_new_ensemble_waits_for_all_servers_unless_declared_new() {
     let mut ensemble = three();
     ensemble.servers[2].kill();
     for at in 0..2 {
@@ -80,7 +80,7 @@ fn a_new_ensemble_begins_with_all_of_its_servers_or_a_word_of_the_operator() {
 /// Goal: a leader that hangs is left long before `syncLimit` (ten seconds here), follows when it
 /// goes on, and nothing that was acknowledged is missing.
 #[test]
-fn a_hung_leader_is_left_soon_and_follows_when_it_goes_on() {
+fn a_hung_leader_is_replaced_quickly_and_follows_when_it_resumes() {
     let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let others = [(leader + 1) % 3, (leader + 2) % 3];
@@ -108,7 +108,7 @@ fn a_hung_leader_is_left_soon_and_follows_when_it_goes_on() {
 /// Goal: a follower that was away causes no disruption when it is back: same leader, same epoch,
 /// and the sessions of the others stay connected.
 #[test]
-fn who_comes_back_disturbs_nobody() {
+fn a_returning_follower_does_not_disrupt_the_ensemble() {
     let mut ensemble = three();
     let leader = ensemble.wait_serving(3);
     let away = (leader + 1) % 3;

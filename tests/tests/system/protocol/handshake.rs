@@ -16,7 +16,7 @@ fn body(request: &ConnectRequest<'_>) -> Vec<u8> {
 
 /// A1, A2: frames of a length and a body, however the bytes are cut or joined.
 #[test]
-fn frames_may_come_in_pieces_and_in_one_piece() {
+fn frames_may_arrive_split_or_combined() {
     let server = fixture::server();
     let mut raw = RawConnection::open(server.address());
     for byte in framed(&body(&new_session(30_000))) {
@@ -60,7 +60,7 @@ fn the_largest_frame_is_accepted_and_one_byte_more_is_not() {
 
 /// A4: a negative length closes, before and after the handshake.
 #[test]
-fn a_negative_length_closes() {
+fn a_negative_length_closes_the_connection() {
     let server = fixture::server();
     let mut raw = RawConnection::open(server.address());
     raw.send(&(-5i32).to_be_bytes());
@@ -123,7 +123,7 @@ fn timeouts_are_clamped() {
 
 /// A11: a client that has seen more than this server is closed without an answer.
 #[test]
-fn a_client_from_the_future_is_turned_away() {
+fn a_client_that_has_seen_a_newer_zxid_is_disconnected() {
     let server = fixture::server();
     let zxid = RawSession::open(server.address()).call(Op::PING, &[]).header.zxid.0;
     let with = |last_zxid_seen| ConnectRequest { last_zxid_seen, ..new_session(30_000) };
@@ -161,7 +161,7 @@ fn refused(response: &ConnectResponse) -> bool {
 /// A14, A15: a wrong password and an unknown id are answered with zeros, then the end. The byte of
 /// the read-only question is echoed here too.
 #[test]
-fn what_cannot_be_reattached_is_refused() {
+fn a_reattach_with_a_wrong_password_or_unknown_id_is_refused() {
     let server = fixture::server();
     let conn = RawSession::open(server.address());
     let own = conn.session.session_id;
@@ -220,7 +220,7 @@ fn a_reattach_closes_the_older_connection() {
 
 /// A18: requests that came with the handshake are answered after it.
 #[test]
-fn requests_may_stand_right_behind_the_handshake() {
+fn requests_may_be_pipelined_after_the_handshake() {
     let server = fixture::server();
     let mut raw = RawConnection::open(server.address());
     let mut bytes = framed(&body(&new_session(30_000)));
@@ -234,7 +234,7 @@ fn requests_may_stand_right_behind_the_handshake() {
 
 /// A20: a handshake that does not decode closes, whatever is missing.
 #[test]
-fn a_malformed_handshake_closes() {
+fn a_malformed_handshake_closes_the_connection() {
     let server = fixture::server();
     let whole = body(&ConnectRequest { read_only: None, ..new_session(30_000) });
     for kept in [0, 3, 11, 27, 29, 43] {
@@ -246,7 +246,7 @@ fn a_malformed_handshake_closes() {
 
 /// A1: what a server sends is framed too: there are no bytes between or after the frames.
 #[test]
-fn nothing_comes_unasked() {
+fn the_server_sends_no_bytes_after_a_reply() {
     let server = fixture::server();
     let mut conn = RawSession::open(server.address());
     conn.ok(Op::SYNC, &record::path("/"));

@@ -6,7 +6,7 @@ use zk_wire::{Acl, Code, Op, Writer, perms};
 
 /// I15, I16: the matrix of the three lists, sent before the answer and with zxid -1.
 #[test]
-fn what_was_missed_is_told() {
+fn missed_events_are_delivered_before_the_reply() {
     let server = fixture::server();
     let mut c = RawSession::open(server.address());
     for path in ["/same", "/set", "/grown", "/gone", "/born"] {
@@ -45,7 +45,7 @@ fn what_was_missed_is_told() {
 
 /// I17: setWatches2 sets persistent watches again and sends no event that they missed.
 #[test]
-fn persistent_watches_are_laid_again() {
+fn persistent_watches_are_restored_without_missed_events() {
     let server = fixture::server();
     let mut c = RawSession::open(server.address());
     c.create("/p", 0);

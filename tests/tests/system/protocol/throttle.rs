@@ -51,7 +51,7 @@ fn requests_wait_for_their_turn() {
 
 /// B17: what a closed connection left waiting is dropped.
 #[test]
-fn what_waits_goes_with_its_connection() {
+fn queued_requests_are_dropped_when_their_connection_closes() {
     let server = fixture::server_with(|options| {
         options.property("zookeeper.request_throttle_max_requests", "1")
     });

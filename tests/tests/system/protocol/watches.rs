@@ -30,7 +30,7 @@ fn set(conn: &mut RawSession, path: &str) {
 
 /// I1, I2: what each one-shot watch sees of each change, and that it fires once.
 #[test]
-fn one_shot_watches_fire_once_and_for_their_own() {
+fn one_shot_watches_fire_once_and_only_for_their_event_types() {
     let server = fixture::server();
     let mut w = RawSession::open(server.address());
     let mut c = RawSession::open(server.address());
@@ -72,7 +72,7 @@ fn one_shot_watches_fire_once_and_for_their_own() {
 
 /// I3: one deletion, one event, though both kinds of watch were set.
 #[test]
-fn a_deletion_is_told_once() {
+fn a_deletion_sends_one_event_for_data_and_child_watches() {
     let server = fixture::server();
     let mut w = RawSession::open(server.address());
     w.create("/a", 0);
@@ -84,7 +84,7 @@ fn a_deletion_is_told_once() {
 
 /// I4: the parent of a top node is the root.
 #[test]
-fn the_root_is_a_parent() {
+fn a_top_level_create_fires_a_child_watch_on_the_root() {
     let server = fixture::server();
     let mut w = RawSession::open(server.address());
     watch(&mut w, Op::GET_CHILDREN, "/");
@@ -99,7 +99,7 @@ fn add(conn: &mut RawSession, path: &str, mode: i32) {
 
 /// I5: a persistent watch stays and sees all four kinds of events.
 #[test]
-fn persistent_watches_stay() {
+fn persistent_watches_fire_repeatedly() {
     let server = fixture::server();
     let mut w = RawSession::open(server.address());
     add(&mut w, "/a", 0);
@@ -143,7 +143,7 @@ fn recursive_watches_see_everything_below() {
 /// I7, I8: watches of several kinds on one path make one event; a one-shot one goes, the others
 /// stay.
 #[test]
-fn kinds_of_watches_live_side_by_side() {
+fn different_watch_types_coexist_on_one_path() {
     let server = fixture::server();
     let mut w = RawSession::open(server.address());
     w.create("/a", 0);
@@ -176,7 +176,7 @@ fn the_event_comes_before_the_answer() {
 
 /// I10: no reply shows a change before its event.
 #[test]
-fn the_event_comes_before_the_news() {
+fn an_event_arrives_before_any_reply_that_shows_the_change() {
     let server = fixture::server();
     let mut w = RawSession::open(server.address());
     let mut c = RawSession::open(server.address());
@@ -198,7 +198,7 @@ fn the_event_comes_before_the_news() {
 
 /// I13, I14: a client without read permission gets no event, and the watch is spent.
 #[test]
-fn who_may_not_read_is_not_told() {
+fn a_client_without_read_permission_gets_no_event() {
     let server = fixture::server();
     let mut w = RawSession::open(server.address());
     let mut c = RawSession::open(server.address());
@@ -226,7 +226,7 @@ fn who_may_not_read_is_not_told() {
 
 /// I13: identities count as they are when the event comes.
 #[test]
-fn identities_count_when_the_event_comes() {
+fn permissions_are_checked_when_the_event_fires() {
     let server = fixture::server();
     let mut w = RawSession::open(server.address());
     let mut c = RawSession::open(server.address());
@@ -328,7 +328,7 @@ fn watches_end_with_the_connection() {
 
 /// I22: setACL, sync and check fire nothing.
 #[test]
-fn what_changes_no_data_fires_nothing() {
+fn set_acl_sync_and_check_fire_no_watch() {
     let server = fixture::server();
     let mut w = RawSession::open(server.address());
     w.create("/a", 0);
@@ -342,7 +342,7 @@ fn what_changes_no_data_fires_nothing() {
 
 /// I23: the events of a multi come in the order of its operations, under one zxid.
 #[test]
-fn a_multi_tells_in_order() {
+fn the_events_of_a_multi_arrive_in_operation_order() {
     let server = fixture::server();
     let mut w = RawSession::open(server.address());
     add(&mut w, "/", 1);

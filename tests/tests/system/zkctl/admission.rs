@@ -214,7 +214,7 @@ fn options_of_our_unit_are_found_before_the_stop() {
 }
 
 #[test]
-fn the_way_back_keeps_what_has_changed_since_the_migration() {
+fn a_rollback_keeps_settings_that_changed_since_the_migration() {
     let host = Host::new("");
     let to = host.path("new.cfg");
     let data = host.path("new");
@@ -257,7 +257,7 @@ fn a_repeated_migration_misses_the_options_that_the_stopped_server_had() {
 }
 
 #[test]
-fn a_failed_way_back_leaves_the_files_that_zk_agent_needs() {
+fn a_failed_rollback_leaves_the_files_that_zk_agent_needs() {
     let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
     let host = Host::of(&server);
     let text = fs::read_to_string(&host.conf).unwrap();
@@ -280,7 +280,7 @@ fn a_listener_whose_process_is_unknown_is_refused() {
 }
 
 #[test]
-fn only_an_option_that_admits_nobody_can_be_dropped() {
+fn only_an_option_that_does_not_affect_access_can_be_dropped() {
     for (option, exit) in [("snapCount=10k", 0), ("enforce.auth.enabled=yes", 2)] {
         let host = Host::new("");
         let _java = host.java(&[&format!("-Dzookeeper.{option}"), MAIN, "zoo.cfg"], &[]);
@@ -290,7 +290,7 @@ fn only_an_option_that_admits_nobody_can_be_dropped() {
 }
 
 #[test]
-fn users_that_apaches_server_does_not_have_are_not_added() {
+fn users_that_zookeeper_does_not_have_are_not_added() {
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
     let super_password = "-Dzookeeper.SASLAuthenticationProvider.superPassword=x";
     for (password, option, cause) in
@@ -331,7 +331,7 @@ fn the_dry_run_fails_when_the_start_would() {
 }
 
 #[test]
-fn what_changes_its_meaning_is_not_called_kept() {
+fn a_setting_whose_meaning_differs_is_reported_as_changed() {
     for (lines, row) in [
         ("", "admin.enableServer\t-\tchanged"),
         ("admin.serverPort=9\n", "admin.serverAddress\t-\tchanged"),
@@ -359,7 +359,7 @@ fn finds(key: &str, trust: &str, cause: Option<&str>) {
 }
 
 #[test]
-fn a_certificate_for_the_other_side_is_found() {
+fn a_certificate_with_the_wrong_key_usage_is_found() {
     use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
     let mut params = rcgen::CertificateParams::default();
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
@@ -450,7 +450,7 @@ fn closed(files: &TestCredentials) -> TestServer {
 
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
-fn a_server_that_required_sasl_goes_on_requiring_it() {
+fn a_server_that_required_sasl_still_requires_it_after_the_migration() {
     let files = TestCredentials::new();
     let server = closed(&files);
     let host = Host::of(&server);
@@ -503,7 +503,7 @@ fn a_file_that_was_edited_since_the_start_does_not_open_the_server() {
 /// Goal: a privilege in Apache's options is found, and so is an open ACL, which no setting shows.
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
-fn the_way_back_does_not_open_the_server() {
+fn a_rollback_does_not_weaken_access_control() {
     for (skips, cause) in
         [("yes", "skipACL=yes instead of no"), ("no", "client can now write to /")]
     {

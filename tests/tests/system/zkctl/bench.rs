@@ -54,7 +54,7 @@ fn an_interrupted_run_cleans_up() {
 }
 
 #[test]
-fn what_cannot_be_measured_is_refused() {
+fn invalid_arguments_and_a_missing_parent_are_refused() {
     let server = server(ServerKind::Ours);
     for words in [
         &["bench", "fly"][..],
@@ -68,7 +68,7 @@ fn what_cannot_be_measured_is_refused() {
 }
 
 #[test]
-fn a_rate_above_what_goes_is_told() {
+fn an_unattainable_request_rate_is_reported() {
     let server = server(ServerKind::Ours);
     let words = ["bench", "read", "-r", "5000000", "-n", "1", "-d", "1", "-t", "0.3", "-z", "10"];
     let ran = zkctl(server.address(), &words);

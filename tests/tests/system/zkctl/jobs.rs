@@ -144,7 +144,7 @@ fn data_is_replaced_only_beside_a_quorum_and_recovered_only_without_one() {
 }
 
 #[test]
-fn an_election_without_writes_is_no_newer_data() {
+fn an_election_without_writes_does_not_count_as_newer_data() {
     let hosts = Hosts::installed(3);
     hosts.init();
     hosts.ends(1, "zkctl create /a", 0);
@@ -183,7 +183,7 @@ fn a_backup_is_restored_into_a_server_and_into_an_ensemble() {
 }
 
 #[test]
-fn a_host_that_was_recovered_alone_gets_no_rival() {
+fn a_second_host_cannot_be_recovered_beside_a_recovered_one() {
     let hosts = Hosts::installed(3);
     hosts.init();
     hosts.ends(1, "zkctl create /saved && zkctl backup ../backup && zkctl create /later", 0);
@@ -197,7 +197,7 @@ fn a_host_that_was_recovered_alone_gets_no_rival() {
 }
 
 #[test]
-fn a_recovery_below_the_epoch_of_stopped_members_is_not_passed_over() {
+fn a_recovery_below_the_epoch_of_stopped_members_is_not_ignored() {
     let hosts = Hosts::installed(3);
     hosts.ends(1, "zkctl create /saved && zkctl backup ../backup", 0);
     hosts.job(1, "recover --from ../backup --yes --epoch 5000", 0);
@@ -232,7 +232,7 @@ fn a_recovery_asks_the_members_that_the_file_lacks() {
 }
 
 #[test]
-fn what_the_server_takes_for_data_makes_a_host_the_one_with_data() {
+fn init_counts_a_modified_root_znode_as_data() {
     let hosts = Hosts::installed(3);
     hosts.ends(1, "zkctl create /precious", 0);
     hosts.ends(2, "zkctl set / x && zkctl ls / && zkctl ls /", 0);
@@ -241,7 +241,7 @@ fn what_the_server_takes_for_data_makes_a_host_the_one_with_data() {
 }
 
 #[test]
-fn a_folder_without_its_log_is_restored_with_a_warning() {
+fn a_directory_without_its_log_is_restored_with_a_warning() {
     let hosts = Hosts::new(1);
     hosts.install("clientPort=PORT\nclientPortAddress=HOST\ndataLogDir=log-dir");
     hosts.ends(1, "zkctl create /saved && zkctl backup ../backup", 0);
@@ -405,7 +405,7 @@ fn recover_with_tls_and_logins(hosts: &Hosts, alice: &str) {
 }
 
 #[test]
-fn a_client_over_the_limit_is_told_and_logged() {
+fn the_connection_limit_is_named_in_the_clients_error_and_the_log() {
     let hosts = Hosts::new(1);
     hosts.install("clientPort=PORT\nclientPortAddress=HOST\nmaxClientCnxns=1");
     has(hosts.ends(1, "zkctl lock /lock -- zkctl --timeout 1 ls /", 8), "maxClientCnxns");

@@ -119,7 +119,7 @@ fn the_same_command_continues_after_an_interruption() {
 }
 
 #[test]
-fn what_an_application_has_written_since_stays_unless_it_is_overwritten() {
+fn data_written_after_the_deletion_is_kept_without_overwrite() {
     let server = server(ServerKind::Ours);
     let mut app = RawSession::open(server.address());
     good(&server, &["create", "-p", "/app/queue", "old"]);

@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trust_store_in_which_java_trusts_nothing_stops_it() {
+    fn a_trust_store_in_which_java_trusts_nothing_stops_the_migration() {
         let discovered = discovered("ssl.trustStore.location=/t\n", "-Dbob.pw=hidden");
         let warning =
             ("ssl.keyStore.location".to_owned(), format!("/t: {NO_TRUST_ATTRIBUTE_WARNING}"));
@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn each_key_has_a_fate() {
+    fn each_key_gets_a_disposition() {
         let discovered = stopped(CONFIG, ENVIRONMENT);
         let destination = DestinationPaths { data: "/new".into(), log: None, dynamic: None };
         let mut check_count = 0;
@@ -492,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn protection_is_not_dropped_in_silence() {
+    fn security_settings_are_not_dropped_silently() {
         let discovered = stopped(
             "dataDir=/d\nsecureClientPort=2281\nssl.quorum.keyStore.location=/q\n\
              authProvider.1=org.example.Own\nssl.sslProvider=JDK\n",
@@ -530,7 +530,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_stops_the_migration() {
+    fn unresolved_values_stop_the_migration() {
         let flags = "JVMFLAGS=\"-Xmx$HEAP -Djute.maxbuffer=$SIZE -Dfoo=$BAR $MORE\"";
         let config = "dataDir=/d\ndynamicConfigFile=conf/members\n";
         let discovered = stopped(config, flags);
@@ -553,7 +553,7 @@ mod tests {
     }
 
     #[test]
-    fn a_closed_admin_port_is_not_opened_in_silence() {
+    fn a_closed_admin_port_is_not_opened_silently() {
         const ADDRESS: &str = "admin.serverAddress=0.0.0.0\n";
         let outcome_at = |destination, config: &str, release: &[u32]| {
             let old = DiscoveredSettings { release: release.to_vec(), ..discovered(config, "") };
@@ -582,7 +582,7 @@ mod tests {
     }
 
     #[test]
-    fn the_servers_words_are_read() {
+    fn the_output_of_check_config_is_parsed() {
         let file = Path::new("/t/zoo.cfg");
         let error = "zk-agent: /t/zoo.cfg:3: tickTime=x: not a number; give ms";
         match parse_check_output(file, 78, "", error) {
@@ -602,7 +602,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_apaches_server_reads_is_carried_over() {
+    fn only_settings_that_zookeeper_reads_are_carried_over() {
         let options = "-Dzookeeper.portUnification=true -Dzookeeper.dataLogDir=/x \
                        -Djute.maxbuffer=99 -Dcom.sun.net.ssl.checkRevocation=true \
                        -Dznode.container.maxPerMinute=5";

@@ -415,14 +415,14 @@ mod tests {
     }
 
     #[test]
-    fn a_script_goes_on_with_the_variables_of_the_one_before() {
+    fn a_script_inherits_the_variables_of_the_previous_script() {
         let mut scripts = read("JVMFLAGS=-Da=1\n");
         scripts.read("other", "JVMFLAGS=\"$JVMFLAGS -Da=2\"\n");
         assert_eq!(scripts.options(), ["-Da=1", "-Da=2"]);
     }
 
     #[test]
-    fn what_only_a_run_would_tell_is_a_doubt_with_its_place() {
+    fn values_known_only_at_run_time_are_unresolved_and_have_a_location() {
         for (text, location, source_text) in [
             ("\nJVMFLAGS=\"-Da=$SIZE\"\n", "java.env:2", "$SIZE"),
             ("JVMFLAGS=\"-Da=$(cat /x (y) )\"", "java.env:1", "$(cat /x (y) )"),
@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_that_set_no_option_are_no_doubt() {
+    fn conditionals_that_set_no_option_are_ignored() {
         let mut scripts = read(
             "if [ -z \"$JAVA_HOME\" ]; then\n  JAVA_HOME=/usr/lib/jvm\nfi\n\
              case $(uname) in\nLinux) ulimit -n 8192 ;;\nesac\nJVMFLAGS=-Da=1\n",

@@ -177,7 +177,7 @@ mod tests {
 
     /// Goal: each step is applied exactly once, and unrelated lines are preserved.
     #[test]
-    fn a_file_goes_from_row_to_row() {
+    fn each_step_is_applied_once_and_preserves_unrelated_lines() {
         let mut config = file(PLAIN);
         for step in QuorumTlsStep::STEPS {
             let next = advance_config(&config, Some(step), &target());
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_tls_already_stays() {
+    fn existing_tls_settings_are_preserved() {
         let own = "client.portUnification=true\nssl.keyStore.location=/mine\nsslQuorum=true\n\
                    ssl.quorum.keyStore.location=/too\n";
         assert_eq!(advance_config(&file(own), Some(QuorumTlsStep::TlsOnly), &target()), file(own));
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_without_others_gets_a_port_alone() {
+    fn a_standalone_server_gets_only_client_tls() {
         let next = advance_config(&file("dataDir=/d\n"), None, &target());
         let state = TlsConfigState::from_config(&next);
         assert!(

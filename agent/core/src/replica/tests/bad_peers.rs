@@ -53,7 +53,7 @@ fn failed(bed: &TestEnsemble) -> usize {
 /// Goal: a member whose files name an epoch that no elections have reached is refused, whether the
 /// leader hears it or it has won the election; the others serve, also after a new election.
 #[test]
-fn an_impossible_epoch_stops_nobody_else() {
+fn a_member_with_an_impossible_epoch_does_not_stop_the_others() {
     for current in [0, i64::from(i32::MAX) - 1] {
         let mut bed = TestEnsemble::of(&[1, 2, 3]);
         bed.create(1, "/a");
@@ -78,7 +78,7 @@ fn an_impossible_epoch_stops_nobody_else() {
 /// Goal: an error txn that repeats the last zxid, as Apache's leader proposes it for a request that
 /// does not decode, is acknowledged and changes nothing.
 #[test]
-fn a_repeated_error_txn_is_passed_over() {
+fn an_error_transaction_that_repeats_a_zxid_is_skipped() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(1, "/a");
     let peer = *bed.peers(1).inbox.keys().next().unwrap();
@@ -128,7 +128,7 @@ fn a_session_may_end_before_its_connection_is_open() {
 /// Goal: a learner with a full disk asks for the database at growing intervals, and follows when it
 /// has space.
 #[test]
-fn a_database_without_room_is_asked_for_at_growing_intervals() {
+fn a_learner_with_a_full_disk_requests_snapshots_at_growing_intervals() {
     let mut bed = without_room();
     bed.advance_time(20_000);
     let first = failed(&bed);
@@ -143,7 +143,7 @@ fn a_database_without_room_is_asked_for_at_growing_intervals() {
 
 /// Goal: that pause holds although the others elect the same leader again meanwhile.
 #[test]
-fn who_has_no_room_elects_nobody_who_sends_it_a_database() {
+fn a_learner_with_a_full_disk_keeps_backing_off_after_an_election() {
     let mut bed = without_room();
     // Attempts after 0, 1, 3, 7 and 15 s, about; the next one is 16 s later.
     bed.advance_time(20_000);
@@ -160,7 +160,7 @@ fn who_has_no_room_elects_nobody_who_sends_it_a_database() {
 /// Goal: a server that led, and had found containers to delete, does not look for them in the database
 /// that it receives later: they would be other znodes, or none.
 #[test]
-fn what_was_found_in_a_tree_goes_with_it() {
+fn receiving_a_snapshot_clears_the_reapers_candidates() {
     let mut bed = brief();
     let reaper = |bed: &mut TestEnsemble| {
         let replica = bed.replica(1);
@@ -255,7 +255,7 @@ fn a_follower_notices_the_rollback_and_the_migration_of_another_follower() {
 /// Goal: no quota is committed that would make an Apache member exit, through any server and also
 /// in a multi. Without such a member it is accepted.
 #[test]
-fn a_quota_that_ends_an_apache_member_is_refused() {
+fn a_quota_that_would_crash_a_zookeeper_member_is_refused() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     let limits = "/zookeeper/quota/zookeeper_limits";
     let create = |bed: &mut TestEnsemble, sid: Sid, multi: bool| {
@@ -320,7 +320,7 @@ fn a_create2_is_not_hidden_during_an_upgrade() {
 
 /// Goal: a member that has not been seen yet counts as Apache's, until all voters have agreed on an id.
 #[test]
-fn a_member_that_was_not_met_may_be_apaches() {
+fn an_unseen_member_is_assumed_to_run_zookeeper() {
     let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
     bed.crash(1);
     for sid in [2, 3] {
@@ -346,7 +346,7 @@ fn a_member_that_was_not_met_may_be_apaches() {
 /// Goal: followers that acknowledge what was never proposed lose their connection, and the leader goes
 /// on. Method: both followers of three, which are a quorum without it.
 #[test]
-fn an_acknowledgement_of_nothing_costs_the_connection() {
+fn acknowledging_an_unproposed_zxid_closes_the_connection() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     let peers: Vec<_> = bed.peers(3).inbox.keys().copied().collect();
     let mut bytes = Vec::new();
@@ -363,7 +363,7 @@ fn an_acknowledgement_of_nothing_costs_the_connection() {
 
 /// Goal: an ensemble whose files of epochs are older than its logs elects a leader all the same.
 #[test]
-fn an_old_file_of_epochs_stops_no_leader() {
+fn outdated_epoch_files_do_not_prevent_an_election() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     for sid in [3, 2] {
         bed.crash(sid);
@@ -388,7 +388,7 @@ fn an_old_file_of_epochs_stops_no_leader() {
 /// Goal: a record that does not decode is refused by the follower that gets it, and costs no zxid: an
 /// Apache leader would commit nothing more after it.
 #[test]
-fn a_record_that_does_not_decode_goes_to_no_leader() {
+fn a_malformed_request_is_not_forwarded_to_the_leader() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(1, "/a");
     let before = bed.nodes[&3].replica.as_ref().unwrap().pipeline.logged();
@@ -401,7 +401,7 @@ fn a_record_that_does_not_decode_goes_to_no_leader() {
 /// its own, the client is answered, and so are the writes after it. Method: the leader is held up, and
 /// its packet made by hand.
 #[test]
-fn an_error_without_a_zxid_is_the_clients_answer() {
+fn a_leaders_error_without_a_zxid_is_returned_to_the_client() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(1, "/a");
     bed.delayed.insert(3);

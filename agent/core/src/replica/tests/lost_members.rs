@@ -12,7 +12,7 @@ fn serve(bed: &TestEnsemble, sids: &[Sid]) -> bool {
 /// Goal: the only voter proposes a second one, and loses that txn in a power cut. It still leads,
 /// because nothing was acknowledged without it.
 #[test]
-fn a_proposed_configuration_goes_with_its_txn() {
+fn a_proposed_membership_is_discarded_if_its_transaction_is_lost() {
     let mut bed = TestEnsemble::of(&[1]);
     bed.add_server(2, voters(&[1, 2]));
     bed.advance_time(1_000);
@@ -38,7 +38,7 @@ fn a_proposed_configuration_goes_with_its_txn() {
 /// Goal: a server that was removed, and is started with an old list, leads no ensemble together with one
 /// that missed the change.
 #[test]
-fn who_was_removed_makes_no_second_ensemble() {
+fn a_removed_server_cannot_form_a_second_ensemble() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.add_server(4, voters(&[1, 2, 3, 4]));
     bed.advance_time(1_000);
@@ -62,7 +62,7 @@ fn who_was_removed_makes_no_second_ensemble() {
 
 /// Goal: a log can be cut to the beginning of an epoch, which has no txn of its own.
 #[test]
-fn a_log_is_cut_to_where_an_epoch_begins() {
+fn a_log_can_be_truncated_to_the_start_of_an_epoch() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(3, "/a");
     bed.crash(3);
@@ -92,7 +92,7 @@ fn a_log_is_cut_to_where_an_epoch_begins() {
 /// Goal: a server without a vote that has promised an epoch above the leader's is let in at once, whether the
 /// epoch has txns or not, and no election is needed for it.
 #[test]
-fn a_newer_promise_of_a_server_without_a_vote_begins_a_new_epoch() {
+fn a_non_voter_with_a_higher_accepted_epoch_causes_a_new_epoch() {
     for txns in [0, 3] {
         let mut bed = TestEnsemble::of(&[1, 2, 3]);
         for number in 0..txns {
@@ -116,7 +116,7 @@ fn a_newer_promise_of_a_server_without_a_vote_begins_a_new_epoch() {
 /// Goal: the only voter has proposed a second one, and lost what it wrote after that. The second has it, and no
 /// quorum can: the first leads, and the second cuts it off.
 #[test]
-fn a_new_voter_cuts_off_what_no_quorum_can_have() {
+fn a_new_voter_truncates_transactions_that_no_quorum_can_have() {
     let mut bed = TestEnsemble::of(&[1]);
     bed.add_server(2, voters(&[1, 2]));
     bed.advance_time(1_000);

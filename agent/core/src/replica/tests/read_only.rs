@@ -53,7 +53,7 @@ fn closed(bed: &TestEnsemble, conn: ConnId) -> bool {
 }
 
 #[test]
-fn it_begins_after_a_while_and_ends_with_the_election() {
+fn read_only_mode_begins_after_a_delay_and_ends_with_an_election() {
     for sessions in [LocalSessionMode::Off, LocalSessionMode::On] {
         let mut bed = alone(sessions);
         assert_eq!(role(&bed), ServerRole::Looking, "{}", bed.logs());
@@ -86,7 +86,7 @@ fn it_begins_after_a_while_and_ends_with_the_election() {
 
 /// Without a leader this server cannot know whether a global session is alive.
 #[test]
-fn it_neither_renews_nor_ends_a_session_of_the_ensemble() {
+fn read_only_mode_neither_renews_nor_closes_a_global_session() {
     let mut bed = alone(LocalSessionMode::On);
     bed.advance_time(2_100);
     assert_eq!(role(&bed), ServerRole::ReadOnly, "{}", bed.logs());
@@ -96,7 +96,7 @@ fn it_neither_renews_nor_ends_a_session_of_the_ensemble() {
 }
 
 #[test]
-fn a_database_that_came_in_part_is_shown_to_nobody() {
+fn an_incomplete_database_is_not_served_in_read_only_mode() {
     let mut bed = alone(LocalSessionMode::On);
     bed.replica(1).pipeline.assume_fuzzy();
     bed.advance_time(5_000);
@@ -110,7 +110,7 @@ fn a_database_that_came_in_part_is_shown_to_nobody() {
 }
 
 #[test]
-fn a_server_that_stops_serves_nobody_read_only() {
+fn a_stopping_server_does_not_serve_in_read_only_mode() {
     for after_ms in [500, 2_500] {
         let mut bed = alone(LocalSessionMode::On);
         bed.advance_time(after_ms);
@@ -123,7 +123,7 @@ fn a_server_that_stops_serves_nobody_read_only() {
 }
 
 #[test]
-fn what_changes_something_is_refused() {
+fn writes_and_syncs_are_refused_in_read_only_mode() {
     let mut bed = alone(LocalSessionMode::On);
     bed.advance_time(2_500);
     let zxid = bed.nodes[&1].replica.as_ref().unwrap().tree().last_zxid();
@@ -169,7 +169,7 @@ fn a_create_of_an_existing_znode_is_refused() {
 }
 
 #[test]
-fn sessions_here_are_its_own_and_those_of_the_ensemble_are_not_touched() {
+fn read_only_sessions_are_local_and_global_sessions_do_not_expire() {
     let mut bed = alone(LocalSessionMode::Off);
     let replica = bed.nodes[&1].replica.as_ref().unwrap();
     let (session, _) = replica.sessions().next().expect("the first client's");

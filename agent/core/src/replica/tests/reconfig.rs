@@ -32,7 +32,7 @@ fn three_and_two() -> TestEnsemble {
 }
 
 #[test]
-fn a_configuration_of_a_file_gets_the_epochs_version() {
+fn a_membership_from_a_file_gets_its_version_from_the_epoch() {
     let bed = TestEnsemble::of(&[1, 2, 3]);
     for node in bed.nodes.values() {
         let members = &node.config.ensemble.as_ref().unwrap().members;
@@ -46,7 +46,7 @@ fn a_configuration_of_a_file_gets_the_epochs_version() {
 }
 
 #[test]
-fn followers_without_a_vote_join_and_count_from_then_on() {
+fn non_voting_followers_count_toward_the_quorum_once_added() {
     let mut bed = three_and_two();
     let xid = bed.reconfigure(1, &[participant(4), participant(5)], "");
     assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
@@ -67,7 +67,7 @@ fn followers_without_a_vote_join_and_count_from_then_on() {
 /// Goal: a proposal after a reconfig needs a quorum of both configurations, an earlier one only of
 /// the old.
 #[test]
-fn both_configurations_decide_while_one_is_on_its_way() {
+fn a_pending_reconfig_requires_quorums_of_both_memberships() {
     let mut bed = three_and_two();
     for sid in [4, 5] {
         bed.delayed.insert(sid);
@@ -112,7 +112,7 @@ fn a_leader_that_leaves_names_the_next_one() {
 }
 
 #[test]
-fn the_named_leader_is_dead_and_another_is_elected() {
+fn another_leader_is_elected_if_the_designated_leader_is_down() {
     let mut bed = three_and_two();
     let xid = bed.reconfigure(1, &[participant(4), participant(5)], "");
     assert_eq!(bed.answer(1, xid), Some(Code::OK));
@@ -180,7 +180,7 @@ fn a_reconfig_of_a_dead_leader_is_completed_or_forgotten() {
 
 /// Goal: when only a minority heard that a reconfig is committed, it stays committed.
 #[test]
-fn a_leader_dies_between_two_commits() {
+fn a_reconfig_stays_committed_if_only_a_minority_saw_the_commit() {
     let mut bed = three_and_two();
     bed.delayed.insert(1);
     bed.delayed.insert(2);
@@ -265,7 +265,7 @@ fn a_follower_that_was_just_made_an_observer_is_not_counted_on() {
 }
 
 #[test]
-fn a_leader_that_moves_does_not_lead_on() {
+fn a_leader_steps_down_when_its_address_changes() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     let moved = "server.3=h3b:1:2;0.0.0.0:3".to_owned();
     let xid = bed.reconfigure(3, &[moved], "");
@@ -285,7 +285,7 @@ fn a_leader_that_moves_does_not_lead_on() {
 /// Goal: a server that missed reconfigs learns them from the others, and a new server waits until
 /// it is added.
 #[test]
-fn who_was_away_hears_of_the_new_configuration() {
+fn a_server_that_missed_reconfigs_learns_the_new_membership() {
     let mut bed = three_and_two();
     bed.crash(1);
     let xid = bed.reconfigure(2, &[participant(4), participant(5)], "1");
@@ -304,7 +304,7 @@ fn who_was_away_hears_of_the_new_configuration() {
 
 /// Goal: all servers restart from whatever they stored last.
 #[test]
-fn all_start_again_in_the_middle_of_a_reconfig() {
+fn the_ensemble_recovers_from_a_full_restart_during_a_reconfig() {
     let mut bed = three_and_two();
     for sid in [1, 2, 4, 5] {
         bed.delayed.insert(sid);
@@ -330,7 +330,7 @@ fn all_start_again_in_the_middle_of_a_reconfig() {
 /// Goal: with any reconfigs, crashes and delays no acknowledged write is lost, and in the end all
 /// agree on the members. Method: 100 runs with random changes and faults.
 #[test]
-fn changes_by_chance_lose_nothing() {
+fn random_reconfigs_and_faults_lose_no_acknowledged_write() {
     for seed in 1..=100 {
         let mut rng = SeededRng::new(seed);
         let mut bed = three_and_two();

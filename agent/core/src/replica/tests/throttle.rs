@@ -29,7 +29,7 @@ fn get(driver: &mut StandaloneDriver, conn: u32, xid: i32) {
 }
 
 #[test]
-fn requests_wait_in_one_order_while_too_many_are_under_way() {
+fn throttled_requests_wait_in_arrival_order() {
     let mut driver = throttled(Config::default());
     driver.create(0, 1, "/a", 0);
     driver.create(1, 1, "/b", 0);
@@ -50,7 +50,7 @@ fn requests_wait_in_one_order_while_too_many_are_under_way() {
 }
 
 #[test]
-fn who_waited_too_long_is_refused_in_order() {
+fn requests_that_waited_too_long_are_refused_in_order() {
     let mut driver = throttled(Config { throttled_op_wait_ms: 50, ..Config::default() });
     driver.create(0, 1, "/a", 0);
     driver.create(0, 2, "/late", 0);
@@ -73,7 +73,7 @@ fn who_waited_too_long_is_refused_in_order() {
 }
 
 #[test]
-fn what_a_closed_connection_left_waiting_is_dropped() {
+fn queued_requests_of_a_closed_connection_are_dropped() {
     let mut driver = throttled(Config::default());
     driver.create(0, 1, "/a", 0);
     driver.create(1, 1, "/dropped", 0);
@@ -92,7 +92,7 @@ fn what_a_closed_connection_left_waiting_is_dropped() {
 }
 
 #[test]
-fn who_waited_longer_than_the_timeout_loses_the_connection() {
+fn a_request_that_outwaits_the_session_timeout_closes_its_connection() {
     let mut driver = throttled(Config { throttle_drops_late: true, ..Config::default() });
     driver.create(0, 1, "/a", 0);
     driver.create(1, 1, "/b", 0);

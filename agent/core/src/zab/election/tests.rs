@@ -106,7 +106,7 @@ fn empty_candidate() -> Option<ElectionCandidate> {
 }
 
 #[test]
-fn the_longest_history_leads_and_the_largest_id_among_equals() {
+fn the_longest_history_wins_and_the_largest_id_breaks_ties() {
     let mut network = TestNetwork::new(members(3, 0));
     network.join(0, 1, candidate(2, 9));
     network.join(0, 2, candidate(2, 9));
@@ -121,7 +121,7 @@ fn the_longest_history_leads_and_the_largest_id_among_equals() {
 }
 
 #[test]
-fn nothing_is_decided_without_a_quorum_and_before_a_better_vote_had_its_time() {
+fn an_election_needs_a_quorum_and_waits_for_a_better_vote() {
     let mut network = TestNetwork::new(members(5, 0));
     network.join(0, 1, candidate(1, 1));
     network.join(0, 2, candidate(1, 1));
@@ -138,7 +138,7 @@ fn nothing_is_decided_without_a_quorum_and_before_a_better_vote_had_its_time() {
 }
 
 #[test]
-fn who_comes_late_joins_the_leader_that_there_is() {
+fn a_late_server_joins_the_established_leader() {
     let mut network = TestNetwork::new(members(3, 1));
     network.join(0, 1, candidate(1, 1));
     network.join(0, 2, candidate(1, 1));
@@ -156,7 +156,7 @@ fn who_comes_late_joins_the_leader_that_there_is() {
 /// Goal: a transaction that is on two of three servers survives when one of them gets a new disk
 /// and the other is down. The server with the new disk must not elect the third server.
 #[test]
-fn who_lost_its_disk_elects_nobody_who_may_have_less() {
+fn an_empty_server_does_not_elect_a_candidate_that_may_lack_writes() {
     let mut network = TestNetwork::new(members(3, 0));
     network.join(0, 1, empty_candidate());
     network.join(0, 3, candidate(4, 7));
@@ -179,7 +179,7 @@ fn who_lost_its_disk_elects_nobody_who_may_have_less() {
 /// Goal: once an empty server has heard of the longest history, it does not help to elect a server
 /// with a shorter one, even if the best candidate goes down again.
 #[test]
-fn who_lost_its_disk_remembers_the_best_that_it_heard() {
+fn an_empty_server_remembers_the_best_vote_that_it_received() {
     let mut network = TestNetwork::new(members(3, 0));
     network.join(0, 2, candidate(4, 9));
     network.join(0, 1, empty_candidate());
@@ -220,7 +220,7 @@ fn an_empty_server_votes_only_for_a_voter_of_its_own_configuration() {
 }
 
 #[test]
-fn empty_servers_begin_an_ensemble_once_all_of_them_are_there() {
+fn empty_servers_form_an_ensemble_once_all_are_running() {
     let mut network = TestNetwork::new(members(3, 0));
     network.join(0, 1, empty_candidate());
     network.join(0, 2, empty_candidate());
@@ -237,7 +237,7 @@ fn empty_servers_begin_an_ensemble_once_all_of_them_are_there() {
 }
 
 #[test]
-fn empty_servers_join_the_one_that_has_something() {
+fn empty_servers_elect_the_server_that_has_data() {
     let mut network = TestNetwork::new(members(3, 0));
     network.join(0, 3, empty_candidate());
     network.join(0, 2, empty_candidate());
@@ -259,7 +259,7 @@ fn one_voter_is_a_quorum_by_itself() {
 /// Goal: a server never claims transactions that it has truncated, even if others remember its
 /// older vote. It also does not lead servers that expect those transactions.
 #[test]
-fn nobody_votes_for_itself_with_what_it_lost() {
+fn a_server_does_not_vote_for_itself_with_truncated_transactions() {
     let members = members(3, 0);
     let electorate = members.electorate();
     let mut election = LeaderElection::new(1, SETTLE_MS);
@@ -347,7 +347,7 @@ fn the_wait_ends_when_no_better_vote_can_come() {
 
 /// Goal: a vote with the highest round, which all members adopt, does not prevent later elections.
 #[test]
-fn elections_go_on_after_the_highest_round() {
+fn elections_continue_after_the_highest_round() {
     let mut network = TestNetwork::new(members(3, 0));
     network.join(0, 1, candidate(1, 1));
     network.join(0, 2, candidate(1, 1));

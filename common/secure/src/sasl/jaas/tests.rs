@@ -68,7 +68,7 @@ fn a_file_has_sections_modules_and_options() {
 }
 
 #[test]
-fn values_are_what_java_makes_of_them() {
+fn values_are_parsed_as_in_java() {
     for (text, expected) in [
         (r#"k="v"b="w";"#, "k=v b=w"),
         ("k=a-b.c$d_e*;", "k=a-b.c$d_e*"),
@@ -88,7 +88,7 @@ fn values_are_what_java_makes_of_them() {
 }
 
 #[test]
-fn what_is_clear_is_taken_with_a_warning() {
+fn unambiguous_syntax_errors_are_accepted_with_a_warning() {
     let digits = "Java reads a word that starts with a digit, `-` or `.` as a number; put the \
                   word in double quotes";
     let quotes = "Java accepts this word only in double quotes; add them";
@@ -194,7 +194,7 @@ fn debug_shows_no_value() {
 /// Goal: no input makes the parser panic or hang. Method: parse every prefix of a file that uses
 /// the entire grammar, with and without a special character appended.
 #[test]
-fn any_text_ends_in_a_file_or_a_fault() {
+fn no_input_makes_the_parser_panic_or_hang() {
     let text =
         "A { a.B required k=/a/b m=\"${home}\\\"\\12\\n\" /* c */ n=1, ü=é // d\n; # e\n }; B { };";
     for (end, _) in text.char_indices() {
