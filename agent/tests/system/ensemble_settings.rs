@@ -1,4 +1,5 @@
-//! Settings files of ensembles: their meaning, and their refusals.
+//! Tests how the configuration files of ensemble members are interpreted, and when they are
+//! refused.
 
 use zk_agent::settings::{ServerSettings, SettingsSource, load};
 use zk_core::LocalSessionMode;
@@ -126,7 +127,7 @@ fn ineffective_settings_and_an_even_voter_count_cause_warnings() {
     assert!(even.contains("4 voters tolerate no more failures than 3 would"), "{even}");
 }
 
-/// Lines after dataDir, and server 1's refusal of them.
+/// Lines that follow `dataDir`, each with the error that server 1 reports for them.
 const REFUSED: &[(&str, &str)] = &[
     (
         "clientPort=2181\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2",
@@ -220,7 +221,8 @@ fn each_refusal_names_line_value_and_remedy() {
     }
 }
 
-/// Goal: without `myid` a server is the one with an address of its host, and logs that; `myid` wins.
+/// Goal: without `myid`, a server takes the ID of the member that has one of its host's addresses,
+/// and logs that. If `myid` exists, it takes precedence.
 #[test]
 fn without_myid_the_server_id_is_derived_from_the_hosts_address() {
     let host = || vec!["127.0.0.1".parse().unwrap(), "10.9.0.2".parse().unwrap()];
@@ -254,7 +256,7 @@ fn a_missing_or_invalid_myid_is_refused() {
     let lines = format!("{BASE}{THREE}");
     let missing = ConfigDir::new().load(&lines).unwrap_err();
     assert_eq!(missing, format!("myid: myid: No such file or directory (os error 2); {REMEDY}"));
-    // What Debian's package puts there.
+    // Debian's package installs this placeholder.
     let text = "replace this text with the cluster-unique zookeeper's instance id (1-255)\n";
     let nonsense = ConfigDir::with_myid(text).load(&lines).unwrap_err();
     assert!(nonsense.starts_with("myid: myid=\"replace this text"), "{nonsense}");

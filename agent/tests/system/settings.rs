@@ -1,4 +1,4 @@
-//! zoo.cfg as operators write it: what is honoured, what is warned about, what is refused and how.
+//! Tests which settings in `zoo.cfg` are applied, which cause a warning, and which are refused.
 
 use std::path::PathBuf;
 
@@ -46,7 +46,7 @@ fn a_server_without_a_configuration_file_listens_on_loopback() {
     assert_eq!(settings.limits.connections_per_ip_max, 0);
 }
 
-/// A line after `BASE`, and its refusal.
+/// Lines that follow `BASE`, each with the error that it causes.
 const REFUSED: &[(&str, &str)] = &[
     ("tickTime=abc", "zoo.cfg:3: tickTime=abc: not a whole number; use digits only"),
     ("tickTime=0", "zoo.cfg:3: tickTime=0: out of range; use a number from 1 to 107374182"),
@@ -259,8 +259,8 @@ fn a_dynamic_file_is_read() {
     assert!(refusal.contains(":2: clientPort=1: unexpected key in a dynamic file"), "{refusal}");
 }
 
-/// Goal: a secret of the service manager wins over the one in the file, with a warning; without one
-/// the file's is used.
+/// Goal: a credential from the service manager overrides the secret in the configuration file, with
+/// a warning. Without a credential, the secret in the file applies.
 #[test]
 fn a_credential_wins_over_the_file() {
     const KEY: &str = "DigestAuthenticationProvider.superDigest";
@@ -321,7 +321,7 @@ fn the_file_overrides_the_command_line_where_the_last_option_wins() {
     assert_eq!(refusal, "command line: tickTime=x: not a whole number; use digits only");
 }
 
-/// Goal: the settings that `check-config` prints are a file that gives the same settings.
+/// Goal: the output of `check-config` is a configuration file that produces the same settings.
 #[test]
 fn printed_settings_load_back_unchanged() {
     let settings = of("tickTime=1234\nmaxClientCnxns=7\nforceSync=no").unwrap();

@@ -1,9 +1,8 @@
-//! The C++ layer (`include/zkclient.hpp`).
+//! Tests the C++ layer (`include/zkclient.hpp`).
 //!
-//! Goal: a program whose server is down, or whose calls are refused, gets an exception; whatever it
-//! has given to the library is freed once, and a lock is held for as long as its handle lives.
-//! Method: `client_cpp.cpp` makes each call so that it works and so that it fails, built with
-//! AddressSanitizer.
+//! Goal: a program gets an exception if its server is down or a call is refused. Everything that it
+//! has passed to the library is freed once, and a lock is held for as long as its handle exists.
+//! Method: `client_cpp.cpp`, built with AddressSanitizer, makes each call both succeed and fail.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -113,7 +112,8 @@ fn service_recipes_follow_the_lifetime_rules() {
     assert_eq!(text, "done\n");
 }
 
-/// Runs each recipe of C++, and that of C below it, with a mishap at each message, or at each pair.
+/// Runs each C++ recipe, and the C recipe that it wraps, with a fault at each message or at each
+/// pair of messages.
 fn disturb_recipes(mishaps: &[(ProxyFault, &str)], pairs: bool) {
     let server = fixture::server();
     let scratch = ScratchDir::new("client-cpp");
@@ -133,7 +133,7 @@ fn disturb_recipes(mishaps: &[(ProxyFault, &str)], pairs: bool) {
     }
 }
 
-/// Goal: no znode and no memory is left, whichever message is lost and wherever the session ends.
+/// Goal: no znode or memory leaks, whichever message is lost and whenever the session ends.
 #[test]
 fn recipes_leave_nothing_after_any_loss() {
     disturb_recipes(&[(ProxyFault::Loss, "loss"), (ProxyFault::Expiry, "expiry")], false);

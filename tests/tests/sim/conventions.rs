@@ -1,4 +1,4 @@
-//! The conventions that a machine can check. Each failure gives the reason for the rule.
+//! Checks the conventions that can be automated. Each failure gives the reason for the rule.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,7 +9,7 @@ use zk_tests::program::{root, run};
 const FILE_LINES_MAX: usize = 600;
 const DAEMON_CRATES_MAX: usize = 62;
 
-/// Our crates: folder, name, and which of ours it may import.
+/// The directory and name of each workspace crate, and the workspace crates that it may import.
 const CRATES: &[(&str, &str, &[&str])] = &[
     ("common/wire", "zk-wire", &[]),
     ("common/secure", "zk-secure", &[]),
@@ -28,12 +28,12 @@ const CRATES: &[(&str, &str, &[&str])] = &[
     ("packaging/xtask", "xtask", &["zkclient", "zk-config", "zk-wire"]),
 ];
 
-/// Folders in which `unsafe` is allowed.
+/// The directories in which `unsafe` is allowed.
 const UNSAFE_FOLDERS: &[&str] =
     &["common/secure/src/sys", "agent/src/sys", "libzkclient/src/ffi", "libzkclient/src/compat"];
 
-/// Every file under a folder of the workspace, with its path from the root and its text. Without git,
-/// as in a source archive, that is all but what was built.
+/// Returns the path, relative to the workspace root, and the text of every file below a directory.
+/// Without git, as in a source archive, only build output is excluded.
 fn files(folder: &str) -> Vec<(String, String)> {
     let listing = if root().join(".git").exists() {
         "git ls-files -z --cached --others --exclude-standard"
@@ -49,7 +49,7 @@ fn files(folder: &str) -> Vec<(String, String)> {
     paths.filter(|path| Path::new(path).starts_with(folder)).filter_map(read).collect()
 }
 
-/// The Rust files among them.
+/// Returns the Rust files below a directory.
 pub fn sources(folder: &str) -> Vec<(String, String)> {
     let mut found = files(folder);
     found.retain(|(path, _)| path.ends_with(".rs"));
@@ -58,13 +58,13 @@ pub fn sources(folder: &str) -> Vec<(String, String)> {
 }
 
 fn all_sources() -> Vec<(String, String)> {
-    // agent/ holds agent/core, libzkclient/ holds the libraries made of it.
+    // These crates are nested in `agent/` and `libzkclient/`, so their files are already included.
     let inner = ["agent/core", "libzkclient/capi", "libzkclient/dropin"];
     let outer = CRATES.iter().filter(|(folder, ..)| !inner.contains(folder));
     outer.flat_map(|(folder, ..)| sources(folder)).collect()
 }
 
-/// A line without its comment and without quoted text.
+/// Returns a line without its comment and without quoted text.
 fn code_of(line: &str) -> String {
     let mut out = String::new();
     let mut chars = line.chars().peekable();
@@ -129,7 +129,7 @@ fn crates_import_only_lower_layers() {
     );
 }
 
-/// The product's code: each file without its tests, and no file of tests.
+/// Returns the product's source files without their inline tests. Test files are left out.
 fn code_without_tests() -> Vec<(String, String)> {
     let is_test = |path: &str| path.split(['/', '_', '.']).any(|word| word.starts_with("test"));
     let mut all = all_sources();
@@ -177,7 +177,7 @@ fn declared_modules(text: &str) -> Vec<&str> {
     lines.filter_map(|line| line.strip_prefix("mod ")?.strip_suffix(';')).collect()
 }
 
-/// The first segments after a prefix such as `crate::`, also inside braces.
+/// Returns the first path segment after each use of a prefix such as `crate::`, also inside braces.
 fn paths_after(prefix: &str, text: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let code: Vec<String> = text.lines().map(code_of).collect();
@@ -243,8 +243,8 @@ fn unsafe_code_is_confined_and_has_safety_comments() {
             if !UNSAFE_FOLDERS.iter().any(|folder| path.starts_with(folder)) {
                 faults.push(format!("{path}:{}: unsafe outside its modules", at + 1));
             }
-            // A declaration does nothing yet: its documentation states the caller's duties, for the
-            // C API in the header. The blocks inside explain why they are safe.
+            // A declaration needs no SAFETY comment. Its documentation, or the header for the C
+            // API, states the caller's duties. The blocks inside explain why they are safe.
             if line.contains("unsafe extern \"C\" fn") || line.contains("#[unsafe(no_mangle)]") {
                 continue;
             }
@@ -268,7 +268,7 @@ fn unsafe_code_is_confined_and_has_safety_comments() {
 
 #[test]
 fn the_core_uses_no_io_clocks_or_randomness() {
-    // Addresses are values; sockets are not.
+    // Socket addresses are plain values, so they are allowed. Sockets are not.
     const FORBIDDEN: &[(&str, &str)] = &[
         ("HashMap::new", "a random seed: the same events must give the same effects"),
         ("HashSet::new", "a random seed: the same events must give the same effects"),
@@ -307,7 +307,8 @@ fn the_core_uses_no_io_clocks_or_randomness() {
 #[test]
 fn no_file_contains_a_machine_specific_path() {
     let mut needles = ["home", "root", "Users"].map(|name| format!("/{name}/")).to_vec();
-    // A checkout at the top, as in a container, could be a znode of an example; packages name their sources.
+    // The path of a top-level checkout, as in a container, could also be a znode in an example.
+    // Paths below `/usr/src` appear in the packaging files.
     if root().iter().count() > 2 && !root().starts_with("/usr/src") {
         needles.push(format!("{}/", root().display()));
     }
@@ -338,7 +339,7 @@ fn scripts_do_not_pipe_into_quiet_grep() {
     );
 }
 
-/// The lines of the project's files that break a rule, each with its place.
+/// Returns the lines of the project's files that break a rule, each with its location.
 fn lines_where(is_wrong: impl Fn(&str, &str) -> bool) -> Vec<String> {
     let mut faults = Vec::new();
     for (path, text) in files("") {

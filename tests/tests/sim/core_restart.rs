@@ -1,4 +1,4 @@
-//! What comes back from snapshot and log is what was there.
+//! Tests that recovery from a snapshot and the log restores the state of the server.
 
 use zk_core::StateLoader;
 use zk_tests::drive::chaos::{self, EventGenerator};
@@ -20,11 +20,11 @@ fn portrait(
     DatabaseState::of_recovered(&loaded)
 }
 
-/// Goal: snapshot plus log, and the log alone, give the state that was running, at whatever point
-/// the server ended: data, stats, ACLs, owners, sessions, quotas, digest.
-/// Method: random traffic, many lives. At the end of each the newest complete snapshot and the
-/// durable part of the log are loaded and compared with the replica; then the rest of the log is
-/// made durable and compared too. The next life goes on from what was loaded.
+/// Goal: whenever the server stops, both the log alone and a snapshot plus the log restore its
+/// data, stats, ACLs, owners, sessions, quotas and digest.
+/// Method: run random traffic with many restarts. Before each restart, load the newest complete
+/// snapshot and the durable part of the log, and compare the result with the replica. Then make the
+/// rest of the log durable and compare again. The server restarts from the loaded state.
 fn lives(seed: u64) {
     let config = chaos::config(seed);
     let mut chaos = EventGenerator::new(seed);
@@ -52,7 +52,7 @@ fn lives(seed: u64) {
             with_snapshot += 1;
         }
         with_tail += usize::from(durable < driver.log.len());
-        // An unacknowledged txn may survive: then it counts.
+        // An unacknowledged transaction may survive the restart, and then takes effect.
         let keeps_tail = chaos.rng().one_in(2);
         let kept = if keeps_tail { driver.log.len() } else { durable };
         driver.settle();
@@ -77,7 +77,7 @@ fn recovery_restores_the_state_of_the_running_server() {
     (1..=search_size(1, 4)).for_each(lives);
 }
 
-/// Goal: a snapshot that is not whole is refused, wherever it ends.
+/// Goal: an incomplete snapshot is refused, wherever it ends.
 #[test]
 fn an_incomplete_snapshot_is_refused() {
     let mut chaos = EventGenerator::new(9);
@@ -98,7 +98,8 @@ fn an_incomplete_snapshot_is_refused() {
         assert!(load(&driver.config, Some(&half), &[]).is_err(), "{count} pieces");
         let mut without = snapshot.clone();
         let piece = without.pieces.remove(count);
-        // A lost piece without znodes goes unnoticed; only the file's checks cover sessions.
+        // The loader does not notice a missing piece without znodes. Only the checks of the
+        // snapshot file cover sessions.
         if piece.len() > 1 && piece[0] != b'S' {
             assert!(load(&driver.config, Some(&without), &[]).is_err(), "without piece {count}");
         }

@@ -18,11 +18,11 @@ fn passes_with_all_faults(seed: u64) {
     assert_eq!(failure.map(|failure| failure.text), None);
 }
 
-/// Goal: what was acknowledged is never lost, servers never disagree, clients get correct replies,
-/// and an ensemble that is healthy again recovers, whatever happened.
-/// Method: ensembles of 1 to 7 voters and up to 2 observers, with clients that move, sleep and watch;
-/// each seed has its own subset of the faults. Invariants are checked after every step, the history
-/// of the clients is compared with the committed txns at the end.
+/// Goal: after any faults, no acknowledged write is lost, servers never disagree, clients get
+/// correct replies, and an ensemble recovers once it is healthy again.
+/// Method: simulate ensembles of 1 to 7 voters and up to 2 observers, with clients that move, sleep
+/// and watch. Each seed has its own subset of the faults. Invariants are checked after every step,
+/// and the clients' history is compared with the committed transactions at the end.
 #[test]
 fn random_ensembles_keep_their_promises() {
     let mut counts = EventCounts::default();
@@ -52,7 +52,7 @@ fn random_ensembles_keep_their_promises() {
         counts.add(&outcome.counts);
     }
     println!("{reads} reads, {watches} watch events, {unknown} unknown calls, {:?}", counts.0);
-    // Logs are seldom cut, and databases seldom sent: the schedules `disks` are made for these.
+    // These runs seldom truncate logs or send snapshots. The schedules in `disks` cover both.
     let rare = [SimFault::NoRoom, SimFault::DamagedCut];
     for fault in SimFault::ALL.into_iter().filter(|fault| !rare.contains(fault)) {
         let came = counts.0.get(fault.name()).copied().unwrap_or(0);
@@ -150,8 +150,8 @@ fn a_list_from_before_a_restore_keeps_no_member_out() {
     passes(302_364);
 }
 
-/// Goal: a learner at the first zxid of an epoch gets the txns that its leader has since written, as a
-/// standalone server, with lower zxids.
+/// Goal: a learner at the first zxid of an epoch gets the transactions with lower zxids that its
+/// leader has since written as a standalone server.
 #[test]
 fn a_learner_gets_the_txns_of_a_standalone_period() {
     for seed in [1_123_911, 1_171_289] {
@@ -165,7 +165,8 @@ fn a_member_that_was_admitted_gets_the_new_id() {
     passes(4_147_676);
 }
 
-/// Goal: a member from a backup, with txns of an epoch that is led a second time, is not sent TRUNC.
+/// Goal: a member from a backup, with transactions of an epoch that is led a second time, is not
+/// sent TRUNC.
 #[test]
 fn a_tail_from_a_backup_is_not_truncated() {
     passes(5_067_289);
@@ -188,7 +189,7 @@ fn a_deposed_leader_lets_no_client_return() {
     assert_eq!(failure.map(|failure| failure.text), None);
 }
 
-/// Goal: the same seed gives the same run, to the byte.
+/// Goal: the same seed reproduces the same run, byte for byte.
 #[test]
 fn the_same_seed_reproduces_the_same_run() {
     for seed in [7, 51, 2332] {
@@ -204,7 +205,7 @@ fn the_same_seed_reproduces_the_same_run() {
     assert_ne!(other(7), other(8), "what differs must be seen to differ");
 }
 
-/// Goal: a server with nothing to do does nothing: its loop may sleep until something happens.
+/// Goal: an idle server does no work, so its event loop can sleep until something happens.
 #[test]
 fn an_idle_ensemble_handles_few_events() {
     let mut plan = SimPlan::quiet(3, 1);
@@ -214,7 +215,7 @@ fn an_idle_ensemble_handles_few_events() {
     let before = world.steps();
     world.run_for(10_000);
     let steps = world.steps() - before;
-    // Some pings a second, there and back, for three learners; ticks.
+    // The limit allows for ticks, and for a few pings and replies per second for three learners.
     assert!(steps < 10 * 120, "{steps} steps in ten seconds of idleness");
 }
 

@@ -1,4 +1,4 @@
-//! The text of a configuration, as Apache's servers (3.8.0 and 3.10) read and write it.
+//! Tests the text format of a membership, as ZooKeeper 3.8.0 and 3.10 read and write it.
 
 use zk_wire::ensemble::{Ensemble, MembershipErrorKind, MembershipRules};
 
@@ -38,7 +38,8 @@ fn groups_and_weights_follow_the_servers() {
     assert_eq!(parse(&given).expect("a good text").to_string(), normal);
 }
 
-/// Hash order: the bucket of a key is its lowest bits, as many as the size of the table asks for.
+/// In a Java hash map, the lowest bits of a key select its bucket. The size of the table determines
+/// how many bits are used.
 #[test]
 fn servers_are_printed_in_javas_hash_map_order() {
     let line = |sid: i64| format!("server.{sid}=h{sid}:1:2:participant\n");
@@ -105,7 +106,7 @@ fn secure_client_addresses_use_the_format_of_zookeeper_3_10() {
     assert_eq!(parse("server.1=h:1:2;2181;2281"), Err(MembershipErrorKind::Form));
 }
 
-/// The verdicts of Apache servers: accepted, logged, or fatal for the thread that receives votes.
+/// ZooKeeper either accepts a membership, logs an error, or loses the thread that receives votes.
 #[test]
 fn memberships_are_accepted_or_rejected_as_in_zookeeper() {
     #[derive(Debug, PartialEq)]

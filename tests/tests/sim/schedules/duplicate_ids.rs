@@ -1,5 +1,5 @@
-//! Two processes with one server id: the active one stays, the newcomer is refused, and a server
-//! that comes back is not mistaken for another.
+//! Tests two processes with the same server ID. The active process stays connected, the new one is
+//! refused, and a server that reconnects is not mistaken for a duplicate.
 
 use zk_core::StoredEpochs;
 use zk_core::zab::election::{ElectionState, Vote};
@@ -18,7 +18,7 @@ fn info(sid: i64) -> Vec<u8> {
     info
 }
 
-/// Server 3, which leads, and server 1, which follows.
+/// Starts server 3 as the leader, with server 1 as its follower.
 fn led() -> (PeerHarness, PeerId) {
     let mut stage = PeerHarness::new(3, 3);
     stage.become_leader();
@@ -44,8 +44,8 @@ fn is_told(stage: &PeerHarness) -> bool {
         .any(|line| line.contains("two servers have the id 1") && line.contains("myid"))
 }
 
-/// Goal: while a follower is active, a second process with its id is refused: ours with the reason,
-/// Apache's by closing the connection.
+/// Goal: while a follower is active, a second process with its ID is refused. A zk-agent process
+/// receives the reason, and a ZooKeeper process is only disconnected.
 #[test]
 fn a_second_process_is_refused() {
     let (mut stage, first) = led();
@@ -65,8 +65,8 @@ fn a_second_process_is_refused() {
     }
 }
 
-/// Goal: a server that comes back takes its place at once when its old connection is closed, and
-/// after a second of silence when it is half open.
+/// Goal: a reconnecting server is accepted at once if its old connection is closed, and after a
+/// second of silence if that connection is half-open.
 #[test]
 fn a_reconnecting_server_is_accepted() {
     let (mut stage, first) = led();

@@ -147,7 +147,8 @@ fn a_write_that_waits_for_the_quorum_is_logged_with_that_stage() {
     let mut conn = RawSession::open(ensemble.address(leader));
     let signal =
         |name| (0..3).filter(|at| *at != leader).for_each(|at| ensemble.servers[at].signal(name));
-    // A leader soon gives up on silent followers, so the wait is short, and tried again if the disk was slower.
+    // A leader soon drops silent followers, so the pause is short. The write is repeated if the
+    // disk took longer than the quorum.
     let request = wait::value("a write that has waited for the quorum", || {
         signal("STOP");
         conn.send(Op::SET_DATA, &record::set_data("/", Some(b"x"), -1));

@@ -1,4 +1,4 @@
-//! The client library against a real server: each call, watches, a lost connection.
+//! Tests the client library against a real server: each call, watches, and lost connections.
 
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
@@ -21,14 +21,14 @@ fn connect(server: &TestServer) -> Client {
     Client::connect(settings(server)).expect("a session")
 }
 
-/// A watcher, and where its events come out.
+/// Returns a watcher and the channel that receives its events.
 fn watcher() -> (Watcher, Receiver<WatchEvent>) {
     let (send, events) = std::sync::mpsc::channel();
     // The receiver may be gone.
     (Watcher::new(move |event| drop(send.send(event.clone()))), events)
 }
 
-/// The next event of a znode; those of the session are left out.
+/// Returns the next znode event, skipping session events.
 fn node(events: &Receiver<WatchEvent>) -> (i32, String) {
     loop {
         match events.recv_timeout(DEADLINE).expect("an event") {
@@ -38,7 +38,7 @@ fn node(events: &Receiver<WatchEvent>) -> (i32, String) {
     }
 }
 
-/// Waits for a state of the session.
+/// Waits until the session reaches a state.
 fn until(events: &Receiver<WatchEvent>, state: State) {
     while events.recv_timeout(DEADLINE).expect("an event") != WatchEvent::Session(state) {}
 }
@@ -165,7 +165,7 @@ fn paths_are_relative_to_the_chroot() {
     assert!(matches!(&done[0], Outcome::Created(path, _) if path == "/b"), "{done:?}");
     assert_eq!(plain.get("/root", false).unwrap().0.as_deref(), Some(&b"x"[..]));
     assert_eq!(client.children("/", false).unwrap().len(), 2);
-    // A standalone server has no such znode, wherever it is looked for.
+    // A standalone server has no such znode, with or without a chroot.
     assert_eq!(plain.get_config(false).is_ok(), client.get_config(false).is_ok());
 }
 
@@ -240,7 +240,7 @@ fn an_expired_session_is_recreated_with_its_watches() {
     client.create("/e", b"", Mode::Ephemeral).unwrap();
     let (kept, told) = watcher();
     client.watch("/", AddWatchMode::PersistentRecursive, kept).unwrap();
-    // Another client resumes the session and closes it; repeated if that was too slow.
+    // Another client resumes the session and closes it. This is repeated if it was too slow.
     let identity = client.identity();
     let old = ConnectResponse {
         protocol_version: 0,
@@ -307,7 +307,7 @@ fn callbacks_may_call_and_close_but_not_wait() {
     }
 }
 
-/// Goal: each of many calls of many threads is answered once, to its own caller.
+/// Goal: when many threads make calls at once, each call returns exactly one reply to its caller.
 #[test]
 fn many_threads_share_a_session() {
     let server = fixture::server();

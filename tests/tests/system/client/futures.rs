@@ -1,8 +1,9 @@
-//! The `async` interface of the client library, and the reasons in its errors.
+//! Tests the `async` interface of the client library, and the causes that its errors report.
 //!
 //! Goal: every future is woken, requests and events keep their order, and dropping a future or a
-//! stream at any point harms no other one. Method: an executor that polls only after a wake-up, so
-//! that a lost wake-up fails the test; a stopped server keeps requests unanswered.
+//! stream at any point does not affect the others.
+//! Method: the executor polls only after a wake-up, so a lost wake-up fails the test. A stopped
+//! server keeps requests unanswered.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
@@ -45,7 +46,7 @@ pub fn wait<T>(future: impl Future<Output = T> + Send) -> T {
     }
 }
 
-/// Polls once, as a task that is then given up.
+/// Polls a future once, like a task that is then canceled.
 fn is_pending(future: impl Future) -> bool {
     pin!(future).poll(&mut Context::from_waker(Waker::noop())).is_pending()
 }
@@ -54,7 +55,7 @@ fn connect(server: &TestServer) -> AsyncClient {
     wait(AsyncClient::connect(Settings::new(&server.address().to_string()))).expect("a session")
 }
 
-/// The next event of a znode.
+/// Returns the next znode event.
 fn next(events: &mut Events) -> (EventKind, String) {
     loop {
         let event = wait(events.recv()).expect("an event");
@@ -64,7 +65,7 @@ fn next(events: &mut Events) -> (EventKind, String) {
     }
 }
 
-/// The error that ends a stream.
+/// Returns the error that ends a stream.
 fn end(events: &mut Events) -> Error {
     std::iter::repeat_with(|| wait(events.recv())).find_map(Result::err).unwrap()
 }
@@ -195,14 +196,15 @@ fn a_failure_to_connect_has_its_reason() {
         assert!(matches!(error, Error::NoSession { code: Code::OPERATION_TIMEOUT, .. }), "{error}");
         error.to_string().contains(&format!("{nobody}: connection refused"))
     };
-    // On a busy machine the time may be over before the first attempt.
+    // On a busy machine, the timeout may expire before the first attempt.
     wait::until("async", || is_refused(wait(AsyncClient::connect(settings())).unwrap_err()));
     wait::until("blocking", || is_refused(settings().connect().unwrap_err()));
     assert!(matches!(Client::connect(settings()), Err(Error::Timeout { .. })));
 }
 
-/// Goal: only a request above the default limit is blamed for a lost connection. Method: a server
-/// that grants a session and closes on the first request, as Apache's does on a large one.
+/// Goal: only a request above the default limit is blamed for a lost connection.
+/// Method: a mock server grants a session and closes the connection on the first request, as
+/// ZooKeeper does on an oversized request.
 #[test]
 fn a_connection_that_ends_on_a_large_request_names_the_limit() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

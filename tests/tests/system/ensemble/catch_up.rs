@@ -1,8 +1,8 @@
-//! A member that was away for so long that its leader does not have in memory what it lacks.
+//! Tests a member that was down for so long that the leader no longer caches what it has missed.
 //!
-//! Goal: it is brought up from the leader's log on disk, and holds the same as the others.
-//! Method: more is written than is kept in memory while it is away. The leader's own lines say how
-//! it was brought up; the trees, zxids and digests of all are compared.
+//! Goal: the member catches up from the leader's log on disk, and has the same data as the others.
+//! Method: while the member is down, write more than the leader caches. The leader's log messages
+//! show how the member caught up. Then compare the trees, zxids and digests of all members.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -14,10 +14,10 @@ use zk_tests::server::ServerKind;
 use zk_tests::tools::ZooKeeperRelease;
 use zk_wire::{Code, Op};
 
-/// Bytes and number of the writes: twice what is kept in memory.
+/// The size and number of the writes, which add up to twice the size of the cache.
 const DATA_BYTES: usize = 64 << 10;
 const WRITES: usize = 1_000;
-/// Requests that are on their way at once.
+/// The number of requests in flight at once.
 const AT_ONCE: usize = 20;
 
 /// Overwrites a few znodes many times.
@@ -37,14 +37,15 @@ fn write_much(conn: &mut RawSession, data_bytes: usize) {
     }
 }
 
-/// Members of these kinds; the last is away for long. Returns the leader's log of its return.
+/// Starts members of the given kinds, and stops the last one during many writes. Returns the
+/// leader's log messages about synchronizing that member when it returns.
 fn away_and_back(kinds: [ServerKind; 3], lines: &[&str], data_bytes: usize) -> String {
     let voters = kinds.map(|kind| (kind, "participant"));
     // The leader must keep its only follower even if the large writes stall the disk.
     let lines = [lines, &["initLimit=30", "syncLimit=30"]].concat();
     let mut ensemble = TestEnsemble::start(&voters, &lines);
     ensemble.wait_serving(3);
-    // It knows a txn of the others, so that its log is a part of theirs.
+    // The member must share a transaction with the others, so that its log is a prefix of theirs.
     RawSession::open(ensemble.address(2)).create("/before", 0);
     let places = [0, 1, 2].map(|at| ensemble.address(at));
     compare::assert_equal_trees(&places);

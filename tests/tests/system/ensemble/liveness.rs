@@ -1,5 +1,5 @@
-//! What only our servers promise among themselves: an empty disk that elects no leader, a leader
-//! that hangs, and one that is stopped.
+//! Tests guarantees that only zk-agent ensembles give when a disk is empty, a leader hangs, or a
+//! leader is stopped.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -28,7 +28,8 @@ fn nobody_serves(ensemble: &TestEnsemble) {
     }
 }
 
-/// Goal: a server whose disk was replaced does not help one that lacks acknowledged writes to lead.
+/// Goal: a server whose disk was replaced does not help to elect a server that lacks acknowledged
+/// writes.
 #[test]
 fn a_server_with_a_replaced_disk_does_not_elect_a_lagging_member() {
     let mut ensemble = three();
@@ -51,13 +52,13 @@ fn a_server_with_a_replaced_disk_does_not_elect_a_lagging_member() {
     let mut conn = RawSession::open(ensemble.address(replaced));
     conn.ok(Op::SYNC, &record::path("/"));
     conn.stat("/acknowledged");
-    // It has synchronised: it counts again.
+    // The server has synchronized, so its vote is valid again.
     ensemble.servers[lagging].kill();
     RawSession::open(ensemble.address(replaced)).create("/again", 0);
 }
 
-/// Goal: empty servers wait for each other, unless the operator declares the ensemble new; that
-/// declaration counts once.
+/// Goal: empty servers wait for each other, unless the operator declares the ensemble new. That
+/// declaration applies only once.
 #[test]
 fn a_new_ensemble_waits_for_all_servers_unless_declared_new() {
     let mut ensemble = three();
@@ -77,8 +78,8 @@ fn a_new_ensemble_waits_for_all_servers_unless_declared_new() {
     assert!((0..2).all(|at| !ensemble.data_dir(at).join("initialize").exists()));
 }
 
-/// Goal: a leader that hangs is left long before `syncLimit` (ten seconds here), follows when it
-/// goes on, and nothing that was acknowledged is missing.
+/// Goal: followers abandon a hung leader long before `syncLimit` (ten seconds here). The former
+/// leader follows when it resumes, and no acknowledged write is missing.
 #[test]
 fn a_hung_leader_is_replaced_quickly_and_follows_when_it_resumes() {
     let mut ensemble = three();
@@ -105,8 +106,8 @@ fn a_hung_leader_is_replaced_quickly_and_follows_when_it_resumes() {
     }
 }
 
-/// Goal: a follower that was away causes no disruption when it is back: same leader, same epoch,
-/// and the sessions of the others stay connected.
+/// Goal: a returning follower causes no disruption. The leader and the epoch stay the same, and
+/// sessions on the other servers stay connected.
 #[test]
 fn a_returning_follower_does_not_disrupt_the_ensemble() {
     let mut ensemble = three();
@@ -131,8 +132,8 @@ fn a_returning_follower_does_not_disrupt_the_ensemble() {
     assert_eq!(before >> 32, after >> 32, "an epoch ended: {}", ensemble.output());
 }
 
-/// Goal: a leader that is stopped answers what it was asked before, lets the others go on at once,
-/// and ends by itself.
+/// Goal: a stopping leader answers the requests that it has received, lets the other servers
+/// continue at once, and exits by itself.
 #[test]
 fn a_stopped_leader_answers_and_hands_over() {
     let mut ensemble = three();
@@ -145,7 +146,7 @@ fn a_stopped_leader_answers_and_hands_over() {
         let body = record::create(&format!("/w/{number}"), b"x", 0);
         conns[leader].send(Op::CREATE, &body);
     }
-    // The last of them is seen elsewhere: all of them were taken.
+    // Once another server has the last write, the leader has accepted all of them.
     ensemble.wait_until("the last write", |_| {
         conns[others[0]].call(Op::EXISTS, &record::path_watch("/w/199", false)).header.code
             == Code::OK
@@ -173,7 +174,7 @@ fn cpu_ticks(pid: u32) -> u64 {
     number(11) + number(12)
 }
 
-/// Goal: servers that have nothing to do, with sessions of clients and without, do nothing.
+/// Goal: idle servers do no work, with or without client sessions.
 #[test]
 fn idle_servers_do_nothing() {
     let mut ensemble = three();

@@ -14,7 +14,7 @@ fn body(request: &ConnectRequest<'_>) -> Vec<u8> {
     body
 }
 
-/// A1, A2: frames of a length and a body, however the bytes are cut or joined.
+/// A1, A2: a frame consists of a length and a body, however its bytes are split or combined.
 #[test]
 fn frames_may_arrive_split_or_combined() {
     let server = fixture::server();
@@ -33,8 +33,8 @@ fn frames_may_arrive_split_or_combined() {
     assert_eq!((second.len(), &second[..4]), (16, &(-2i32).to_be_bytes()[..]));
 }
 
-/// A3: the largest frame is accepted. An Apache server closes at one byte more; ours answers with
-/// an error and goes on (see `oversized` in the differences).
+/// A3: the largest frame is accepted. At one byte more, ZooKeeper closes the connection, while
+/// zk-agent replies with an error and continues (see `oversized` in the differences).
 #[test]
 fn the_largest_frame_is_accepted_and_one_byte_more_is_not() {
     const MAX: usize = 0xf_ffff;
@@ -58,7 +58,7 @@ fn the_largest_frame_is_accepted_and_one_byte_more_is_not() {
     assert_eq!(again.stat("/big").data_length as usize, MAX - fixed);
 }
 
-/// A4: a negative length closes, before and after the handshake.
+/// A4: a negative length closes the connection, before and after the handshake.
 #[test]
 fn a_negative_length_closes_the_connection() {
     let server = fixture::server();
@@ -70,7 +70,8 @@ fn a_negative_length_closes_the_connection() {
     conn.raw.assert_closed();
 }
 
-/// A5, A6: with the read-only byte 45 bytes are answered with 37, without it 44 with 36.
+/// A5, A6: with the read-only byte, the request has 45 bytes and the reply 37. Without it, they
+/// have 44 and 36.
 #[test]
 fn the_read_only_byte_is_echoed_only_when_it_was_sent() {
     let server = fixture::server();
@@ -88,7 +89,7 @@ fn the_read_only_byte_is_echoed_only_when_it_was_sent() {
     }
 }
 
-/// A7, A8: a new session needs no password, and the protocol version is not looked at.
+/// A7, A8: a new session needs no password, and the protocol version is ignored.
 #[test]
 fn a_null_password_and_any_version_will_do_for_a_new_session() {
     let server = fixture::server();
@@ -101,7 +102,8 @@ fn a_null_password_and_any_version_will_do_for_a_new_session() {
     }
 }
 
-/// A9, A10: the timeout is clamped to 2 and 20 ticks; the settings win over the ticks.
+/// A9, A10: the timeout is clamped to between 2 and 20 ticks, unless the settings give other
+/// limits.
 #[test]
 fn timeouts_are_clamped() {
     let server = fixture::server();
@@ -121,7 +123,7 @@ fn timeouts_are_clamped() {
     }
 }
 
-/// A11: a client that has seen more than this server is closed without an answer.
+/// A11: a client that has seen a newer zxid than the server is disconnected without a reply.
 #[test]
 fn a_client_that_has_seen_a_newer_zxid_is_disconnected() {
     let server = fixture::server();
@@ -132,7 +134,7 @@ fn a_client_that_has_seen_a_newer_zxid_is_disconnected() {
     assert!(RawSession::with_handshake(server.address(), &with(i64::MAX)).is_none());
 }
 
-/// A12: the password is a function of the id, the one that Java's servers use.
+/// A12: the password is derived from the session ID in the same way as in ZooKeeper.
 #[test]
 fn the_password_is_derived_from_the_id() {
     let server = fixture::server();
@@ -158,8 +160,8 @@ fn refused(response: &ConnectResponse) -> bool {
     response.session_id == 0 && response.timeout_ms == 0 && response.password == [0; 16]
 }
 
-/// A14, A15: a wrong password and an unknown id are answered with zeros, then the end. The byte of
-/// the read-only question is echoed here too.
+/// A14, A15: for a wrong password or an unknown ID, the server replies with zeros and closes the
+/// connection. This reply also echoes the read-only byte.
 #[test]
 fn a_reattach_with_a_wrong_password_or_unknown_id_is_refused() {
     let server = fixture::server();
@@ -194,8 +196,7 @@ fn a_closed_session_is_refused() {
     assert!(refused(&again.session));
 }
 
-/// A16: the older connection of a session is closed by a reattach, by one with a wrong password
-/// too.
+/// A16: a reattach closes the session's older connection, even if its password is wrong.
 #[test]
 fn a_reattach_closes_the_older_connection() {
     let server = fixture::server();
@@ -232,7 +233,7 @@ fn requests_may_be_pipelined_after_the_handshake() {
     assert_eq!(raw.frame().expect("the pong").len(), 16);
 }
 
-/// A20: a handshake that does not decode closes, whatever is missing.
+/// A20: a truncated handshake closes the connection, whichever field is missing.
 #[test]
 fn a_malformed_handshake_closes_the_connection() {
     let server = fixture::server();
@@ -244,7 +245,7 @@ fn a_malformed_handshake_closes_the_connection() {
     }
 }
 
-/// A1: what a server sends is framed too: there are no bytes between or after the frames.
+/// A1: the server's output is framed too, with no bytes between or after the frames.
 #[test]
 fn the_server_sends_no_bytes_after_a_reply() {
     let server = fixture::server();

@@ -4,7 +4,8 @@ use zk_tests::fixture::RawSession;
 use zk_tests::{fixture, record};
 use zk_wire::{Acl, Code, Op, Writer, perms};
 
-/// I15, I16: the matrix of the three lists, sent before the answer and with zxid -1.
+/// I15, I16: each of the three watch lists is tested with each kind of change. Missed events arrive
+/// before the reply, with zxid -1.
 #[test]
 fn missed_events_are_delivered_before_the_reply() {
     let server = fixture::server();
@@ -66,7 +67,7 @@ fn persistent_watches_are_restored_without_missed_events() {
     }
 }
 
-/// I15: null lists are no lists.
+/// I15: a null list is refused rather than treated as empty.
 #[test]
 fn null_lists_are_refused() {
     let server = fixture::server();

@@ -1,4 +1,4 @@
-//! Group B, rows 17 and 18: the throttle of requests.
+//! Group B, rows 17 and 18: the request throttle.
 
 use zk_tests::fixture::RawSession;
 use zk_tests::raw::{framed, request};
@@ -16,7 +16,7 @@ fn send_flood(conn: &mut RawSession) {
     conn.raw.send(&bytes);
 }
 
-/// Sends many writes in one piece; how many of their answers, which come in order, have each code.
+/// Sends many writes at once. Checks the order of the replies, and counts them by result code.
 fn flood(conns: &mut [RawSession]) -> (i32, i32) {
     conns.iter_mut().for_each(send_flood);
     let mut done = 0;
@@ -35,7 +35,7 @@ fn flood(conns: &mut [RawSession]) -> (i32, i32) {
     (done, throttled)
 }
 
-/// B17: with one request under way at a time the others wait, and all of them are carried out.
+/// B17: with a limit of one request in flight, the other requests wait and are all executed.
 #[test]
 fn requests_wait_for_their_turn() {
     let server = fixture::server_with(|options| {
@@ -49,7 +49,7 @@ fn requests_wait_for_their_turn() {
     assert_eq!(conns[0].stat("/n").version, REQUESTS * 2);
 }
 
-/// B17: what a closed connection left waiting is dropped.
+/// B17: the queued requests of a closed connection are dropped.
 #[test]
 fn queued_requests_are_dropped_when_their_connection_closes() {
     let server = fixture::server_with(|options| {
@@ -61,14 +61,14 @@ fn queued_requests_are_dropped_when_their_connection_closes() {
     send_flood(&mut gone);
     gone.receive();
     drop(gone);
-    // The client's own write waits for the rest of them.
+    // This write is queued after the remaining requests of the closed connection.
     conn.ok(Op::SET_DATA, &record::set_data("/n", Some(b"mine"), -1));
     let (data, stat) = conn.data("/n");
     assert_eq!(data.as_deref(), Some(&b"mine"[..]), "nothing came behind");
     assert!(stat.version < REQUESTS, "everything was carried out: {}", stat.version);
 }
 
-/// B18: a request that has waited for longer than the limit is refused, without a txn.
+/// B18: a request that has waited for longer than the limit is refused, without a transaction.
 #[test]
 fn requests_that_waited_too_long_are_refused() {
     let server = fixture::server_with(|options| {

@@ -1,4 +1,4 @@
-//! Group I: watches, as they are set, fire and are removed.
+//! Group I: setting, firing and removing watches.
 
 use zk_tests::fixture;
 use zk_tests::fixture::{RawSession, ReceivedEvent};
@@ -28,18 +28,18 @@ fn set(conn: &mut RawSession, path: &str) {
     conn.ok(Op::SET_DATA, &record::set_data(path, Some(b"x"), -1));
 }
 
-/// I1, I2: what each one-shot watch sees of each change, and that it fires once.
+/// I1, I2: each one-shot watch fires once, and only for the changes that it covers.
 #[test]
 fn one_shot_watches_fire_once_and_only_for_their_event_types() {
     let server = fixture::server();
     let mut w = RawSession::open(server.address());
     let mut c = RawSession::open(server.address());
-    // exists on what is missing: created, then nothing.
+    // An exists watch on a missing znode fires for the creation, and not again.
     watch(&mut w, Op::EXISTS, "/a");
     c.create("/a", 0);
     set(&mut c, "/a");
     assert_eq!(w.event_kinds_and_paths(), events(&[(CREATED, "/a")]));
-    // getData and exists: data and deletion, not children.
+    // getData and exists watches fire for data changes and deletion, but not for children.
     for op in [Op::GET_DATA, Op::EXISTS] {
         watch(&mut w, op, "/a");
         c.create("/a/x", 0);
@@ -49,7 +49,7 @@ fn one_shot_watches_fire_once_and_only_for_their_event_types() {
         set(&mut c, "/a");
         assert_eq!(w.event_kinds_and_paths(), events(&[(CHANGED, "/a")]));
     }
-    // getChildren: children come and go, not data.
+    // A getChildren watch fires when a child is created or deleted, but not for data changes.
     for op in [Op::GET_CHILDREN, Op::GET_CHILDREN2] {
         watch(&mut w, op, "/a");
         set(&mut c, "/a");
@@ -70,7 +70,7 @@ fn one_shot_watches_fire_once_and_only_for_their_event_types() {
     }
 }
 
-/// I3: one deletion, one event, though both kinds of watch were set.
+/// I3: a deletion sends one event, even if both a data watch and a child watch were set.
 #[test]
 fn a_deletion_sends_one_event_for_data_and_child_watches() {
     let server = fixture::server();
@@ -82,7 +82,7 @@ fn a_deletion_sends_one_event_for_data_and_child_watches() {
     assert_eq!(w.event_kinds_and_paths(), events(&[(DELETED, "/a")]));
 }
 
-/// I4: the parent of a top node is the root.
+/// I4: the parent of a top-level znode is the root.
 #[test]
 fn a_top_level_create_fires_a_child_watch_on_the_root() {
     let server = fixture::server();
@@ -116,7 +116,8 @@ fn persistent_watches_fire_repeatedly() {
     }
 }
 
-/// I6: a recursive watch sees everything below, by its own path, and no changes of children.
+/// I6: a recursive watch reports each change in its subtree with the path of the changed znode. It
+/// sends no child events.
 #[test]
 fn recursive_watches_see_everything_below() {
     let server = fixture::server();
@@ -140,8 +141,8 @@ fn recursive_watches_see_everything_below() {
     assert_eq!(w.event_kinds_and_paths(), events(&[(CREATED, "/x")]));
 }
 
-/// I7, I8: watches of several kinds on one path make one event; a one-shot one goes, the others
-/// stay.
+/// I7, I8: watches of several types on one path produce one event. Only the one-shot watch is
+/// removed.
 #[test]
 fn different_watch_types_coexist_on_one_path() {
     let server = fixture::server();
@@ -161,7 +162,8 @@ fn different_watch_types_coexist_on_one_path() {
     assert_eq!(w.event_kinds_and_paths(), events(&[(CHANGED, "/a")]));
 }
 
-/// I9, I11, I12: one's own event comes before the answer, with the zxid of the change.
+/// I9, I11, I12: the event for a client's own write arrives before the reply, with the zxid of the
+/// change.
 #[test]
 fn the_event_comes_before_the_answer() {
     let server = fixture::server();
@@ -196,7 +198,7 @@ fn an_event_arrives_before_any_reply_that_shows_the_change() {
     }
 }
 
-/// I13, I14: a client without read permission gets no event, and the watch is spent.
+/// I13, I14: a client without read permission gets no event, and the watch is consumed.
 #[test]
 fn a_client_without_read_permission_gets_no_event() {
     let server = fixture::server();
@@ -224,7 +226,7 @@ fn a_client_without_read_permission_gets_no_event() {
     assert_eq!(w.event_kinds_and_paths(), [], "the watch was spent in silence");
 }
 
-/// I13: identities count as they are when the event comes.
+/// I13: permissions are checked against the identities that the client has when the event fires.
 #[test]
 fn permissions_are_checked_when_the_event_fires() {
     let server = fixture::server();
@@ -238,7 +240,7 @@ fn permissions_are_checked_when_the_event_fires() {
     assert_eq!(w.event_kinds_and_paths(), events(&[(CREATED, "/a")]));
 }
 
-/// I18: removeWatches, type by type.
+/// I18: removeWatches removes only watches of the given type.
 #[test]
 fn watches_are_removed_by_type() {
     let server = fixture::server();
@@ -272,7 +274,7 @@ fn watches_are_removed_by_type() {
     assert_eq!(w.events(), []);
 }
 
-/// I19: checkWatches, type by type, and only for one's own.
+/// I19: checkWatches finds only the client's own watches of the given type.
 #[test]
 fn watches_are_checked_by_type() {
     let server = fixture::server();
@@ -296,7 +298,7 @@ fn watches_are_checked_by_type() {
     assert_eq!(found(&mut other), [0; 0]);
 }
 
-/// I20: types and modes that are none.
+/// I20: invalid watch types and modes are refused.
 #[test]
 fn other_types_and_modes_are_refused() {
     let server = fixture::server();

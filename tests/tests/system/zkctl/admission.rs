@@ -1,8 +1,10 @@
-//! A migration admits the same clients as before, or does not succeed.
+//! Tests that a migration either admits the same clients as before, or fails.
 //!
-//! Goal: Java options are found wherever a server can have them; what zk-agent would not start with, or
-//! whom it would refuse, is found before the stop; a new server that admits others is stopped.
-//! Method: a shell with Java's command line and environment, units in a folder, and real servers.
+//! Goal: Java options are found wherever a server can get them. Settings that would prevent
+//! zk-agent from starting, and clients that it would refuse, are found before the old server stops.
+//! A new server that admits different clients is stopped.
+//! Method: use a shell with Java's command line and environment, unit files in a directory, and
+//! real servers.
 
 use std::fs;
 use std::path::PathBuf;
@@ -61,13 +63,13 @@ impl Host {
         fs::write(&self.conf, fs::read_to_string(&self.conf).unwrap() + lines).unwrap();
     }
 
-    /// A process that has the name, the words and the variables of Java, and waits.
+    /// Starts an idle process that is named `java` and has the given arguments and environment.
     fn java(&self, words: &[&str], variables: &[(&str, &str)]) -> TestProcess {
         let waits = "exec -a java sh -c 'echo ready; while sleep 1; do :; done' \"$@\"";
         let mut command = process::command("bash");
         command.args(["-c", waits, "bash"]).args(words).envs(variables.iter().copied());
         let log = self.scratch.path().join("java.log");
-        // The line of an earlier process must not end the wait.
+        // Output from an earlier process must not end the wait.
         fs::write(&log, "").unwrap();
         let java = TestProcess::spawn(command.current_dir(self.scratch.path()), &log);
         java.wait_line("ready");
@@ -104,7 +106,8 @@ impl Host {
         self.in_place("to-zk-agent", "false", "false", more)
     }
 
-    /// Starts zk-agent in the background. It ends with this test's directory.
+    /// Returns a command that starts zk-agent in the background. The server exits when this test's
+    /// directory is removed.
     fn starter(&self, conf: &str) -> String {
         let agent = agent_binary().display().to_string();
         let log = self.path("log");
@@ -114,7 +117,7 @@ impl Host {
     }
 }
 
-/// Stops a server, and waits until it has closed its files.
+/// Returns a command that stops a server and waits until it has closed its files.
 fn stopper(server: &TestServer) -> String {
     format!("kill {0}; while [ -e /proc/{0}/fd/1 ]; do sleep 0.05; done", server.pid())
 }
@@ -164,7 +167,7 @@ fn options_of_the_process_are_found_wherever_java_reads_them() {
     host.add(&(lines.join("\n") + "\n"));
     let start = format!("JVMFLAGS='{secret}' false");
     says(&host.in_place("to-zk-agent", "false", &start, &[]), 1, &["the stop command failed"]);
-    // What cannot be read is not guessed.
+    // An unreadable option file stops the migration.
     drop(java);
     fs::remove_file(host.path("more")).unwrap();
     let _java = host.java(&["@args", MAIN, "zoo.cfg"], &[]);
@@ -347,7 +350,7 @@ fn a_setting_whose_meaning_differs_is_reported_as_changed() {
     says(&Host::new("admin.serverPort=9\n").checked(&[]), 1, &["admin.serverAddress: "]);
 }
 
-/// A server with these stores, as `tls check` and the dry run see it.
+/// Checks what `tls check` and the dry run report for a server with these stores.
 fn finds(key: &str, trust: &str, cause: Option<&str>) {
     let port = free_address().port();
     let host = Host::new(&format!(
@@ -441,7 +444,7 @@ fn weak_and_unsupported_certificates_are_found() {
     }
 }
 
-/// Apache's server, which requires SASL by its options alone.
+/// Starts a ZooKeeper server that requires SASL only through its Java options.
 fn closed(files: &TestCredentials) -> TestServer {
     let options =
         files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current)));
@@ -500,7 +503,8 @@ fn a_file_that_was_edited_since_the_start_does_not_open_the_server() {
     says(&host.checked(&[]), 2, &["the running server checks ACLs"]);
 }
 
-/// Goal: a privilege in Apache's options is found, and so is an open ACL, which no setting shows.
+/// Goal: a rollback detects a privilege in ZooKeeper's Java options, and also an open ACL, which no
+/// setting reveals.
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn a_rollback_does_not_weaken_access_control() {
@@ -544,7 +548,7 @@ fn a_raised_request_limit_must_be_confirmed_for_an_ensemble() {
     says(&host.dry_run(), 0, &["allow only 1048575 bytes"]);
 }
 
-/// Goal: the log stays on its disk, unless the plan says why it cannot.
+/// Goal: the log stays on its disk, unless the plan explains why it cannot.
 /// Method: `/dev/shm` serves as the second disk.
 #[test]
 fn the_plan_keeps_the_log_on_its_disk() {

@@ -1,4 +1,4 @@
-//! The load generator: it measures, and cleans up.
+//! Tests the measurements and the cleanup of the load generator.
 
 use zk_tests::server::{ServerKind, TestServer};
 use zk_tests::wait;

@@ -1,7 +1,8 @@
-//! The jobs of `cluster`.
+//! Tests the `zkctl cluster` jobs.
 //!
-//! Goal: each works with default settings, changes nothing when it refuses, and can be repeated.
-//! Method: real servers on loopback addresses; see [`Hosts`].
+//! Goal: each job works with default settings, changes nothing when it refuses, and can be
+//! repeated.
+//! Method: run real servers on loopback addresses. See [`Hosts`].
 
 use zk_tests::ports::free_ports;
 
@@ -131,7 +132,7 @@ fn data_is_replaced_only_beside_a_quorum_and_recovered_only_without_one() {
     has(hosts.job(1, "recover --yes", 10), "127.0.0.3 has newer data");
     let recover = "recover @3 @4 @1 --id 1";
     has(hosts.job(3, recover, 9), "later writes are lost");
-    // The first run ends before the start.
+    // The first run fails before it has started the server.
     let cut = r#"--yes $PORTS --conf zoo.cfg --stop "$STOP" --start false"#;
     hosts.ends(3, &format!("zkctl cluster {recover} {cut}"), 1);
     hosts.job(3, &format!("{recover} --yes"), 0);
@@ -170,7 +171,7 @@ fn a_backup_is_restored_into_a_server_and_into_an_ensemble() {
     hosts.job(1, recover, 10);
     (2..=3).for_each(|n| hosts.stop(n));
     hosts.job(1, recover, 0);
-    // The old members return too early, and are a quorum of their own.
+    // The old members return too early, and form a quorum of their own.
     (2..=3).for_each(|n| hosts.start(n));
     assert_eq!(hosts.znodes(2), "later saved");
     hosts.until(1, "zkctl cluster status 2>&1 | grep 'just restored or recovered'", 0);
@@ -266,7 +267,8 @@ fn health_points_out_old_members_that_serve_beside_a_recovered_ensemble() {
     hosts.until(2, "zkctl health", 0);
     hosts.start(1);
     (4..=5).for_each(|n| drop(hosts.job(n, &format!("init @1 @4 @5 --id {}", n - 2), 0)));
-    // The old members stop once they reach the recovered one. After a restart without it they cannot know.
+    // The old members stop once they reach the recovered member. If they restart while it is down,
+    // they cannot know about the recovery.
     (2..=3).for_each(|n| hosts.until(n, "zkctl health | grep 'recovered without this server'", 0));
     (4..=5).for_each(|n| hosts.until(n, "zkctl health", 0));
     (1..=3).for_each(|n| hosts.stop(n));
@@ -386,13 +388,13 @@ fn root_needs_no_certificate_and_no_login() {
     recover_with_tls_and_logins(&hosts, &alice);
 }
 
-/// `alice` has the options of a client that is let in.
+/// `alice` contains the options of a client that can authenticate.
 fn recover_with_tls_and_logins(hosts: &Hosts, alice: &str) {
     hosts.until(1, "zkctl cluster status && zkctl cluster move-leader 3", 0);
     (2..=3).for_each(|n| hosts.stop(n));
     hosts.until(1, "zkctl health --admin ./admin.sock | grep quorum.sick", 0);
     hosts.job(1, "recover @1 @2 @3 --id 1 --yes", 0);
-    // As a new host: first with the package's settings, then with TLS only.
+    // Server 2 joins like a new host, first with the package's settings and then with TLS only.
     hosts.ends(2, "cp zoo.cfg whole; sed -i '/^ssl/d; /^se[cs]/d; /^sasl/d' zoo.cfg", 0);
     has(hosts.job(2, "init @1 @2 @3 --id 2", 10), "this host needs sslQuorum=true");
     hosts.ends(2, "grep -v ^sessionR whole > zoo.cfg", 0);

@@ -22,7 +22,7 @@ fn export(server: &TestServer, root: &str) -> String {
     as_super(server, &["export", root])
 }
 
-/// Plants a subtree in which some parents let nobody create children.
+/// Creates a subtree in which the ACLs of some parents forbid creating children.
 fn plant(server: &TestServer, root: &str, seed: u64, steps: usize) {
     let mut conn = open_as_super(server.address()).unwrap();
     let mut rng = Rng::new(seed);
@@ -111,7 +111,7 @@ fn the_same_command_continues_after_an_interruption() {
             signal(&child, cause);
             child.wait().unwrap();
         }
-        // A signal may come too late; then nothing is left to do.
+        // If the signal arrived too late, the restore is already complete.
         let ran = on_files(&server, "undelete --yes /top/app");
         assert!([0, 3].contains(&ran.exit), "{cause}: {ran:?}");
         assert_eq!(export(&server, "/top/app"), before, "{cause}");

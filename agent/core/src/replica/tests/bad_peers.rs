@@ -1,4 +1,5 @@
-//! Members with damaged files, slow or full disks, and habits of Apache's servers: the others go on.
+//! Tests that an ensemble keeps working when a member has damaged files or a slow or full disk, or
+//! behaves like a ZooKeeper server.
 
 use zk_wire::connect::ConnectRequest;
 use zk_wire::multi;
@@ -18,8 +19,8 @@ fn lines_with(bed: &TestEnsemble, sid: Sid, text: &str) -> usize {
     bed.nodes[&sid].lines.iter().filter(|line| line.contains(text)).count()
 }
 
-/// Three servers that keep two txns in memory and do not send their log: a learner that lacks more gets
-/// the database.
+/// Creates three servers that cache two transactions and never send their log. A learner that lacks
+/// more than two transactions receives a snapshot.
 fn brief() -> TestEnsemble {
     TestEnsemble::with(&[1, 2, 3], |config| {
         config.cache_txns_min = 2;
@@ -28,14 +29,14 @@ fn brief() -> TestEnsemble {
     })
 }
 
-/// More txns than such servers keep.
+/// Writes more transactions than the servers of `brief` cache.
 fn write_four(bed: &mut TestEnsemble) {
     for path in ["/a", "/b", "/c", "/d"] {
         bed.create(2, path);
     }
 }
 
-/// Server 1 needs the database and has no room for it.
+/// Creates an ensemble in which server 1 needs a snapshot but has no disk space for it.
 fn without_room() -> TestEnsemble {
     let mut bed = brief();
     bed.crash(1);
@@ -45,13 +46,13 @@ fn without_room() -> TestEnsemble {
     bed
 }
 
-/// How often server 1 could not write a database.
+/// Returns how often server 1 failed to write a snapshot.
 fn failed(bed: &TestEnsemble) -> usize {
     lines_with(bed, 1, "the received snapshot could not be written")
 }
 
-/// Goal: a member whose files name an epoch that no elections have reached is refused, whether the
-/// leader hears it or it has won the election; the others serve, also after a new election.
+/// Goal: a member whose files contain an epoch that no election has reached is refused, whether it
+/// joins a leader or wins the election. The other members serve, also after a new election.
 #[test]
 fn a_member_with_an_impossible_epoch_does_not_stop_the_others() {
     for current in [0, i64::from(i32::MAX) - 1] {
@@ -75,8 +76,8 @@ fn a_member_with_an_impossible_epoch_does_not_stop_the_others() {
     }
 }
 
-/// Goal: an error txn that repeats the last zxid, as Apache's leader proposes it for a request that
-/// does not decode, is acknowledged and changes nothing.
+/// Goal: an error transaction that repeats the last zxid is acknowledged and changes nothing. A
+/// ZooKeeper leader proposes such a transaction for a malformed request.
 #[test]
 fn an_error_transaction_that_repeats_a_zxid_is_skipped() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
@@ -93,7 +94,7 @@ fn an_error_transaction_that_repeats_a_zxid_is_skipped() {
     assert!(bed.nodes[&1].serves, "{}", bed.logs());
     let xid = bed.create(1, "/b");
     assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
-    // A proposal that is no error, or of another epoch than the leader's, is a fault.
+    // A proposal is a protocol violation if it is not an error, or is not from the leader's epoch.
     let mut bytes = Vec::new();
     packet::put(kind::PROPOSAL, Zxid(i64::MAX), Some(&txn), &mut bytes);
     bed.step(1, Event::PeerBytes { peer, bytes: &bytes });
@@ -102,14 +103,14 @@ fn an_error_transaction_that_repeats_a_zxid_is_skipped() {
     assert!(bed.nodes[&1].serves, "it follows again: {}", bed.logs());
 }
 
-/// Goal: a session that begins and ends while the disk of its server hangs costs the client its
-/// connection, and the server nothing.
+/// Goal: if a session begins and ends while its server's disk hangs, the client loses its
+/// connection and the server is unaffected.
 #[test]
 fn a_session_may_end_before_its_connection_is_open() {
     let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
         (config.tick_ms, config.session_timeout_min_ms) = (500, 500);
         config.ensemble.as_mut().unwrap().sync_ticks = 20;
-        // The server has no room to apply anything ahead of its disk.
+        // The server has no cache space to apply transactions before they are on its disk.
         config.cache_bytes_max = 1;
     });
     assert_eq!(bed.leader(), Some(3));
@@ -125,8 +126,8 @@ fn a_session_may_end_before_its_connection_is_open() {
     assert!(bed.nodes[&1].serves, "{}", bed.logs());
 }
 
-/// Goal: a learner with a full disk asks for the database at growing intervals, and follows when it
-/// has space.
+/// Goal: a learner with a full disk requests a snapshot at growing intervals, and follows once it
+/// has disk space.
 #[test]
 fn a_learner_with_a_full_disk_requests_snapshots_at_growing_intervals() {
     let mut bed = without_room();
@@ -141,11 +142,12 @@ fn a_learner_with_a_full_disk_requests_snapshots_at_growing_intervals() {
     assert!(bed.nodes[&1].serves && bed.has(1, "/a"), "{}", bed.logs());
 }
 
-/// Goal: that pause holds although the others elect the same leader again meanwhile.
+/// Goal: a learner with a full disk keeps its retry delay even if the other servers elect the same
+/// leader again.
 #[test]
 fn a_learner_with_a_full_disk_keeps_backing_off_after_an_election() {
     let mut bed = without_room();
-    // Attempts after 0, 1, 3, 7 and 15 s, about; the next one is 16 s later.
+    // The attempts happen after about 0, 1, 3, 7 and 15 s. The next one is 16 s later.
     bed.advance_time(20_000);
     let before = failed(&bed);
     assert!(before >= 3, "{}", bed.logs());
@@ -157,8 +159,8 @@ fn a_learner_with_a_full_disk_keeps_backing_off_after_an_election() {
     assert_eq!(failed(&bed), before, "{}", bed.logs());
 }
 
-/// Goal: a server that led, and had found containers to delete, does not look for them in the database
-/// that it receives later: they would be other znodes, or none.
+/// Goal: a former leader forgets the containers that it meant to delete when it receives a
+/// snapshot. In the new tree, their numbers would refer to other znodes or to none.
 #[test]
 fn receiving_a_snapshot_clears_the_reapers_candidates() {
     let mut bed = brief();
@@ -177,8 +179,9 @@ fn receiving_a_snapshot_clears_the_reapers_candidates() {
     assert!(bed.has(1, "/d") && reaper(&mut bed).is_empty());
 }
 
-/// Goal: no write is committed that a member of Apache's could not read; once all members are ours
-/// it is. Method: the leader is made to believe that server 1 is Apache's.
+/// Goal: a write that a ZooKeeper member could not read is committed only once all members run
+/// zk-agent.
+/// Method: make the leader believe that server 1 runs ZooKeeper.
 #[test]
 fn a_write_that_an_apache_member_cannot_read_is_refused() {
     let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
@@ -252,8 +255,8 @@ fn a_follower_notices_the_rollback_and_the_migration_of_another_follower() {
     assert_eq!(bed.peers(2).zookeeper_member(), None);
 }
 
-/// Goal: no quota is committed that would make an Apache member exit, through any server and also
-/// in a multi. Without such a member it is accepted.
+/// Goal: a quota that would make a ZooKeeper member exit is refused through every server, and also
+/// in a multi. Without a ZooKeeper member, the quota is accepted.
 #[test]
 fn a_quota_that_would_crash_a_zookeeper_member_is_refused() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
@@ -280,7 +283,7 @@ fn a_quota_that_would_crash_a_zookeeper_member_is_refused() {
     met(&mut bed, false);
     for sid in [1, 3] {
         assert_eq!(create(&mut bed, sid, false), Some(Code::BAD_ARGUMENTS), "server {sid}");
-        // The leader's answer names the operation, in its body.
+        // The leader's reply to a multi reports the failed operation in its body.
         assert!(create(&mut bed, sid, true).is_some());
         assert!(!bed.has(3, limits), "server {sid}");
     }
@@ -288,7 +291,8 @@ fn a_quota_that_would_crash_a_zookeeper_member_is_refused() {
     assert_eq!(create(&mut bed, 1, false), Some(Code::OK));
 }
 
-/// Goal: an earlier release of ours gets a create2 in a multi as such, unless a member is Apache's.
+/// Goal: an earlier zk-agent release receives a create2 in a multi unchanged, unless a member runs
+/// ZooKeeper.
 #[test]
 fn a_create2_is_not_hidden_during_an_upgrade() {
     let is_hidden = |bed: &mut TestEnsemble, path: &str| {
@@ -302,7 +306,7 @@ fn a_create2_is_not_hidden_during_an_upgrade() {
         let digest_bytes = 12;
         txn[..txn.len() - digest_bytes].ends_with(&WAS_CREATE2)
     };
-    // Without its author a txn ends with the digest.
+    // A transaction that does not record its author ends with the digest.
     let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.logs_authors = false);
     assert!(is_hidden(&mut bed, "/a"));
     let (peer, mut info, mut bytes) = (PeerId(PeerId::ACCEPTED + 1_000), Vec::new(), Vec::new());
@@ -318,7 +322,8 @@ fn a_create2_is_not_hidden_during_an_upgrade() {
     assert!(is_hidden(&mut bed, "/c"));
 }
 
-/// Goal: a member that has not been seen yet counts as Apache's, until all voters have agreed on an id.
+/// Goal: a member that has not been seen yet is assumed to run ZooKeeper, until all voters have
+/// agreed on an ensemble ID.
 #[test]
 fn an_unseen_member_is_assumed_to_run_zookeeper() {
     let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.request_bytes_max = 8 << 20);
@@ -343,8 +348,10 @@ fn an_unseen_member_is_assumed_to_run_zookeeper() {
     assert_eq!(large(&mut bed, "/a"), Some(Code::OK), "{}", bed.logs());
 }
 
-/// Goal: followers that acknowledge what was never proposed lose their connection, and the leader goes
-/// on. Method: both followers of three, which are a quorum without it.
+/// Goal: followers that acknowledge a zxid that was never proposed are disconnected, and the leader
+/// keeps running.
+/// Method: both followers of three servers send the acknowledgment, so they form a quorum without
+/// the leader.
 #[test]
 fn acknowledging_an_unproposed_zxid_closes_the_connection() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
@@ -361,7 +368,7 @@ fn acknowledging_an_unproposed_zxid_closes_the_connection() {
     assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
 }
 
-/// Goal: an ensemble whose files of epochs are older than its logs elects a leader all the same.
+/// Goal: an ensemble elects a leader even if its epoch files are older than its logs.
 #[test]
 fn outdated_epoch_files_do_not_prevent_an_election() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
@@ -385,8 +392,8 @@ fn outdated_epoch_files_do_not_prevent_an_election() {
     assert!(bed.has(2, "/a"));
 }
 
-/// Goal: a record that does not decode is refused by the follower that gets it, and costs no zxid: an
-/// Apache leader would commit nothing more after it.
+/// Goal: a follower refuses a malformed request itself, without using a zxid. A ZooKeeper leader
+/// would stop committing after such a request.
 #[test]
 fn a_malformed_request_is_not_forwarded_to_the_leader() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
@@ -397,9 +404,9 @@ fn a_malformed_request_is_not_forwarded_to_the_leader() {
     assert_eq!(bed.nodes[&3].replica.as_ref().unwrap().pipeline.logged(), before);
 }
 
-/// Goal: when an Apache leader refuses a request of this server's client by an error without a zxid of
-/// its own, the client is answered, and so are the writes after it. Method: the leader is held up, and
-/// its packet made by hand.
+/// Goal: when a ZooKeeper leader refuses a request with an error that has no zxid of its own, the
+/// client gets replies to that request and to its later writes.
+/// Method: delay the leader, and construct its packet in the test.
 #[test]
 fn a_leaders_error_without_a_zxid_is_returned_to_the_client() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);

@@ -1,4 +1,4 @@
-//! Reconfiguration when a server has lost, or missed, what the others know of it.
+//! Tests reconfiguration when a server has lost or missed a membership change.
 
 use zk_wire::{Code, Zxid};
 
@@ -9,15 +9,15 @@ fn serve(bed: &TestEnsemble, sids: &[Sid]) -> bool {
     sids.iter().all(|sid| bed.nodes[sid].serves)
 }
 
-/// Goal: the only voter proposes a second one, and loses that txn in a power cut. It still leads,
-/// because nothing was acknowledged without it.
+/// Goal: the only voter still leads after it proposes a second voter and loses that transaction in
+/// a power failure. This is safe because nothing was acknowledged without it.
 #[test]
 fn a_proposed_membership_is_discarded_if_its_transaction_is_lost() {
     let mut bed = TestEnsemble::of(&[1]);
     bed.add_server(2, voters(&[1, 2]));
     bed.advance_time(1_000);
     assert!(serve(&bed, &[1, 2]), "{}", bed.logs());
-    // Its client has a session before the disk is slow.
+    // The client opens its session before the disk becomes slow.
     bed.create(1, "/s");
     bed.slow.insert(1);
     let xid = bed.reconfigure(1, &[line(2, "participant")], "");
@@ -35,8 +35,8 @@ fn a_proposed_membership_is_discarded_if_its_transaction_is_lost() {
     assert_eq!(bed.answer(2, xid), Some(Code::OK), "{}", bed.logs());
 }
 
-/// Goal: a server that was removed, and is started with an old list, leads no ensemble together with one
-/// that missed the change.
+/// Goal: a removed server that starts with an old membership does not form an ensemble with a
+/// server that missed the change.
 #[test]
 fn a_removed_server_cannot_form_a_second_ensemble() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
@@ -60,7 +60,7 @@ fn a_removed_server_cannot_form_a_second_ensemble() {
     assert!((1..=4).all(|sid| bed.members(sid) == [1, 2, 4]), "{}", bed.logs());
 }
 
-/// Goal: a log can be cut to the beginning of an epoch, which has no txn of its own.
+/// Goal: a log can be truncated to the start of an epoch, whose zxid belongs to no transaction.
 #[test]
 fn a_log_can_be_truncated_to_the_start_of_an_epoch() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
@@ -71,7 +71,7 @@ fn a_log_can_be_truncated_to_the_start_of_an_epoch() {
     let follower = 3 - leader;
     bed.start(3);
     bed.advance_time(3_000);
-    // Only one other server has the epoch's first txn.
+    // Only one other server has the epoch's first transaction.
     bed.delayed.extend([follower, 3]);
     bed.create(leader, "/b");
     bed.delayed.insert(leader);
@@ -89,8 +89,8 @@ fn a_log_can_be_truncated_to_the_start_of_an_epoch() {
     assert!(serve(&bed, &[follower, leader]), "{}", bed.logs());
 }
 
-/// Goal: a server without a vote that has promised an epoch above the leader's is let in at once, whether the
-/// epoch has txns or not, and no election is needed for it.
+/// Goal: a non-voting server that has accepted a higher epoch than the leader's joins at once,
+/// without an election, whether or not the epoch has transactions.
 #[test]
 fn a_non_voter_with_a_higher_accepted_epoch_causes_a_new_epoch() {
     for txns in [0, 3] {
@@ -113,8 +113,8 @@ fn a_non_voter_with_a_higher_accepted_epoch_causes_a_new_epoch() {
     }
 }
 
-/// Goal: the only voter has proposed a second one, and lost what it wrote after that. The second has it, and no
-/// quorum can: the first leads, and the second cuts it off.
+/// Goal: the only voter proposes a second voter, and then loses its later transactions. The second
+/// server has them, but no quorum can. The first server leads, and the second truncates its log.
 #[test]
 fn a_new_voter_truncates_transactions_that_no_quorum_can_have() {
     let mut bed = TestEnsemble::of(&[1]);

@@ -13,7 +13,7 @@ use crate::replica::ServerRole;
 const ANN: ConnId = ConnId(1);
 const BEN: ConnId = ConnId(2);
 
-/// Three servers under server 3, of which 2 and 3 have gone, and a znode.
+/// Creates a znode on three servers led by server 3, and then stops servers 2 and 3.
 fn alone(sessions: LocalSessionMode) -> TestEnsemble {
     let mut bed = TestEnsemble::with(&[1, 2, 3], move |config| {
         config.local_sessions = sessions;
@@ -187,7 +187,7 @@ fn read_only_sessions_are_local_and_global_sessions_do_not_expire() {
     bed.advance_time(8_000);
     assert!(closed(&bed, BEN), "{}", bed.logs());
     greet(&mut bed, ANN, (ann.session_id, &ann.password), Some(true));
-    // Only a server with a leader reports that it has expired.
+    // Only a server with a leader reports that a session has expired.
     assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "{}", bed.logs());
     // Without a leader no global session expires.
     assert!(bed.nodes[&1].replica.as_ref().unwrap().knows_session(session));

@@ -1,5 +1,5 @@
-//! Reconfiguration: which quorums decide, and what remains when a server fails at the worst moment
-//! (schedule 28 of the protocol's hard cases).
+//! Tests which quorums decide during a reconfiguration, and what remains when a server fails at the
+//! worst moment (schedule 28 of the protocol's hard cases).
 
 use zk_wire::Code;
 
@@ -13,7 +13,7 @@ fn participant(sid: Sid) -> String {
     line(sid, "participant")
 }
 
-/// Three servers under server 3, and two more that follow without a vote.
+/// Creates three voters led by server 3, and two non-voting followers.
 fn three_and_two() -> TestEnsemble {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     assert_eq!(bed.leader(), Some(3), "{}", bed.logs());
@@ -23,7 +23,7 @@ fn three_and_two() -> TestEnsemble {
     bed.advance_time(1_000);
     assert!([4, 5].iter().all(|sid| bed.nodes[sid].serves), "{}", bed.logs());
     assert_eq!(bed.members(4), [1, 2, 3], "the joiner has heard of the others' configuration");
-    // Sessions are there before anything is held.
+    // Open the sessions before any messages are delayed.
     for sid in 1..=3 {
         let xid = bed.create(sid, &format!("/s{sid}"));
         assert_eq!(bed.answer(sid, xid), Some(Code::OK));
@@ -64,8 +64,8 @@ fn non_voting_followers_count_toward_the_quorum_once_added() {
     assert_eq!(bed.answer(3, xid), None, "two of five are none");
 }
 
-/// Goal: a proposal after a reconfig needs a quorum of both configurations, an earlier one only of
-/// the old.
+/// Goal: a proposal after a reconfig needs quorums of both memberships. An earlier proposal needs
+/// only a quorum of the old membership.
 #[test]
 fn a_pending_reconfig_requires_quorums_of_both_memberships() {
     let mut bed = three_and_two();
@@ -137,8 +137,8 @@ fn another_leader_is_elected_if_the_designated_leader_is_down() {
     assert_eq!(bed.answer(leader, xid), Some(Code::OK));
 }
 
-/// Goal: a reconfig of which only a part of a quorum has heard is completed by the next leader when
-/// that has it, and leaves no trace when it has not.
+/// Goal: if a reconfig has reached less than a quorum, the next leader completes it if that leader
+/// has logged it. Otherwise the reconfig leaves no trace.
 #[test]
 fn a_reconfig_of_a_dead_leader_is_completed_or_forgotten() {
     for heard in [true, false] {
@@ -148,7 +148,7 @@ fn a_reconfig_of_a_dead_leader_is_completed_or_forgotten() {
         }
         bed.reconfigure(3, &[participant(4), participant(5)], "");
         if heard {
-            // It logs and acknowledges, and the acknowledgement is lost.
+            // The server logs and acknowledges the reconfig, but the acknowledgment is lost.
             bed.delayed.insert(3);
             bed.release(2);
         }
@@ -178,7 +178,7 @@ fn a_reconfig_of_a_dead_leader_is_completed_or_forgotten() {
     }
 }
 
-/// Goal: when only a minority heard that a reconfig is committed, it stays committed.
+/// Goal: a reconfig stays committed even if only a minority has received the commit.
 #[test]
 fn a_reconfig_stays_committed_if_only_a_minority_saw_the_commit() {
     let mut bed = three_and_two();
@@ -186,7 +186,7 @@ fn a_reconfig_stays_committed_if_only_a_minority_saw_the_commit() {
     bed.delayed.insert(2);
     let xid = bed.reconfigure(3, &[participant(4), participant(5)], "");
     bed.release(2);
-    // 4, 5 and 2 have acknowledged; 1 has not even heard of it.
+    // Servers 2, 4 and 5 have acknowledged the reconfig. Server 1 has not received it.
     assert_eq!(bed.answer(3, xid), Some(Code::OK), "{}", bed.logs());
     bed.delayed.insert(2);
     bed.crash(3);
@@ -230,7 +230,7 @@ fn roles_change_without_a_restart() {
     bed.advance_time(500);
     assert!(bed.nodes[&4].serves, "{}", bed.logs());
     assert_eq!(bed.nodes[&4].replica.as_ref().unwrap().role(), ServerRole::Observing);
-    // The observer and a voter change places; the new configuration has a quorum without it.
+    // The observer and a voter swap roles. The new membership has a quorum without the observer.
     let xid = bed.reconfigure(2, &[participant(4), line(1, "observer")], "");
     assert_eq!(bed.answer(2, xid), Some(Code::OK));
     bed.advance_time(500);
@@ -248,8 +248,8 @@ fn roles_change_without_a_restart() {
     assert_eq!(bed.answer(leader, xid), Some(Code::OK));
 }
 
-/// Server 2 has not yet heard that it is an observer. Then it acknowledges nothing more, and a change that
-/// needed it would hold up every later write.
+/// Server 2 does not know yet that it is an observer. Once it does, it stops acknowledging, so a
+/// change that needed its acknowledgment would block every later write.
 #[test]
 fn a_follower_that_was_just_made_an_observer_is_not_counted_on() {
     let mut bed = three_and_two();
@@ -273,7 +273,7 @@ fn a_leader_steps_down_when_its_address_changes() {
     bed.advance_time(1_500);
     assert!(matches!(bed.leader(), Some(1 | 2)), "{}", bed.logs());
     assert!((1..=3).all(|sid| bed.nodes[&sid].serves), "{}", bed.logs());
-    // It is found where it is now.
+    // The other servers reach the former leader at its new address.
     let others: Vec<Sid> = [1, 2].into_iter().filter(|sid| Some(*sid) != bed.leader()).collect();
     bed.crash(bed.leader().unwrap());
     bed.advance_time(8_000);
@@ -327,8 +327,9 @@ fn the_ensemble_recovers_from_a_full_restart_during_a_reconfig() {
     }
 }
 
-/// Goal: with any reconfigs, crashes and delays no acknowledged write is lost, and in the end all
-/// agree on the members. Method: 100 runs with random changes and faults.
+/// Goal: no sequence of reconfigs, crashes and delays loses an acknowledged write, and all servers
+/// finally agree on the membership.
+/// Method: 100 runs with random changes and faults.
 #[test]
 fn random_reconfigs_and_faults_lose_no_acknowledged_write() {
     for seed in 1..=100 {

@@ -1,4 +1,4 @@
-//! The request throttle, with a disk that is held back.
+//! Tests the request throttle by delaying disk syncs.
 
 use zk_wire::{Code, Op, Writer, Zxid};
 
@@ -15,7 +15,7 @@ fn throttled(config: Config) -> StandaloneDriver {
     driver
 }
 
-/// The newest txn is on disk.
+/// Reports that the newest transaction is on disk.
 fn sync(driver: &mut StandaloneDriver) {
     let (zxid, _) = *driver.log.last().expect("something was logged");
     driver.step(Event::Durable { zxid });
