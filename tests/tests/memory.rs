@@ -86,7 +86,7 @@ fn floods() -> [(Vec<u8>, usize); 2] {
     let large = format!("/{}", "x".repeat(100_000));
     let small = record::path_watch("/", false);
     let large = record::path_watch(&large, false);
-    // A lone connection may queue 4 MiB.
+    // A single connection may queue 4 MiB.
     [(small, WAITING_MAX + 2), (large, (4 << 20) / 100_000 + 2)]
 }
 
@@ -110,9 +110,9 @@ fn assert_answered(driver: &mut ReplicaDriver, count: usize) {
     driver.sent.clear();
 }
 
-/// Goal: a client that goes on sending while the disk is late is paused before much waits: before
-/// its session is there, after a write of its own, and with writes alone. Afterwards it is resumed,
-/// and nothing was dropped.
+/// Goal: a client that keeps sending while the disk is slow is paused before much input is queued.
+/// This applies before its session exists, after one of its writes, and if it sends only writes.
+/// Afterward the client is resumed, and no request was dropped.
 fn a_flood_is_stopped() {
     for (record, most) in floods() {
         let mut driver = ReplicaDriver::new(Config::default(), chaos::start_time());

@@ -562,7 +562,7 @@ fn a_request_that_waits_behind_queued_reads_is_counted() {
 }
 
 /// Goal: a cheap request is answered in the next turn, however many expensive requests came first.
-/// Method: the loop stands still while the requests are sent, and then runs a single turn.
+/// Method: the loop is paused while the requests are sent, and then runs a single turn.
 #[test]
 fn a_quiet_read_overtakes_a_flood_of_large_reads() {
     const FLOODERS: u32 = 20;
@@ -596,7 +596,7 @@ fn many_clients_are_served_over_several_turns() {
         let mut writer = running.client();
         assert_eq!(call(&mut writer, &create("/a", b"")), 0);
         let mut many: Vec<_> = (0..COUNT).map(|_| running.client()).collect();
-        // The loop stands still meanwhile, so that all requests wait for the same turn.
+        // The loop is paused meanwhile, so that all requests wait for the same turn.
         many = running.visit(move |_| {
             many.iter_mut().for_each(|client| client.write_all(&get(7, "/a", true)).unwrap());
             many
@@ -618,8 +618,9 @@ fn many_clients_are_served_over_several_turns() {
     }
 }
 
-/// Goal: a thread that has stopped reading, because the loop did not take its reports, goes on.
-/// Method: while the loop stands still, 60 clients send 60 kB each, more than two threads keep.
+/// Goal: a thread resumes after it has stopped reading because the loop did not take its reports.
+/// Method: while the loop is paused, 60 clients send 60 kB each, which is more than two threads can
+/// buffer.
 #[test]
 fn threads_go_on_after_the_loop_has_stood_still() {
     let running = run(&[("ioThreads", "2")]);

@@ -18,8 +18,8 @@ pub fn seeds(variable: &str, default: u64) -> Range<u64> {
     first..first + number(variable).unwrap_or(default)
 }
 
-/// Runs a Java program in `folder`, with the classes of Apache's server. It reads a case from each line of the
-/// file `cases`, and prints a line for it.
+/// Runs a Java program in `folder`, with ZooKeeper's classes. The program reads one case from each
+/// line of the file `cases`, and prints one line for it.
 pub fn java(folder: &Path, source: &str, cases: &[String]) -> Vec<String> {
     std::fs::write(folder.join("Main.java"), source).unwrap();
     std::fs::write(folder.join("cases"), cases.join("\n")).unwrap();

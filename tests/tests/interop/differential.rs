@@ -1,7 +1,7 @@
-//! The differential test against an Apache server, and the tests of that test.
+//! The differential test against ZooKeeper, and tests of the comparison itself.
 //!
-//! `ZK_DIFF_REQUESTS` and `ZK_DIFF_SEED` set the length and the seed; `zk-test diff` does the same from
-//! the command line and can go on after a difference.
+//! `ZK_DIFF_REQUESTS` and `ZK_DIFF_SEED` set the length and the seed. `zk-test diff` does the same
+//! from the command line, and can continue after a difference.
 
 use zk_tests::diff::known;
 use zk_tests::diff::run::{DiffOutcome, DiffSetup, run};
@@ -74,7 +74,7 @@ fn releases_are_told_apart() {
     assert_eq!(outcome.differences.len(), 2, "{}", transcripts(&outcome));
 }
 
-/// Each difference on purpose is there, on both sides, as the table says.
+/// Both servers show each deliberate difference as the table describes it.
 #[test]
 fn deliberate_differences_are_as_described() {
     let faults = known::check(APACHE, ServerKind::Ours);

@@ -1,8 +1,8 @@
-//! A full disk on a filesystem that copies on write.
+//! Tests a full disk on a copy-on-write filesystem.
 //!
-//! Goal: writes into the segments that are there go on, reads too, and a new start serves.
-//! Method: btrfs in a file, mounted for the test, which takes root and btrfs-progs; an unrelated
-//! file takes all free space.
+//! Goal: reads and writes to existing segments continue, and the server serves after a restart.
+//! Method: mount btrfs from a file, which requires root and btrfs-progs. An unrelated file takes
+//! all free space.
 
 use std::fs::File;
 use std::io::Write;
@@ -141,7 +141,7 @@ fn the_history_is_given_up_before_a_write_is_refused() {
     write_mb(300);
     let first = mounted.0.join("data/zk-agent/log-0000000000000001");
     assert!(first.exists(), "{}", server.output());
-    // Otherwise this would also take the room that the server frees.
+    // Otherwise this would also take the disk space that the server frees.
     server.signal("STOP");
     fill(&mounted.0);
     server.signal("CONT");

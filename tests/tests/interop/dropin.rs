@@ -1,7 +1,8 @@
-//! The drop-in for Apache's C client: the same programs with Apache's library and with ours.
+//! Compares the drop-in library with ZooKeeper's C client.
 //!
-//! Programs of `tests/clients/c/dropin` are compiled against Debian's headers, run once with each library
-//! against one server, and must print the same. Debian's own programs run on ours, too.
+//! The programs in `tests/clients/c/dropin` are compiled against Debian's headers and run once with
+//! each library against one server. Both runs must print the same output. Debian's own programs
+//! also run with our library.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -23,7 +24,7 @@ use zk_wire::Op;
 const APACHE_HEADERS: &str = "/usr/include/zookeeper";
 const APACHE_LIBRARIES: &str = "/usr/lib/x86_64-linux-gnu";
 
-/// The folder with our libraries.
+/// Returns the directory that contains our libraries.
 fn ours() -> PathBuf {
     c_library("dropin")
 }
@@ -70,7 +71,7 @@ fn compile(name: &str, threads: Threads, headers: &str, more: &[&str], to: &Scra
     program
 }
 
-/// Runs a program with the libraries of a folder; what it prints.
+/// Runs a program with the libraries in a directory, and returns its output.
 fn printed(program: &Path, libraries: &Path, argument: &str) -> String {
     let mut child = Command::new(program)
         .arg(argument)
@@ -126,7 +127,8 @@ fn losses_and_ends_are_told_in_the_same_order() {
     compare("session", Threads::Mt, &[], |server| server.address().port().to_string());
 }
 
-/// A server by an address of its own: Apache's library takes servers of one address for one server.
+/// Gives a server its own IP address, because ZooKeeper's library treats all servers with the same
+/// address as one server.
 fn forward(from: Ipv4Addr, to: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind((from, 0)).expect("loopback has many addresses");
     let address = listener.local_addr().expect("it listens");
@@ -147,8 +149,8 @@ fn forward(from: Ipv4Addr, to: SocketAddr) -> SocketAddr {
     address
 }
 
-/// Runs `roam` on an ensemble of three with the libraries of a folder. Where it is ready, `ready` does
-/// what it asks for.
+/// Runs `roam` against three servers, with the libraries in a directory. Whenever the program is
+/// ready, `ready` performs the step that it asks for.
 fn roamed(
     (program, what): (&Path, &str),
     libraries: &Path,
@@ -262,8 +264,8 @@ fn data_objects_may_be_copied_into_the_program() {
     assert!(copies >= 8, "{copies} copied objects: the comparison shows nothing");
 }
 
-/// What crashes or hangs in Apache's library, and every kind of wrong argument. With valgrind: no
-/// error and nothing lost.
+/// Tests calls that crash or hang in ZooKeeper's library, and every kind of invalid argument.
+/// Valgrind must report no errors or leaks.
 #[test]
 fn misuse_is_answered() {
     let server = fixture::server();

@@ -13,7 +13,8 @@ use zk_tests::rng::Rng;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::tools::tool;
 
-/// Prints each name of a file as Apache's server makes an id of it. Both ways a line is in hex.
+/// Prints the ID that ZooKeeper derives from each name in a file. Input and output lines are in
+/// hex.
 const NAMES_JAVA: &str = r#"class Names {
     public static void main(String[] args) throws Exception {
         var hex = java.util.HexFormat.of();
@@ -50,7 +51,8 @@ fn name(rng: &mut Rng) -> Vec<u8> {
     element(der::SEQUENCE, &parts.collect::<Vec<u8>>())
 }
 
-/// Goal: an ACL that Apache's server has stored matches the same certificates here, whatever their subject.
+/// Goal: an ACL that ZooKeeper has stored matches the same certificates here, whatever their
+/// subject.
 #[test]
 fn random_subjects_are_printed_as_by_the_jdk() {
     let java = tool("java");

@@ -1,9 +1,10 @@
-//! Both sides of GSSAPI with a realm of their own.
+//! Tests the client and server sides of GSSAPI in a private realm.
 //!
-//! Goal: a client with a ticket gets the id of its principal, and each usual fault of a set-up is
-//! explained. Method: a KDC on loopback whose files are in a folder of its own. The Kerberos
-//! library takes the path of its configuration from the environment, which must be set before a
-//! process has threads: the test starts itself once more, with this environment.
+//! Goal: a client with a ticket gets the ID of its principal, and each common setup mistake is
+//! explained.
+//! Method: run a KDC on loopback, with its files in a separate directory. The Kerberos library
+//! reads the path of its configuration from the environment, which must be set before a process has
+//! threads. The test therefore runs itself again with that environment.
 
 use zk_secure::sasl::gssapi::{GssapiAcceptor, GssapiInitiator, KerberosLibrary};
 use zk_secure::sasl::{ClientStep, SaslServerStep};

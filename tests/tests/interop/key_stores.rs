@@ -10,7 +10,7 @@ use zk_tests::tools::tool;
 
 const PASSWORD: &str = "secret";
 
-/// A folder that is removed when the test ends.
+/// A directory that is removed when the test ends.
 struct Folder(ScratchDir);
 
 impl Folder {
@@ -18,7 +18,7 @@ impl Folder {
         Folder(ScratchDir::new(name))
     }
 
-    /// Runs a tool in the folder. Its arguments are separated by spaces.
+    /// Runs a tool in the directory. Its arguments are separated by spaces.
     fn run(&self, command: &str) {
         let mut words = command.split_whitespace();
         let tool = tool(words.next().unwrap());

@@ -1,4 +1,4 @@
-//! Tests that need other software: Apache's servers and C client, Kerberos, valgrind, btrfs.
+//! Tests that need other software: ZooKeeper's server and C client, Kerberos, valgrind, btrfs.
 
 mod beside;
 mod capi;

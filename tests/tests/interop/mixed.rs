@@ -1,10 +1,10 @@
-//! Our servers and Apache's in one ensemble, in every combination of leader and learners.
+//! Tests zk-agent and ZooKeeper in one ensemble, in every combination of leader and learners.
 //!
-//! Goal: under any leader, every member may be killed and come back at any moment, is brought up by
-//! DIFF, SNAP and TRUNC, and no client sees anything that did not happen or misses what did.
-//! Method: clients write and read all the time and note the replies. At the end all members show the
-//! same tree at the same zxid with the same digests, their logs are the same bytes, and the notes
-//! fit the logs.
+//! Goal: under any leader, every member can be killed and restarted at any moment, and catches up
+//! by DIFF, SNAP and TRUNC. No client sees a change that did not happen, or misses one that did.
+//! Method: clients write and read continuously and record the replies. At the end, all members must
+//! have the same tree, zxid and digests. Their logs must be identical and match the recorded
+//! replies.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ const PROMISES: CheckedGuarantees = CheckedGuarantees {
     expiry_slack_ms: Some(4_000),
 };
 
-/// The log lines that show how a learner caught up, ours and Apache's.
+/// The log lines that show how a learner caught up, in zk-agent and in ZooKeeper.
 const DIFF: [&str; 2] = ["syncing kind=13 ", "Getting a diff from the leader"];
 const TRUNC: [&str; 2] = ["syncing kind=14 ", "Truncating log to get in sync with the leader"];
 const SNAP: [&str; 2] = ["syncing kind=15 ", "Getting a snapshot from leader"];
@@ -146,14 +146,15 @@ impl Mixed {
         snaps
     }
 
-    /// The leader has txns on its disk that no other server has, and finds another leader when it
-    /// is back; with `moved_on`, one that has written since. False if that did not come about.
+    /// Gives the leader transactions that no other server has, and restarts it under another
+    /// leader. With `moved_on`, the new leader has written since. Returns false if that state was
+    /// not reached.
     fn leader_with_a_tail(&mut self, leader: usize, moved_on: bool) -> bool {
         let others: Vec<usize> = (0..self.voters).filter(|at| *at != leader).collect();
         for at in (0..self.count()).filter(|at| *at != leader) {
             self.load.set_access(at, ServerAccess::Denied);
         }
-        // Readers stay away from Apache's servers.
+        // Readers avoid the ZooKeeper members.
         self.progress(20);
         for at in &others {
             self.ensemble.servers[*at].signal("STOP");
@@ -246,9 +247,9 @@ fn one_of_ours_leads_and_follows_a_38_and_a_39_member() {
     programme("3.9, 3.8, and one of ours", &[A39, DEBIAN, OURS], &[], &[1, 2]);
 }
 
-/// Goal: Apache's observer master needs the answers to REVALIDATE in order, though only that for a living
-/// session waits for a commit.
-/// Method: living and ended sessions return at its observer at once.
+/// Goal: a ZooKeeper observer master gets the replies to REVALIDATE in order, although only the
+/// reply for a live session waits for a commit.
+/// Method: live and closed sessions reconnect to its observer at the same time.
 #[test]
 fn resumes_are_answered_behind_an_apache_observer_master() {
     let voters = [CURRENT, OURS, OURS].map(|kind| (kind, "participant"));
@@ -359,7 +360,8 @@ mod our_releases {
     }
 }
 
-/// Starts members with `agent.keeperFeatures`, and repeats the election until one of ours leads.
+/// Starts members with `agent.keeperFeatures`, and repeats the election until a zk-agent member
+/// leads.
 fn keeper_ensemble(kinds: [ServerKind; 3]) -> TestEnsemble {
     let members = TestMember::all(&kinds.map(|kind| (kind, "participant")));
     let mut ensemble = TestEnsemble::start_with(&members, |index, options| {

@@ -1,15 +1,16 @@
-//! Everything that clients can ask for, on ensembles of zk-agent and ZooKeeper servers.
+//! Tests every kind of client request on ensembles of zk-agent and ZooKeeper servers.
 //!
-//! Goal: members of both kinds hold the same znodes, whatever clients write, whichever program leads, and
-//! while snapshots are taken.
-//! Method: a seed chooses requests of all kinds and the member that gets each of them: znodes of all
-//! kinds, thousands of different ACLs, data up to and above the limit of Apache's servers, multis,
-//! quotas, records that are cut off. At each pause every member shows its tree, and all must be equal by
-//! path, data, stat and ACL; then the leader is killed. `MIXED_S` and `MIXED_SEED` make it longer and
-//! another one.
+//! Goal: members of both kinds hold the same znodes, whatever clients write, whichever program
+//! leads, and while snapshots are taken.
+//! Method: a seed chooses the requests and the member that gets each of them. They include znodes
+//! of all kinds, thousands of different ACLs, data up to and above ZooKeeper's limit, multis,
+//! quotas and truncated records. At each pause, the trees of all members must have equal paths,
+//! data, stats and ACLs. Then the leader is killed. `MIXED_S` and `MIXED_SEED` set the duration and
+//! the seed.
 //!
-//! Long runs meet two faults of 3.9.5 after its restarts, which `agent/core/docs/zookeeper.md` describes. Both are printed, and
-//! excused for Apache members only.
+//! Long runs trigger two bugs in ZooKeeper 3.9.5 after its restarts, which
+//! `agent/core/docs/zookeeper.md` describes. Both are printed, and tolerated only on ZooKeeper
+//! members.
 
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
@@ -28,7 +29,7 @@ use zk_wire::{Acl, Code, Op, Writer};
 const OURS: ServerKind = ServerKind::Ours;
 const ZOOKEEPER: ServerKind = ServerKind::Apache(ZooKeeperRelease::Current);
 
-/// The settings that make a difference. Apache's servers do not read jute.maxbuffer here.
+/// The settings that affect the results. ZooKeeper does not read `jute.maxbuffer` from this file.
 const LINES: [&str; 6] = [
     "tickTime=1000",
     "initLimit=20",
@@ -92,7 +93,7 @@ impl Workload {
         if self.rng.one_in(3) { format!("/w{top}") } else { format!("/w{top}/b{below}") }
     }
 
-    /// Bytes of data: mostly few, now and then as many as Apache's servers take, and more.
+    /// Returns data that is usually small, but sometimes reaches or exceeds ZooKeeper's limit.
     fn data(&mut self) -> Vec<u8> {
         let most = *self.rng.weighted(&[(60, 100), (20, 5_000), (6, 200_000), (1, 1_040_000)]);
         let bytes = if self.rng.one_in(80) { 3_000_000 } else { self.rng.below(most) };

@@ -16,7 +16,8 @@ use zk_wire::{Code, Op};
 /// The releases that close their connections when they restart.
 const WITHOUT_HANDOVER: [&str; 2] = ["6a5aeec", "2b9fb30"];
 
-/// Returns how many connections were closed in the upgrade, in two more rolling restarts, and on the way back.
+/// Returns how many connections were closed in the upgrade, in two more rolling restarts, and in
+/// the rollback.
 fn up_and_down(earlier: ServerKind) -> [usize; 4] {
     let members = TestMember::all(&[(earlier, "participant"); 3]);
     let mut ensemble = TestEnsemble::start_with(&members, |_, it| it.managed());
@@ -66,7 +67,8 @@ fn connections_are_handed_over_from_and_to_the_first_version_of_format_1() {
     assert_eq!(up_and_down(ServerKind::Earlier("15c105d")), [0; 4]);
 }
 
-/// A write that is proposed just after a reconfig is committed with a txn that changes nothing.
+/// A write that is proposed just after a reconfig is committed with a transaction that changes
+/// nothing.
 #[test]
 fn releases_follow_a_leader_that_commits_a_write_after_a_reconfig() {
     for pair in releases::all().windows(2) {

@@ -1,4 +1,4 @@
-//! The releases of Apache's server that people run, beside ours.
+//! Tests zk-agent together with the ZooKeeper releases that are in common use.
 
 use std::process::Command;
 
@@ -15,7 +15,7 @@ const LINES: [&str; 6] = [
     "syncLimit=10",
     "reconfigEnabled=true",
     "znode.container.checkIntervalMs=100",
-    // Apache's documented example, for super:test.
+    // ZooKeeper's documented example, for super:test.
     "DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=",
     "commitLogCount=1000",
 ];
@@ -43,7 +43,7 @@ fn writes(top: &str) -> Vec<(Op, Vec<u8>)> {
     all
 }
 
-/// Makes every kind of txn but a reconfig. The session stays open.
+/// Writes every kind of transaction except a reconfig. The session stays open.
 fn write_all(conn: &mut RawSession, top: &str) {
     let [alone, multi, failed] = ["alone", "multi", "failed"].map(|name| format!("/{top}-{name}"));
     writes(&alone).iter().for_each(|(op, record)| drop(conn.ok(*op, record)));
@@ -62,8 +62,8 @@ fn write_all(conn: &mut RawSession, top: &str) {
     }
 }
 
-/// Goal: a member of this release applies every txn of our leader, and has the same tree.
-/// Method: the txns reach it as proposals, from its own log after a restart, and by a DIFF.
+/// Goal: a member of this release applies every transaction of our leader, and has the same tree.
+/// Method: the transactions reach it as proposals, from its own log after a restart, and by a DIFF.
 fn follows(release: ZooKeeperRelease) {
     let kinds = [ServerKind::Apache(release), ServerKind::Ours, ServerKind::Ours]
         .map(|kind| (kind, "participant"));

@@ -1,4 +1,4 @@
-//! Limits apply to what a request expands to: its txn, or its reply.
+//! Limits apply to what a request expands to: its transaction, or its reply.
 
 use zk_core::{Config, Effect};
 use zk_tests::drive::{DatabaseState, DriverEvent, ReplicaDriver, chaos, expansion};
@@ -46,7 +46,7 @@ fn identities_do_not_grow_a_txn_without_bound() {
     assert!(driver.log.last().unwrap().1.len() > 1 << 20);
 }
 
-/// Goal: a write of any shape is refused if its txn is above the limit, and only then.
+/// Goal: a write of any shape is refused if its transaction is above the limit, and only then.
 #[test]
 fn txns_near_the_limit_stay_below_it() {
     let seeds = search_size(6, 20);
@@ -165,7 +165,7 @@ fn keeper_lists_have_bounded_replies() {
 /// The number of waiting reads of a large znode that exceed what connections may borrow.
 const SHARED_READS: usize = (4usize << 20).div_ceil(LARGE);
 
-/// Goal: small reads behind a large write count as large, but pause a client only once the shared
+/// Goal: small reads after a large write count as large, but pause a client only once the shared
 /// limit for borrowing is reached.
 #[test]
 fn reads_behind_a_large_write_share_one_limit() {

@@ -148,8 +148,8 @@ fn plant_an_old_read(history: &mut ClientHistory, rng: &mut Rng) -> bool {
     true
 }
 
-/// Goal: the search finds reads that are too old, without a look at any zxid, or gives up; it never
-/// finds an order.
+/// Goal: without using zxids, the search either detects stale reads or reaches its step limit. It
+/// never finds a valid order.
 #[test]
 fn old_reads_have_no_order() {
     let mut planted = 0;

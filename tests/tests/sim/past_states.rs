@@ -1,7 +1,9 @@
-//! Goal: the state that the history gives before each zxid is the tree that the ensemble had there.
-//! Method: an ensemble is simulated with faults. The server's own code then writes what happened to one
-//! member's disk into real files, with its cuts and its received database. Each state from these files is
-//! compared with a replay of the served txns, and with the digest of the servers that served it.
+//! Goal: the state that the history returns before each zxid equals the ensemble's tree at that
+//! point.
+//! Method: simulate an ensemble with faults. The server's own code then writes one member's disk
+//! operations to real files, including truncations and received snapshots. Each state from these
+//! files is compared with a replay of the served transactions, and with the digest of the servers
+//! that served it.
 //!
 //! `HISTORY_SEEDS` sets the number of seeds.
 
@@ -35,12 +37,12 @@ fn znodes(tree: &DataTree) -> Znodes {
         let data = tree.data(number).map(<[u8]>::to_vec);
         all.insert(path.to_owned(), (data, tree.acls.bytes(node.acl).to_vec(), node.persisted()));
     });
-    // Servers write it without a txn.
+    // Servers write it without a transaction.
     all.remove("/zookeeper/config");
     all
 }
 
-/// Starts on the files, appends txns in the same segment or a new one, and stops.
+/// Starts on the files, appends transactions in the same segment or a new one, and stops.
 fn append(dir: &mut DataDir, txns: &[SimLogRecord], rng: &mut Rng) {
     let mut position =
         recover(dir, &mut LoaderReplayTarget::new(&Config::default(), None)).unwrap().log;
@@ -65,7 +67,8 @@ fn cuts(disk: &SimDisk) -> usize {
     disk.log().iter().filter_map(|logged| tail_after(disk, logged)).count()
 }
 
-/// Writes the log that a database at `base` replaces. Returns a committed txn in its middle.
+/// Writes the log that a database at `base` replaces. Returns a committed transaction in its
+/// middle.
 fn write_replaced_log(dir: &mut DataDir, world: &SimWorld, base: Zxid) -> Zxid {
     let older =
         Vec::from_iter(world.monitor.served_zxids.iter().copied().filter(|zxid| *zxid < base));

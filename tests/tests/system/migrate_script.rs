@@ -1,9 +1,9 @@
 //! A migration never silently loses the settings next to `zoo.cfg`.
 //!
-//! Goal: options of Java, the list of members and passwords: each is taken over, or stops the
-//! migration with its place, and no password is shown.
-//! Method: folders of settings as people have them; `zkctl migrate --dry-run` and `migrate.sh`, which
-//! need no server for that.
+//! Goal: Java options, the membership and passwords are either carried over, or stop the migration
+//! with their location. No password is shown.
+//! Method: run `zkctl migrate --dry-run` and `migrate.sh` on typical configuration directories.
+//! Neither needs a server for that.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -12,7 +12,8 @@ use zk_tests::ports::free_address;
 use zk_tests::program::{agent_binary, root, zkctl_binary};
 use zk_tests::scratch::ScratchDir;
 
-/// A folder of settings: names and texts. `DATA` is replaced by a data directory of its own.
+/// Writes a configuration directory from file names and contents. `DATA` is replaced by a separate
+/// data directory.
 fn folder(scratch: &ScratchDir, files: &[(&str, &str)]) {
     let data = scratch.path().join("data");
     std::fs::create_dir_all(&data).unwrap();
@@ -142,7 +143,7 @@ fn the_script_in_place_refuses_options_that_zk_agent_does_not_read() {
         ran.status.code() == Some(2) && said.contains("java.env:2: -Djute.maxbuffer"),
         "{said}"
     );
-    // Then it goes on to what stops it here: no server runs.
+    // The script then continues, and fails because no server is running.
     let ran = script(&file, "taken");
     let said = String::from_utf8_lossy(&ran.stderr).into_owned();
     assert!(ran.status.code() == Some(2) && said.contains("is not serving"), "{said}");

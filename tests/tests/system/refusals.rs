@@ -1,4 +1,4 @@
-//! No client is refused in silence, and the log says whose session has expired.
+//! Tests that no client is refused silently, and that the log identifies each expired session.
 
 use std::io::Write;
 use std::net::TcpStream;

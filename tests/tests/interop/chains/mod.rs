@@ -1,4 +1,5 @@
-//! Our verdicts on random chains of certificates, beside those of Apache's trust manager and of `openssl verify`.
+//! Compares our verdicts on random certificate chains with those of ZooKeeper's trust manager and
+//! `openssl verify`.
 
 mod keys;
 mod generate;
@@ -39,7 +40,7 @@ fn ours(case: &Case) -> Result<(), String> {
     trust.check(&case.chain[0], &others, case.role, now_s).map(drop).map_err(|it| it.to_string())
 }
 
-/// What Apache's trust manager finds at the distribution points.
+/// What ZooKeeper's trust manager finds at the distribution points.
 #[derive(Clone, Copy, PartialEq)]
 enum Lists {
     /// `ssl.crl` is off.
@@ -63,8 +64,8 @@ fn apaches(folder: &Path, cases: &[&Case], lists: Lists) -> Vec<String> {
     java(folder, include_str!("Verdicts.java"), &cases.iter().map(line).collect::<Vec<_>>())
 }
 
-/// Apache's verdicts, and whether it could use the lists. It could not if it refuses a case even when they are
-/// empty; then its verdict without lists counts.
+/// Returns ZooKeeper's verdicts, and whether it could use the revocation lists. If it refuses a
+/// case even with empty lists, it could not use them, and its verdict without lists applies.
 fn apaches_best(folder: &Path, cases: &[&Case]) -> Vec<(String, bool)> {
     let mut all: Vec<_> =
         apaches(folder, cases, Lists::Whole).into_iter().map(|it| (it, true)).collect();
@@ -109,7 +110,7 @@ fn openssls(folder: &Path, case: &Case) -> Vec<String> {
     faults
 }
 
-/// The class of our verdict beside Apache's; `None` if it is wrong.
+/// Classifies our verdict relative to ZooKeeper's. Returns `None` if our verdict is wrong.
 fn class(case: &Case, ours: &Result<(), String>, theirs: &(String, bool)) -> Option<&'static str> {
     let is_named = case.lists.iter().any(|it| it.names_one);
     match (ours, theirs.0 == "yes") {
@@ -125,10 +126,11 @@ fn class(case: &Case, ours: &Result<(), String>, theirs: &(String, bool)) -> Opt
     }
 }
 
-/// Goal: we admit nothing that Apache's server refuses, and refuse what it admits only for the reasons
-/// that common/secure/README.md lists. We admit nothing that openssl refuses either, but where Java's rules differ.
-/// Method: `ZK_CHAINS` seeds (600) from `ZK_CHAINS_FIRST` on each make a trust store and a chain, and a third of
-/// them lists of revoked certificates.
+/// Goal: zk-agent accepts no chain that ZooKeeper refuses, and is stricter only for the reasons
+/// that common/secure/README.md lists. It accepts no chain that openssl refuses either, except
+/// where Java's rules differ.
+/// Method: each of `ZK_CHAINS` seeds (600), starting at `ZK_CHAINS_FIRST`, generates a trust store
+/// and a chain. A third of the seeds also generate revocation lists.
 #[test]
 fn verdicts_are_apaches_or_listed_as_stricter() {
     let seeds = Vec::from_iter(seeds("ZK_CHAINS", 600));
@@ -172,7 +174,7 @@ fn serve(kind: ServerKind, files: &TestCredentials, cases: &[&Case]) -> (TestSer
         options.line(&format!("ssl.crlFile={}", files.write("lists", &lists).display()))
     };
     let server = TestServer::start(options);
-    // Apache's server opens this port after it has begun to answer on the other.
+    // ZooKeeper opens this port after it has begun to answer on the other.
     wait::until("the port for TLS is open", || TcpStream::connect(address).is_ok());
     (server, address)
 }

@@ -1,4 +1,5 @@
-//! The names that random rules of `security.auth_to_local` make, beside those of Apache's `KerberosName`.
+//! Compares the names that random `security.auth_to_local` rules produce with those of ZooKeeper's
+//! `KerberosName`.
 
 use zk_secure::sasl::principal::AuthToLocalRules;
 use zk_tests::rng::Rng;
@@ -105,8 +106,10 @@ fn case(seed: u64) -> Vec<String> {
     all
 }
 
-/// Goal: a rule gives the names that it gives in Apache's server, or is refused for a reason that common/secure/README.md lists.
-/// Method: `ZK_RULES` seeds (2,000) from `ZK_RULES_FIRST` on each make rules and twelve principals.
+/// Goal: a rule produces the same names as in ZooKeeper, or is refused for a reason that
+/// common/secure/README.md lists.
+/// Method: each of `ZK_RULES` seeds (2,000), starting at `ZK_RULES_FIRST`, generates rules and
+/// twelve principals.
 #[test]
 fn names_are_apaches_or_the_rule_is_refused() {
     let seeds = seeds("ZK_RULES", 2000);

@@ -28,7 +28,7 @@ fn d23_a_leader_in_the_minority() {
     world.conclude();
 }
 
-/// Goal: a follower that lags behind is let go, comes back, and lacks nothing.
+/// Goal: a lagging follower is disconnected, rejoins, and catches up completely.
 #[test]
 fn d24_a_slow_follower() {
     let mut world = SimWorld::scripted(3, 0, 1);
@@ -45,7 +45,7 @@ fn d24_a_slow_follower() {
     world.conclude();
 }
 
-/// Goal: a server that comes back while its leader's own disk lags is not made to cut off what a
+/// Goal: a server that comes back while its leader's own disk lags is not made to truncate what a
 /// quorum has committed.
 #[test]
 fn d24_a_leader_whose_disk_lags() {
@@ -63,8 +63,8 @@ fn d24_a_leader_whose_disk_lags() {
     world.conclude();
 }
 
-/// Goal: a COMMIT that arrives before the follower's own disk has the txn, and then a crash: the txn
-/// is there in the end, once.
+/// Goal: if a follower receives a COMMIT before the transaction is on its disk and then crashes, it
+/// ends up with exactly one copy of the transaction.
 #[test]
 fn d25_a_commit_before_the_own_disk() {
     let mut world = SimWorld::scripted(3, 0, 1);
@@ -101,8 +101,8 @@ fn d26_requests_in_flight() {
     }
 }
 
-/// Goal: a read after a sync is never stale, although the txn of an earlier connection has the xid of the
-/// write behind them.
+/// Goal: a read after a sync is never stale, although the transaction of an earlier connection has
+/// the xid of the write after them.
 #[test]
 fn d27_a_late_write_confirms_no_sync() {
     let delete = RecordedRequest::Change(TreeChange::Delete("/own0".to_owned(), -1));
@@ -116,8 +116,8 @@ fn d27_a_late_write_confirms_no_sync() {
     }
 }
 
-/// Goal: a sync and a read that are sent together with a closeSession are answered, also if their server applies
-/// the txns before and behind them in one step.
+/// Goal: a sync and a read that are sent together with a closeSession are answered, also if their
+/// server applies the transactions before and after them in one step.
 #[test]
 fn d27_a_sync_before_the_close_is_answered() {
     let mut world = SimWorld::scripted(3, 0, 2);

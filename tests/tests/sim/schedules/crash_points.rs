@@ -33,7 +33,8 @@ fn a_learner_ends_between_every_two_effects_of_a_snap() {
     }
 }
 
-/// Goal: wherever a leader ends, from its election to its first txns, nothing is lost.
+/// Goal: nothing is lost if a leader crashes at any point between its election and its first
+/// transactions.
 #[test]
 fn a_leader_ends_between_every_two_effects() {
     for effects in 0..64 {

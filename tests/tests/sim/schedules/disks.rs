@@ -13,9 +13,10 @@ fn restart_the_leader(world: &mut SimWorld) {
     world.restart(leader);
 }
 
-/// Goal: a disk that hangs for longer than any session lives holds up only its own server, whose
-/// clients are answered or disconnected. Method: each of three servers in turn, with a client that
-/// never gives up; another client goes on elsewhere.
+/// Goal: a disk that hangs for longer than any session timeout blocks only its own server, whose
+/// clients are answered or disconnected.
+/// Method: hang the disk of each of three servers in turn. One client keeps retrying there, while
+/// another continues on a different server.
 #[test]
 fn j30_a_disk_that_hangs() {
     for server in 0..3 {
@@ -157,9 +158,10 @@ fn j32_a_disk_that_is_slow_to_refuse() {
     world.conclude();
 }
 
-/// Goal: damage above a cut does not matter, and damage below it is refused: the log is cut once it
-/// was repaired. Method: a leader that was alone with its last txns comes back; a bit flips near the
-/// cut.
+/// Goal: damage after a truncation point does not matter. Damage before it is refused, and the log
+/// is truncated once it has been repaired.
+/// Method: restart a leader whose last transactions reached no other server, and flip a bit near
+/// the truncation point.
 #[test]
 fn j33_a_cut_over_a_damaged_log() {
     let mut refused = 0;

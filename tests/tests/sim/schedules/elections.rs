@@ -176,8 +176,8 @@ fn c23_a_leader_that_hangs_up() {
     assert_eq!(stage.take_packets(leader)[0].0, kind::FOLLOWERINFO);
 }
 
-/// Goal: a leader that loses its only follower before it serves gives up within a second, unless another
-/// voter comes. While it waits, the third server can neither follow it nor elect another.
+/// Goal: a leader that loses its only follower before it serves steps down within a second, unless
+/// another voter joins. While it waits, the third server can neither follow it nor elect another.
 #[test]
 fn c24_a_leader_is_deserted() {
     for is_replaced in [false, true] {

@@ -91,7 +91,8 @@ fn k5_a_client_that_has_moved_leaves_no_write_behind() {
     }
 }
 
-/// Goal: a leader without a txn in its epoch has a zxid that no start loads. Its clients are adopted.
+/// Goal: the clients of a leader without a transaction in its epoch are adopted, although its zxid
+/// is not one that a server loads at startup.
 #[test]
 fn k6_a_quiet_leader_is_restarted() {
     let (mut world, leader, follower) = at_a_follower(2);
@@ -162,7 +163,8 @@ fn k9_nobody_holds_under_a_leader_that_does_not() {
     world.conclude();
 }
 
-/// Goal: a standalone period ends a hold, also one without a txn, and also if a crash follows it.
+/// Goal: a standalone period ends a hold, also one without a transaction, and also if a crash
+/// follows it.
 #[test]
 fn k10_no_hold_outlasts_a_standalone_period() {
     for (writes, effects) in (0..30).flat_map(|effects| [(0, effects), (1, effects)]) {

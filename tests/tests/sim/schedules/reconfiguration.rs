@@ -23,8 +23,8 @@ fn participant(server: usize) -> String {
     server_line(server, false)
 }
 
-/// Goal: spares join and count from then on; a leader that is removed names the next one, and goes on
-/// following.
+/// Goal: spare servers count toward the quorum once they have joined. A removed leader designates
+/// its successor, and continues as a follower.
 #[test]
 fn e28_the_leader_is_removed() {
     let mut world = three(2);
@@ -173,8 +173,8 @@ fn e28_a_joiner_with_a_stale_list() {
     world.conclude();
 }
 
-/// Goal: while a quorum of the old servers has acknowledged a configuration and none of the new ones,
-/// it is not in force, and no later txn is committed.
+/// Goal: while a quorum of the old servers has acknowledged a membership but none of the new
+/// servers has, it does not take effect and no later transaction is committed.
 #[test]
 fn e28_the_new_servers_do_not_acknowledge() {
     let mut world = three(2);
@@ -194,9 +194,9 @@ fn e28_the_new_servers_do_not_acknowledge() {
     world.conclude();
 }
 
-/// Goal: wherever a server ends between what is proposed on disk, the log, and the configuration in
-/// force, it starts and finds the others. That a start makes sense of every subset of the files is
-/// tested with the files.
+/// Goal: a server restarts and finds the others if it crashes at any point between writing the
+/// proposed membership, the log and the active membership. The tests of those files check that
+/// startup handles every subset of them.
 #[test]
 fn e29_a_server_ends_between_its_files() {
     for effects in 0..24 {
@@ -233,7 +233,8 @@ fn a_write_after_a_reconfig_outlives_the_leader() {
     }
 }
 
-/// Goal: the first leader proposes the list of the files, to give it a version. That waits for no absent voter.
+/// Goal: the first leader proposes the membership from the configuration files to give it a
+/// version. This proposal does not wait for absent voters.
 #[test]
 fn a_new_ensemble_begins_with_a_bare_majority() {
     let mut world = SimWorld::new(SimPlan { reconfigs: true, ..SimPlan::quiet(3, 0) }, 1);

@@ -117,8 +117,8 @@ fn b07_zookeeper_4882() {
     }
 }
 
-/// Goal: a leader's tail that no other server has is gone for good once it was cut off, snapshots
-/// included.
+/// Goal: a leader's tail that no other server has never returns once it was truncated, not even
+/// from a snapshot.
 #[test]
 fn b08_zookeeper_4837() {
     let mut world = SimWorld::scripted_with(|plan| plan.snapshot_txns = 4);

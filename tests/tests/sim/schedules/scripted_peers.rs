@@ -11,7 +11,7 @@ use zk_wire::{Code, Op, Writer, Zxid};
 /// Epochs of a server that has followed one leader.
 const ONE: StoredEpochs = StoredEpochs { accepted: 1, current: 1 };
 
-/// `count` txns of the first epoch.
+/// Returns `count` transactions of the first epoch.
 fn log(count: u32) -> Vec<(Zxid, Vec<u8>)> {
     let zxids = (1..=count).map(|counter| Zxid::new(1, counter));
     zxids.map(|zxid| (zxid, create_txn(zxid, &format!("/n{}", zxid.counter()), None))).collect()
@@ -68,9 +68,8 @@ fn b04_zookeeper_4685() {
     assert_eq!(stage.kinds(peer), [(kind::UPTODATE, Zxid::NONE)]);
 }
 
-/// Goal: whatever a learner claims to have (nothing, nothing to be trusted, the beginning of an
-/// epoch, the oldest txn, an unknown one), what it is sent leads to the leader's history without a
-/// hole (also 4352).
+/// Goal: a learner reaches the leader's history without a gap, whatever it claims to have: nothing,
+/// untrusted data, the start of an epoch, the oldest transaction or an unknown one (also 4352).
 #[test]
 fn b11_zookeeper_2418() {
     let positions = [
@@ -149,9 +148,9 @@ fn request(session: i64, xid: i32, op: Op, body: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Goal: each request that a learner forwards, even a bare check or a truncated body, becomes exactly
-/// one txn, with a zxid of its own, in order; the next write goes on (also 2623, and the create2 in a
-/// multi that members of older versions skip).
+/// Goal: each request that a learner forwards, even a bare check or a truncated body, becomes
+/// exactly one transaction, with a zxid of its own, in order. The next write succeeds (also 2623,
+/// and the create2 in a multi that members of older versions skip).
 #[test]
 fn b15_requests_that_are_no_requests() {
     let mut stage = PeerHarness::with_log(3, 3, ONE, &log(1));
@@ -199,8 +198,8 @@ fn b15_requests_that_are_no_requests() {
     assert!(tree.find("/made").is_some() && tree.find("/in-a-multi").is_some());
 }
 
-/// Goal: a closeSession with a digest and no list of znodes, as a leader of Apache's writes it with
-/// its own switches at odds, costs the leader its learner at most: the learner's log still loads.
+/// Goal: a closeSession with a digest but no list of znodes at most disconnects the learner, whose
+/// log still loads. A ZooKeeper leader with inconsistent settings writes such a transaction.
 #[test]
 fn b15_a_lethal_close() {
     let mut stage = PeerHarness::new(1, 3);

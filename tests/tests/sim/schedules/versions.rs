@@ -92,8 +92,8 @@ fn f_notifications_of_each_length() {
     }
 }
 
-/// Goal: a follower takes txns with a digest and without, in any mixture, and a digest that is not its
-/// tree's is logged once and stops nothing.
+/// Goal: a follower accepts any mixture of transactions with and without a digest. A digest that
+/// does not match its tree is logged once, and the follower continues.
 #[test]
 fn f_digests_are_missing_or_wrong() {
     let mut stage = PeerHarness::new(1, 3);
@@ -116,8 +116,9 @@ fn f_digests_are_missing_or_wrong() {
     assert!(told == 1 && stage.serves && !stage.is_closed(leader), "{:?}", stage.lines);
 }
 
-/// Goal: each odd packet of a leader costs that connection at most, and what was on disk before is
-/// there afterwards: a txn twice, a gap, a COMMIT of nothing, NEWLEADER of another epoch.
+/// Goal: an unexpected packet from a leader at most closes that connection, and the data on disk is
+/// preserved. The packets are a repeated transaction, a gap, a COMMIT without a proposal, and a
+/// NEWLEADER of another epoch.
 #[test]
 fn f_a_leader_out_of_phase() {
     let odd: [(i32, Zxid); 5] = [

@@ -1,6 +1,7 @@
-//! Goal: every command has the fields of Apache's server, and every metric its name, type and labels.
-//! Method: `fixtures/admin` lists what real servers of each role have answered. Ours get a like state, and
-//! what they answer is reduced to the same form.
+//! Goal: every command has the same fields as in ZooKeeper, and every metric has the same name,
+//! type and labels.
+//! Method: `fixtures/admin` lists the responses of real ZooKeeper servers in each role. The test
+//! brings zk-agent servers into a similar state, and reduces their responses to the same form.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -78,7 +79,7 @@ fn differences_of_commands(admin: Admin, role: &str) -> Vec<String> {
     }
     assert_eq!(expected.len(), 21);
     if role == "follower" {
-        // Apache's follower shows this gauge only to Prometheus.
+        // A ZooKeeper follower shows this gauge only to Prometheus.
         expected.entry("monitor").or_default().insert("synced_observers:int".to_owned());
     }
     let mut differences = Vec::new();
@@ -141,7 +142,7 @@ fn differences_of_metrics(admin: Admin, role: &str, expected: Vec<Vec<&str>>) ->
 fn assert_like_3_9(admin: Admin, role: &str) {
     let expected = rows(METRICS_3_9).filter(|row| is_for(row[2], role));
     let expected = expected.map(|row| [&row[..2], &row[3..]].concat());
-    // Apache's observer shows this gauge only in `monitor`.
+    // A ZooKeeper observer shows this gauge only in `monitor`.
     let ours = (role == "observer").then(|| vec!["observer_master_id", "gauge"]);
     let expected = expected.chain(ours).collect();
     let differences =
@@ -180,7 +181,8 @@ fn the_names_of_3_10_have_its_types_and_labels() {
     let (server, admin, _idle) = standalone(&["metricsProvider.naming=3.10"]);
     let _conn = use_server(server.address(), "a");
     let mut differences = differences_of_metrics(admin, "standalone", rows(METRICS_3_10).collect());
-    // 3.10 leaves out a family until it has a key, and the list is of a server without learners and quotas.
+    // ZooKeeper 3.10 omits a family until it has a key, and the fixture is from a server without
+    // learners or quotas.
     let keyed = ["adds ack_latency", "adds learner_handler_qp_", "adds quota_"];
     differences.retain(|line| !keyed.iter().any(|known| line.contains(known)));
     assert!(differences.is_empty(), "{differences:#?}");

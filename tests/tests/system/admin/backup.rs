@@ -31,7 +31,8 @@ fn restore(admin: Admin, bytes: &[u8]) -> Answer {
     admin.call("POST /commands/restore", &[BY_ADDRESS], bytes)
 }
 
-/// Goal: a snapshot holds the state at its zxid although writes go on, and a restore of it survives a crash.
+/// Goal: a snapshot holds the state at its zxid although writes continue, and a restore of it
+/// survives a crash.
 /// Method: each multi writes the first and the last znode of a tree of many slices.
 #[test]
 fn a_snapshot_under_writes_is_restored_whole_and_stays() {
@@ -133,7 +134,8 @@ fn a_member_gives_snapshots_and_refuses_a_restore() {
     }
 }
 
-/// Goal: backups go both ways between the programs, also onto a server that was started on Apache's newer files.
+/// Goal: zk-agent and ZooKeeper can restore each other's backups, also onto a server that was
+/// started on newer ZooKeeper files.
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn apaches_server_reads_our_snapshot_and_we_restore_its_own() {

@@ -1,4 +1,4 @@
-//! Apache's commands: their fields, values and failures are those of a server of 3.9.5.
+//! Tests that the admin commands have the same fields, values and errors as in ZooKeeper 3.9.5.
 
 use serde_json::{Value, json};
 use zk_tests::fixture::RawSession;

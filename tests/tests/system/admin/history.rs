@@ -1,4 +1,4 @@
-//! The list of past changes, and who gets it.
+//! Tests the list of past changes and its access control.
 
 use zk_tests::reconfig::SUPER_DIGEST;
 use zk_tests::{record, wait};

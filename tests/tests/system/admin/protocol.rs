@@ -38,9 +38,9 @@ fn peak_kib(server: &TestServer) -> u64 {
     line.split_whitespace().next().unwrap().parse().unwrap()
 }
 
-/// Goal: the server keeps neither input without an end nor answers that nobody reads.
-/// Method: for each kind of bad input, 12 connections send up to 4 MiB each and stay open. A server that
-/// kept those bytes would grow by twice the bound.
+/// Goal: the server buffers neither endless input nor unread responses.
+/// Method: for each kind of bad input, 12 connections send up to 4 MiB each and stay open. A server
+/// that kept those bytes would grow by twice the bound.
 #[test]
 fn bad_input_costs_bounded_memory() {
     let (server, admin, mut conn) = standalone(&["admin.console.writes=true"]);

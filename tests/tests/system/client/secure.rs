@@ -48,7 +48,7 @@ fn session_by_tls(kind: ServerKind) {
     let mut server = TestServer::start(options);
     let client = Client::connect(settings(address, alice(&files))).unwrap();
     exercise(&client);
-    // The session goes on by another connection, which is by TLS as well.
+    // The session continues on a new connection, which also uses TLS.
     server.restart();
     client.wait_connected(60_000).unwrap();
     assert_eq!(client.children("/", false).unwrap().len(), 402, "{kind:?}");

@@ -44,9 +44,9 @@ fn lines(name: &str) -> [String; 6] {
     ]
 }
 
-/// Goal: changes that a follower or an observer hands to the leader are logged once, by that server
-/// only; the ephemerals of a session that ends by every server. Apache's servers do the same in this
-/// test.
+/// Goal: a change that a follower or an observer forwards to the leader is logged once, by that
+/// server only. Every server logs the deleted ephemerals of a closed session. ZooKeeper behaves the
+/// same way in this test.
 fn changes_are_logged(kind: ServerKind) {
     let servers = [(kind, "participant"), (kind, "participant"), (kind, "observer")];
     let mut properties = vec![("zookeeper.audit.enable", "true")];

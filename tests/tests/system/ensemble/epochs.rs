@@ -1,9 +1,9 @@
-//! From one epoch to the next while clients write.
+//! Tests the rollover to a new epoch while clients write.
 //!
-//! Goal: a leader begins another epoch before its counter is spent, and no client of any member is
-//! let go, is refused anything, or waits for long.
-//! Method: epochs of few txns; clients at every member that write one thing after the other, each
-//! over one connection. The members' lines and the zxids of the replies say what happened.
+//! Goal: a leader begins a new epoch before its counter is exhausted. No client of any member is
+//! disconnected, gets an error, or waits for long.
+//! Method: limit each epoch to a few transactions. On every member, clients write sequentially,
+//! each over one connection. The members' logs and the zxids of the replies show what happened.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};

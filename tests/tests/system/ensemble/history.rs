@@ -48,8 +48,9 @@ fn entry(dir: &Path, prefix: &str) -> PathBuf {
         .unwrap()
 }
 
-/// Goal: two empty members and one with an edited file do not split off; the list changes with the last
-/// file, by a restart or a reload; and a member's data is not served standalone.
+/// Goal: two empty members and one with an edited configuration file do not split off. The
+/// membership changes once the last file is applied, by a restart or a reload. A member's data is
+/// not served standalone.
 #[test]
 fn an_edited_list_comes_into_force_for_all_at_once() {
     let (mut ensemble, _) = three();
@@ -92,7 +93,7 @@ fn an_edited_list_waits_for_the_voter_that_it_adds() {
     ensemble.wait_until("four voters", |all| voters(all, 0) == Some(4));
 }
 
-/// Goal: the last member may run standalone, and then grows again by the list that it had before.
+/// Goal: the last member may run standalone, and then grow again with its previous membership.
 #[test]
 fn the_old_list_returns_after_a_standalone_period() {
     let (mut ensemble, _) = three();
@@ -143,7 +144,7 @@ fn a_newer_history_is_kept() {
     ensemble.servers[2].respawn();
     ensemble.servers[2].wait_line("history: diverged");
     assert!(readiness(&ensemble, 2).contains("[-]history failed"));
-    // Without the others' data it is the one to go on from.
+    // Once the other members have lost their data, the ensemble continues from this member's data.
     for at in [0, 1] {
         ensemble.servers[at].kill();
         fs::remove_dir_all(ensemble.data_dir(at).join("zk-agent")).unwrap();
@@ -155,7 +156,8 @@ fn a_newer_history_is_kept() {
     assert!(readiness(&ensemble, 2).contains("may be missing"));
 }
 
-/// Goal: servers that were only looked at join as empty ones, although they have more txns.
+/// Goal: servers that clients have only read from join as empty servers, although they have more
+/// transactions.
 #[test]
 fn the_standalone_server_with_znodes_gives_them_to_the_others() {
     let members = TestMember::all(&[(ServerKind::Ours, "participant"); 3]);
@@ -297,8 +299,8 @@ fn orders_are_refused_on_the_admin_port() {
     }
 }
 
-/// Goal: a member that has lost its epochs, alone or with all other small files, helps to elect nobody
-/// until it has caught up.
+/// Goal: a member that has lost its epochs, alone or with all other small files, does not help to
+/// elect a leader until it has caught up.
 #[test]
 fn a_member_without_its_epochs_abstains() {
     let (mut ensemble, _) = three();

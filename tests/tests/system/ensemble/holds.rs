@@ -20,7 +20,7 @@ use zk_wire::header::xid;
 use zk_wire::watch::event;
 use zk_wire::{Acl, Code, Op};
 
-/// A busy machine may need longer for a start than the default allows.
+/// A busy machine may need longer for startup than the default allows.
 const PATIENT: &str = "agent.holdMs=60000";
 const LARGE_BYTES: usize = 1_000_000;
 
@@ -235,7 +235,7 @@ fn a_stop_leaves_the_files_of_the_next_start_in_the_page_cache() {
         let oldest = cached(&segments[0].1);
         server.terminate();
         assert!(cached(&segments[0].1) <= oldest + 10);
-        // The fourth one has the last txn, and the fifth was made ahead.
+        // The fourth segment has the last transaction, and the fifth was preallocated.
         assert!(segments[3..].iter().all(|(_, path)| cached(path) >= 50), "round {round}");
         assert!(cached(&list_snapshots(&data).unwrap()[0].1) >= 99, "round {round}");
         server.restart();
@@ -318,11 +318,10 @@ const STEPS: [&str; 12] = [
     "exit_group",
 ];
 
-/// Goal: after a crash at any step, a connection either goes on with its watch, or is closed. Its session
-/// lives, an acknowledged write is there, and no write is executed twice.
-/// Method: strace kills a process when its main thread makes the n-th call of one kind, for every n.
-/// That process adopts a
-/// connection, executes a write, and hands over to a third.
+/// Goal: after a crash at any step, a connection either continues with its watch, or is closed. Its
+/// session lives, an acknowledged write is there, and no write is executed twice.
+/// Method: strace kills a process when its main thread makes the n-th call of one kind, for every
+/// n. That process adopts a connection, executes a write, and hands over to a third.
 #[test]
 #[ignore = "needs strace"]
 fn a_crash_at_any_step_keeps_or_closes_a_connection() {

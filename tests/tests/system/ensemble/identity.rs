@@ -31,8 +31,9 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Goal: a member that is started on the data of another ensemble is refused, both sides name the
-/// two ids and the remedy, the others go on; once its directory is empty it joins.
+/// Goal: a member that starts on the data of another ensemble is refused, and both sides log the
+/// two IDs and the remedy. The other members continue. The member joins once its directory is
+/// empty.
 #[test]
 fn data_of_another_ensemble_is_refused() {
     let start = || TestEnsemble::start(&[VOTER; 3], &[]);

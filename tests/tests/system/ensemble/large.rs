@@ -1,4 +1,5 @@
-//! What only zk-agent's members do, through each role: a session's end in several txns, and restoreZnode.
+//! Tests two features that only zk-agent has, through members of each role: closing a session in
+//! several transactions, and restoreZnode.
 
 use zk_tests::ensemble::{TestEnsemble, compare};
 use zk_tests::fixture::RawSession;

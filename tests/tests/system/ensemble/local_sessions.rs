@@ -63,12 +63,12 @@ fn reattach(ensemble: &TestEnsemble, at: usize, old: &ConnectResponse) -> Option
     }
 }
 
-/// The newest txn that a server has applied.
+/// Returns the newest zxid that a server has applied.
 fn zxid(conn: &mut RawSession) -> i64 {
     conn.call(Op::EXISTS, &record::path_watch("/", false)).header.zxid.0
 }
 
-/// Waits until a server has applied a txn.
+/// Waits until a server has applied a transaction.
 fn wait_zxid(conn: &mut RawSession, at_least: i64) {
     wait::until(&format!("zxid {at_least:#x}"), || zxid(conn) >= at_least);
 }
@@ -122,7 +122,8 @@ fn a_local_session_costs_no_txn() {
         let results = multi_results(&conn.ok(Op::MULTI, &record::multi(&subs)));
         assert_eq!(results, [(-1, 0), (-1, Code::NO_NODE.0)]);
         assert_eq!(conn.data(&path).0.as_deref(), Some(&b"x"[..]));
-        // Its close is answered after its earlier requests, and is no txn either.
+        // The session's close is answered after its earlier requests, and creates no transaction
+        // either.
         let requests = [(Op::DELETE, record::path_int(&path, 1)), (Op::CLOSE_SESSION, Vec::new())];
         let replies = pipelined(&mut conn, &requests);
         assert!(
@@ -208,7 +209,8 @@ fn upgrade(ensemble: &TestEnsemble, at: usize, elsewhere: usize) {
     let replies = pipelined(&mut other, &requests);
     let codes: Vec<Code> = replies.iter().map(|reply| reply.header.code).collect();
     assert_eq!(codes, [Code::OK, Code::OK]);
-    // Our leader proposes it as a create, and Apache's member replies with what the txn has.
+    // A zk-agent leader proposes this as a create, and a ZooKeeper member replies with the contents
+    // of the transaction.
     let is_ours = |at: usize| ensemble.servers[at].kind() == ServerKind::Ours;
     let has_stat = is_ours(at) || !is_ours(ensemble.leader().expect("one leads"));
     let second = if has_stat { Op::CREATE2 } else { Op::CREATE };
@@ -231,7 +233,7 @@ fn an_ephemeral_upgrades_a_session() {
     upgrade(&ensemble, second, leader);
 }
 
-/// Goal: our servers and Apache's agree on what each other's sessions may do.
+/// Goal: zk-agent and ZooKeeper agree on what each other's sessions may do.
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn mixed_ensembles_agree_on_local_sessions() {
@@ -264,7 +266,7 @@ fn mixed_ensembles_agree_on_local_sessions() {
 fn lost_elsewhere(ensemble: &TestEnsemble, at: usize, elsewhere: usize) {
     let conn = open(ensemble, at);
     assert!(reattach(ensemble, elsewhere, &conn.session).is_none(), "it is known there only");
-    // Here it goes on, on one connection at a time.
+    // On its own server the session can be resumed, on one connection at a time.
     let mut conn = conn;
     let mut again = reattach(ensemble, at, &conn.session).expect("it is known here");
     conn.raw.assert_closed();
@@ -425,8 +427,8 @@ fn a_server_without_a_leader_serves_readers() {
     assert!(reattach(&ensemble, at, &again.session).is_none(), "it was of that time");
 }
 
-/// Goal: ours serves readers whatever the kind of the ensemble's sessions; an Apache server without
-/// local ones answers a handshake with a malformed refusal.
+/// Goal: zk-agent serves read-only clients with or without local sessions. ZooKeeper without local
+/// sessions answers the handshake with a malformed refusal.
 fn read_only_without_local_sessions(kind: ServerKind) {
     let property = [("readonlymode.enabled", "true")];
     let (mut ensemble, _) = started(&[kind; 3], &[], &property);

@@ -15,7 +15,7 @@ const VOTERS: [(ServerKind, &str); 3] = [(ServerKind::Ours, "participant"); 3];
 /// How long a member can be without a leader before it logs a warning.
 const ROLE_CHANGE_MAX: Duration = Duration::from_secs(5);
 
-/// Starts a member with nothing but the list in its settings.
+/// Starts a member whose configuration file contains only the membership.
 fn start(scratch: &ScratchDir, members: &[TestMember], at: usize) -> TestProcess {
     let TestMember { id, client, .. } = members[at];
     let home = scratch.path().join(at.to_string());

@@ -1,5 +1,5 @@
-//! SASL between servers: it is introduced without downtime, with Apache's servers too, and
-//! strangers are refused.
+//! SASL between servers: it can be enabled without downtime, also with ZooKeeper members, and
+//! unauthenticated peers are refused.
 //!
 //! The answer to each packet is tested beside the code (`agent/src/net/peers/sasl_exchange.rs`).
 
@@ -50,7 +50,7 @@ fn introduce(name: &str, kinds: &[ServerKind], has_tls: bool) {
         } else {
             options
         };
-        // Without this Apache's servers refuse MD5 among themselves.
+        // Without this setting, ZooKeeper refuses MD5 between servers.
         let options = options.line("fips-mode=false").property("zookeeper.fips-mode", "false");
         options.property(JAAS, &file.display().to_string())
     };
@@ -152,8 +152,8 @@ fn tickets(realm: &KerberosRealm, keytab: &str, principal: &str) -> String {
         + &section("QuorumLearner", keytab, principal)
 }
 
-/// Goal: by Kerberos ours and Apache's servers join each other. Others with a ticket of the realm do not: a
-/// user (CVE-2023-44981), and the service of a host that is no member.
+/// Goal: zk-agent and ZooKeeper authenticate each other with Kerberos. Other principals of the
+/// realm are refused: a user (CVE-2023-44981), and the service of a host that is not a member.
 #[test]
 #[ignore = "needs Apache ZooKeeper and Kerberos"]
 fn a_ticket_must_name_a_member() {

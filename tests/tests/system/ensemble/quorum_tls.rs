@@ -1,5 +1,5 @@
-//! TLS between servers: ours and Apache's together, introduced without downtime, and strangers are
-//! refused.
+//! TLS between servers: it works with ZooKeeper members, it can be enabled without downtime, and
+//! unauthenticated peers are refused.
 //!
 //! Each server has an address of its own on loopback, because certificates name hosts.
 
@@ -178,8 +178,10 @@ fn a_server_needs_the_certificate_of_its_own_host() {
     secured.servers.wait_serving();
 }
 
-/// Goal: with 0.0.0.0 in each own line, the first leader's list does not lock that server out. Method:
-/// it is stopped after its list is in force, and must come back as a follower, and then lead again.
+/// Goal: if each server has 0.0.0.0 in its own line, the membership that the first leader proposes
+/// does not lock that server out.
+/// Method: stop the leader after its membership has taken effect. It must return as a follower, and
+/// then lead again.
 #[test]
 fn a_wildcard_in_the_own_line_names_no_host_for_the_others() {
     let folder = ScratchDir::new("tls-wildcard");

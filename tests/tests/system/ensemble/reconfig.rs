@@ -181,8 +181,8 @@ fn reconfig_needs_its_switch_and_permission() {
     assert!(text.ends_with("\nversion=0") && text.starts_with("server.1="), "{text}");
 }
 
-/// Goal: the whole list may be given; watchers of the znode hear of it; a second change has to wait;
-/// each server keeps the files that Apache's servers keep.
+/// Goal: a reconfig can give the complete membership, and watchers of the znode are notified. A
+/// second change has to wait. Each server keeps the same files as ZooKeeper.
 #[test]
 fn a_whole_list_is_seen_by_watchers_and_in_the_files() {
     let mut ensemble = DynamicEnsemble::start([ServerKind::Ours; 3], &[]);

@@ -43,7 +43,7 @@ fn declarations(header: &str) -> Names {
             found.extend(line.starts_with("#define").then(|| line.to_owned()));
             continue;
         }
-        // `extern "C" {` and its end say nothing of what is within.
+        // `extern "C" {` and its closing brace do not affect the declarations between them.
         if line.starts_with("extern") || (line == "}" && depth == 0) {
             continue;
         }

@@ -1,7 +1,7 @@
-//! Goal: programs, scripts and files that work with a release go on working.
+//! Goal: programs, scripts and files that work with a release keep working.
 //!
-//! Method: `tests/fixtures/offers/RELEASE` lists the names that a release offered. Each must be
-//! among today's; more may be there.
+//! Method: `tests/fixtures/offers/RELEASE` lists the names that a release offered. The current
+//! version must offer all of them, and may offer more.
 
 mod offers;
 

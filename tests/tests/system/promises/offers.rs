@@ -21,7 +21,7 @@ fn list(folder: impl AsRef<Path>) -> impl Iterator<Item = PathBuf> {
     fs::read_dir(root().join(folder)).unwrap().map(|entry| entry.unwrap().path())
 }
 
-/// The source code below a folder, without its tests.
+/// Returns the source code below a directory, without its tests.
 pub fn sources(folder: impl AsRef<Path>) -> String {
     let code = |path: PathBuf| {
         if path.is_dir() {

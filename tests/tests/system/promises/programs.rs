@@ -20,7 +20,7 @@ fn words(completions: &str) -> Names {
         let condition = line.split("-n ").nth(1).unwrap_or_default();
         let quote = condition.chars().next().filter(|c| matches!(c, '"' | '\''));
         let condition = quote.and_then(|quote| condition.split(quote).nth(1)).unwrap_or_default();
-        // Names of further commands in a condition say where a flag is not offered.
+        // Further command names in a condition mark where a flag is not offered.
         let condition = condition.split("; and not").next().unwrap_or_default();
         let rest: Vec<&str> = line.split_whitespace().collect();
         let commands = condition

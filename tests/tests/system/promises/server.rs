@@ -27,7 +27,7 @@ fn admin_routes_stay() {
     for route in released("routes.txt").iter().flat_map(|path| parse(&read(path))) {
         let answer = admin.call(&route.replace(": ", ""), &[], b"");
         assert!(matches!(answer.status, 200 | 400 | 401 | 403), "{route}: {}", answer.status);
-        // Like Apache's server, it answers an unknown command with 200.
+        // Like ZooKeeper, the server answers an unknown command with status 200.
         assert!(!answer.text().contains("Unknown command"), "{route}");
     }
 }

@@ -145,7 +145,7 @@ fn directories_of_apache_servers_are_read() {
     }
 }
 
-/// O19: an Apache server starts from what ours exports.
+/// O19: ZooKeeper starts from the data that zk-agent exports.
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn apache_servers_read_what_is_exported() {

@@ -144,8 +144,8 @@ fn malformed_auth_packets_end_the_connection() {
     conn.raw.assert_closed();
 }
 
-/// J8, J9, J11: `auth` stands for the identities of the connection, the address not among them; the
-/// same entry twice is once.
+/// J8, J9, J11: `auth` expands to the identities of the connection, except its IP address.
+/// Duplicate entries are stored once.
 #[test]
 fn auth_stands_for_ones_identities() {
     let server = fixture::server();
@@ -233,7 +233,7 @@ fn addresses_match_under_their_mask() {
     }
 }
 
-/// J21: without SASL a token is answered with a null token, and the client goes on.
+/// J21: without SASL a token is answered with a null token, and the client can continue.
 #[test]
 fn sasl_without_sasl() {
     let server = fixture::server();

@@ -73,7 +73,7 @@ fn a_large_list_and_then_an_event_both_arrive() {
     assert_eq!(reader.wait_event().path, "/q");
 }
 
-/// Apache's server counts only whole requests.
+/// ZooKeeper renews a session only for complete requests.
 #[test]
 fn a_request_that_arrives_slowly_keeps_its_session() {
     let (server, mut conn) = with_short_session();
@@ -96,7 +96,7 @@ fn watches_that_are_too_many_end_the_connection() {
     conn.raw.assert_closed();
 }
 
-/// Apache's server closes the connection each time.
+/// ZooKeeper closes the connection each time.
 #[test]
 fn a_client_that_repeats_too_large_a_request_is_slowed_down() {
     let server = fixture::server();

@@ -35,8 +35,8 @@ fn the_sample_starts() {
     RawSession::open(server.address()).create("/a", 0);
 }
 
-/// O3, O21: values that cannot be end the start: exit 2 of an Apache server, 78 (EX_CONFIG) of ours,
-/// which names file, line and key.
+/// O3, O21: invalid values prevent startup. ZooKeeper exits with code 2. zk-agent exits with code
+/// 78 (EX_CONFIG), and names the file, line and key.
 #[test]
 fn impossible_values_end_the_start() {
     let home = ScratchDir::new("config");
@@ -65,8 +65,8 @@ fn impossible_values_end_the_start() {
     assert_ne!(code, 0, "{output}");
 }
 
-/// O2, a difference on purpose: an Apache server takes a misspelt key in silence, ours refuses it
-/// with file and line and the key that was meant.
+/// O2, a deliberate difference: ZooKeeper silently ignores a misspelled key. zk-agent refuses it,
+/// and names the file, the line and the intended key.
 #[test]
 fn misspelt_keys() {
     if ServerKind::from_env().is_apache() {

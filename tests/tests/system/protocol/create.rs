@@ -321,7 +321,7 @@ fn acls_are_checked_before_names() {
     assert_eq!(code("/\u{1}", &[]), Code::INVALID_ACL);
 }
 
-/// D4 in a multi: the numbers go on within it, and a failed one gives its numbers back.
+/// D4 in a multi: sequence numbers increase within a multi, and a failed multi does not use any.
 #[test]
 fn sequential_names_in_a_multi() {
     let server = fixture::server();

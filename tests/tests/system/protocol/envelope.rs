@@ -74,8 +74,8 @@ fn unknown_operations_end_the_connection() {
     }
 }
 
-/// C8: a record that does not decode is refused, and the connection goes on. Only a multi uses up a
-/// zxid.
+/// C8: a record that does not decode is refused, and the connection stays open. Only a multi uses
+/// up a zxid.
 #[test]
 fn undecodable_records_are_refused() {
     let server = fixture::server();

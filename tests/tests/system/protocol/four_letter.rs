@@ -35,7 +35,8 @@ fn masked(text: &str) -> String {
     out
 }
 
-/// L1, L2: only `srvr` is answered unless the list allows more; the others give the reason.
+/// L1, L2: only `srvr` is answered unless the whitelist allows more. The other words return the
+/// reason for the refusal.
 #[test]
 fn words_must_be_on_the_list() {
     let refusal =

@@ -213,7 +213,8 @@ fn multi_reads_leave_no_watches() {
     assert_eq!(conn.events(), []);
 }
 
-/// Only ours: Apache's server shows the first create to a request that follows soon enough.
+/// This runs only against zk-agent. ZooKeeper shows the first create to a request that follows soon
+/// enough.
 #[test]
 fn a_malformed_multi_leaves_nothing_for_the_next_request() {
     let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));

@@ -18,7 +18,7 @@ struct Znode {
     acl: Vec<Acl>,
 }
 
-/// A directory and what its server said.
+/// A data directory and what its server reported about it.
 struct Old {
     folder: PathBuf,
     /// Sessions by what became of them.
@@ -104,8 +104,8 @@ impl Old {
         RawSession::reattach(server.address(), &old, 20_000).expect("an answer")
     }
 
-    /// What a new server reports of this directory: ours makes /zookeeper/config where there is
-    /// none yet. An Apache standalone server goes without.
+    /// Returns what a new server reports for this directory. zk-agent creates `/zookeeper/config`
+    /// if it is missing, but a standalone ZooKeeper server does not.
     fn expected(mut self, kind: ServerKind) -> BTreeMap<String, Znode> {
         if !kind.is_apache() && !self.znodes.contains_key("/zookeeper/config") {
             let stat = Stat { aversion: -1, ..Stat::default() };

@@ -249,7 +249,8 @@ fn failed_clients_may_stay() {
     assert_eq!(identities(&mut conn), ["ip:127.0.0.1"]);
 }
 
-/// J20: where an identity is enforced, no client stays without one, whatever the other setting says.
+/// J20: if authentication is enforced, no unauthenticated client stays connected, regardless of the
+/// other setting.
 #[test]
 fn an_identity_can_be_enforced() {
     let enforced = |options: TestServerOptions| {
@@ -291,8 +292,8 @@ fn users_can_be_super_users() {
     }
 }
 
-/// J19: the user super has a password of its own, and every ACL of the scheme lets it in; one more name
-/// lets every user in.
+/// J19: the user `super` has its own password, and matches every ACL of the scheme. Another special
+/// name matches every user.
 #[test]
 fn super_and_anyone_are_let_in_by_acls() {
     let server = fixture::server_with(|options| {
@@ -314,7 +315,7 @@ fn super_and_anyone_are_let_in_by_acls() {
     assert!(!readable(&mut admin, "/digest"));
 }
 
-/// J17: ours refuses the start where MD5 is forbidden. An Apache 3.9 serves such clients all the same.
+/// J17: zk-agent refuses to start if MD5 is forbidden. ZooKeeper 3.9 still serves such clients.
 #[test]
 fn md5_can_be_forbidden() {
     let options = with_users(TestServerOptions::new(ServerKind::Ours))
@@ -323,7 +324,8 @@ fn md5_can_be_forbidden() {
     assert!(output.contains("fips-mode=true: clients authenticate with DIGEST-MD5"), "{output}");
 }
 
-/// J16, ours: users of a file of their own, which a reload takes while clients are connected.
+/// J16, zk-agent only: users can be in a separate file, which is reloaded while clients are
+/// connected.
 #[test]
 fn a_reload_takes_new_users() {
     let options =

@@ -38,7 +38,7 @@ impl Secured {
             .line("serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory")
             .line(&format!("ssl.keyStore.location={}", file("zk1.pem")))
             .line(&format!("ssl.trustStore.location={}", file("ca.pem")))
-            // Apache's servers accept only TLS 1.3 by default.
+            // ZooKeeper accepts only TLS 1.3 by default.
             .line("ssl.enabledProtocols=TLSv1.2,TLSv1.3")
     }
 
@@ -189,8 +189,8 @@ fn a_certificate_is_an_identity() {
     plain.raw.assert_closed();
 }
 
-/// The id of a client is an alternative name of its certificate where the settings ask for that. A client
-/// without one has no id, and not its subject either. Apache's servers know subjects alone.
+/// If configured, a client's ID is an alternative name from its certificate. A client without such
+/// a name has no ID, not even its subject. ZooKeeper uses only subjects.
 #[test]
 fn an_alternative_name_is_an_identity() {
     let secured = Secured::new("tls-san");
@@ -265,7 +265,7 @@ fn one_port_takes_both() {
     }
 }
 
-/// P8: a client that does not go on with its handshake is closed.
+/// P8: a client that does not continue its handshake is disconnected.
 #[test]
 fn a_silent_client_is_closed() {
     let secured = Secured::new("tls-silent");

@@ -75,8 +75,7 @@ fn set_data_counts_the_version() {
     assert_eq!(set("", 0), Code::BAD_ARGUMENTS);
 }
 
-/// E8, E9: setACL is held against the version of the ACL, and verifies the list before the path is
-/// looked up.
+/// E8, E9: setACL checks the ACL version, and validates the ACL before it looks up the path.
 #[test]
 fn set_acl_has_a_version_of_its_own() {
     let server = fixture::server();

@@ -10,10 +10,10 @@ use super::znodes::{CONFIG, assert_same, served_by, unhex, znode, zxid};
 const RELEASE: &str = "6a5aeec";
 const SUPER_DIGEST: &str = "super:cP8OMbctODP5eP1+rIjiL7K+ols=";
 
-/// The newest txn of the ensemble's third member.
+/// The newest zxid of the ensemble's third member.
 const BEHIND: i64 = 0x1_0000_0192;
 
-/// Starts a standalone server on the data in a folder.
+/// Starts a standalone server on the data in a directory.
 fn start(files: &Unpacked, folder: &str) -> Running {
     let port = 29_010;
     let config = format!(

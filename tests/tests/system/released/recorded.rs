@@ -11,7 +11,7 @@ use super::znodes::{Znodes, as_super, assert_same, served_by};
 
 #[derive(Default)]
 pub struct Recorded {
-    /// The newest txn.
+    /// The zxid of the newest transaction.
     pub zxid: i64,
     /// Id and password of each open session.
     pub alive: Vec<(i64, Vec<u8>)>,

@@ -27,7 +27,8 @@ pub struct Unpacked {
 }
 
 impl Unpacked {
-    /// Copies the files of a release, and unpacks each of these archives into a folder of its name.
+    /// Copies the files of a release, and unpacks each of these archives into a directory with its
+    /// name.
     pub fn new(release: &str, archives: &[&str]) -> Unpacked {
         let files = Unpacked { dir: ScratchDir::new("released"), addresses: RefCell::default() };
         let stored = root().join("tests/fixtures/released").join(release);
@@ -82,7 +83,7 @@ impl Unpacked {
         text.split_inclusive(is_separator).map(replace).collect()
     }
 
-    /// Replaces the stored ports in a file, and `@DIR@` by a folder. Returns the new text.
+    /// Replaces the stored ports in a file, and `@DIR@` by a directory. Returns the new text.
     pub fn relocate(&self, name: &str, folder: &str) -> String {
         let folder = self.path(folder).display().to_string();
         let text = self.with_ports(&self.read(name)).replace("@DIR@", &folder);
@@ -90,7 +91,7 @@ impl Unpacked {
         text
     }
 
-    /// Starts a server on the zoo.cfg of a folder, which has this client port. Does not wait.
+    /// Starts a server on the zoo.cfg of a directory, which has this client port. Does not wait.
     pub fn spawn(&self, folder: &str, stored_port: u16) -> Running {
         let archive = folder.split('/').next().unwrap();
         self.relocate(&format!("{folder}/zoo.cfg"), archive);

@@ -37,7 +37,7 @@ fn connects(address: SocketAddr, settings: &TlsConfig) -> bool {
         .is_some()
 }
 
-/// A line that is longer than any buffer was the end of Apache's C shell, or more than that.
+/// A line longer than its buffer crashed ZooKeeper's C shell, or did worse.
 #[test]
 fn cve_2016_5017_a_long_command_is_only_long() {
     let server = TestServer::start(TestServerOptions::new(ServerKind::Ours));
@@ -101,9 +101,9 @@ fn cve_2026_24281_no_name_is_looked_up_for_an_address() {
     assert!(!by_address.status.success(), "{by_address:?}");
 }
 
-/// Goal: a revoked certificate opens no port, whichever has TLS.
-/// Method: an ensemble of one server that takes TLS on all of its ports. On each a good certificate of the same
-/// kind is let in.
+/// Goal: every TLS port refuses a revoked certificate.
+/// Method: run a one-server ensemble with TLS on all ports. Each port must accept a valid
+/// certificate of the same kind.
 #[test]
 fn ghsa_3wh4_j44w_pg92_revocation_counts_on_every_port() {
     let files = TestCredentials::new();
@@ -262,7 +262,8 @@ fn zookeeper_5058_names_from_strangers_stay_in_their_line() {
     assert!(!output.contains(['\r', '\u{1b}']), "{output:?}");
 }
 
-/// So many tokens were added after a while that their number became negative, and no client was let in any more.
+/// In ZooKeeper, the token count eventually overflowed and became negative, after which all clients
+/// were refused.
 #[test]
 fn zookeeper_4933_tokens_do_not_overflow() {
     let settings = ThrottleSettings {

@@ -99,8 +99,8 @@ fn a_certificate_that_ends_soon_is_shown() {
     assert!(text.contains("its certificate for clients expires in 12 days"), "{text}");
 }
 
-/// Goal: a certificate that has expired is named, and the server is as ready as without it. The new one that is
-/// put in its place is in use without another start, and the counts go on.
+/// Goal: an expired certificate is reported, but does not affect readiness. Its replacement takes
+/// effect without a restart, and the counters keep their values.
 #[test]
 fn an_expired_certificate_does_not_change_readiness() {
     let files = files(None);

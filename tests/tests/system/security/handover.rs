@@ -510,7 +510,7 @@ fn a_changed_or_removed_user_closes_only_its_own_connections() {
 }
 
 /// Goal: a connection from a release that recorded no logins may be any user, also after further
-/// restarts and logins. A new user disturbs nobody.
+/// restarts and logins. A new user closes no connection.
 #[test]
 fn a_connection_with_unknown_logins_is_closed_if_any_user_changes() {
     let mut secured = SecuredServer::start(&[]);

@@ -2,7 +2,7 @@
 //!
 //! Goal: they work by TCP, TLS and the unix socket, with the caller's rights, and their errors name
 //! the remedy.
-//! Method: real servers; and a listener of the test for answers that no server of ours gives.
+//! Method: use real servers, and a mock listener for responses that zk-agent never sends.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -18,7 +18,7 @@ use zk_tests::wait;
 
 use super::{Ran, bad, command, ended, fed, finish, good, spawn, zkctl};
 
-/// A server of ours with an admin port and a socket.
+/// A zk-agent server with an admin port and a socket.
 pub struct Watched {
     pub server: TestServer,
     pub port: String,

@@ -168,7 +168,7 @@ fn bytes(server: &TestServer) {
     good(server, &["rm", "/bytes"]);
 }
 
-/// `get` and `rm` go on after a missing znode, and `get --watch` follows one.
+/// `get` and `rm` continue after a missing znode, and `get --watch` follows one.
 fn several(server: &TestServer) {
     good_fed(server, &["multi"], "create /s1 one\ncreate /s2 two\ncreate /s2/below\n");
     let ran = zkctl(server.address(), &["get", "/s1", "/none", "/s2"]);

@@ -1,7 +1,7 @@
-//! `zkctl tls enable`: an ensemble that runs gets TLS, and its clients notice nothing.
+//! `zkctl tls enable`: a running ensemble gets TLS, and its clients notice nothing.
 //!
-//! Each server has its own loopback address as its host. Programs of the test replace `ssh` and
-//! `systemctl`: one runs commands in the server's folder, the other asks the test for a restart.
+//! Each server has its own loopback address as its host. Test programs replace `ssh` and
+//! `systemctl`: one runs commands in the server's directory, the other asks the test for a restart.
 
 use std::io::Write;
 use std::net::{SocketAddr, TcpStream};

@@ -1,5 +1,5 @@
-//! Hosts for the tests of `cluster`: each has a loopback address, a folder, and a server with the
-//! package's settings. Two lines of `sh` stand in for systemd.
+//! Hosts for the tests of `cluster`: each has a loopback address, a directory, and a server with
+//! the package's settings. Two lines of `sh` stand in for systemd.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};

@@ -1,7 +1,7 @@
-//! The command line against real servers: what it prints and how it ends.
+//! Tests the output and exit codes of zkctl against real servers.
 //!
-//! Goal: every command works on ours and on two ZooKeeper releases, with the expected plain and JSON
-//! output and exit codes.
+//! Goal: every command works on zk-agent and on two ZooKeeper releases, with the expected plain and
+//! JSON output and exit codes.
 //! Method: the real binary against a server of each kind; each group of commands below its own
 //! znode.
 
@@ -141,7 +141,7 @@ fn server(kind: ServerKind) -> TestServer {
     TestServer::start(TestServerOptions::new(kind))
 }
 
-/// Ours, with sessions that outlast any outage that a test causes.
+/// Starts a zk-agent server whose sessions outlast any outage that a test causes.
 fn patient_server() -> TestServer {
     TestServer::start(TestServerOptions::new(ServerKind::Ours).line("maxSessionTimeout=600000"))
 }

@@ -62,7 +62,7 @@ fn only_one_holds_a_lock_at_a_time() {
     let server = server(ServerKind::Ours);
     let home = zk_tests::scratch::ScratchDir::new("lock");
     let place = home.path().join("held").display().to_string();
-    // If the folder exists already, two commands ran at once.
+    // If the directory exists already, two commands ran at once.
     let script = format!("mkdir {place} && sleep 0.05 && rmdir {place}");
     let words = ["lock", "/l", "--", "sh", "-c", &script];
     let all: Vec<_> = (0..8).map(|_| spawn(&server.address().to_string(), &words)).collect();

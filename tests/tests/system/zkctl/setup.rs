@@ -116,8 +116,8 @@ fn a_demo_has_tls_and_an_admin_port_and_loses_its_leader() {
     assert_eq!(demo.0.read_dir().unwrap().count(), 0);
 }
 
-/// Goal: health and wait tell by their exit codes whether a server is there, has a quorum, and has
-/// what the leader has.
+/// Goal: the exit codes of `health` and `wait` show whether a server is running, has a quorum, and
+/// has caught up with the leader.
 #[test]
 fn states_have_exit_codes_of_their_own() {
     let alone = server(ServerKind::Ours);
@@ -335,9 +335,9 @@ fn settings_are_read_as_the_server_reads_them() {
     }
 }
 
-/// Goal: a server of Apache's becomes ours with its settings and data, and gets everything back that
-/// was written since; what is not supported stops it before anything is changed.
-/// Method: without systemd: the commands that stop and start are the test's.
+/// Goal: a ZooKeeper server is migrated to zk-agent with its settings and data, and a rollback
+/// keeps all later writes. An unsupported setting stops the migration before anything is changed.
+/// Method: the test supplies the stop and start commands instead of using systemd.
 #[test]
 #[ignore = "needs Apache ZooKeeper"]
 fn apaches_server_is_taken_over_and_given_back() {

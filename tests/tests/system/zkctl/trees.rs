@@ -370,7 +370,8 @@ fn a_copy_to_apaches_server_names_the_parents_at_risk() {
     assert_eq!(good(&apache, &["create", "-s", "/q/n-"]), "/q/n-0000000005\n");
 }
 
-/// Goal: an import over existing znodes needs as few txns as the first one, not one per znode.
+/// Goal: an import over existing znodes needs as few transactions as the first one, not one per
+/// znode.
 #[test]
 fn existing_znodes_are_imported_in_batches() {
     let server = server(ServerKind::Ours);

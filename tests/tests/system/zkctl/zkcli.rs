@@ -1,10 +1,10 @@
-//! `--format zkcli` beside Apache's zkCli.sh of 3.9.
+//! Compares `--format zkcli` with `zkCli.sh` from ZooKeeper 3.9.
 //!
-//! Goal: a script that reads what zkCli.sh prints reads the same from zkctl.
-//! Method: both run the same lines on the same server, each below a znode of its own, and print the
-//! same to standard output and standard error: names of those znodes, zxids, and times of writes
-//! are made equal before. What was written before is read by both without that. Watch events are
-//! printed by a thread of their own there, and are compared apart.
+//! Goal: a script that parses the output of `zkCli.sh` gets the same output from zkctl.
+//! Method: both programs run the same commands on the same server, each below its own znode. Their
+//! standard output and standard error must match after the names of those znodes, zxids and write
+//! times are normalized. Data that was written beforehand is compared without normalization.
+//! `zkCli.sh` prints watch events from a separate thread, so they are compared separately.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -47,7 +47,7 @@ deleteall @\ndeleteall @\ndeleteall\nget @\nclose\nls /\nquit\n";
 const READS: &str = "get -s /read\nget -x /read\nget -b /read\nls -s /read\nls -R /read\n\
 stat /read/a\ngetAcl -s /read\ngetAllChildrenNumber /read\nlistquota /read\nquit\n";
 
-/// Apache's server, as its script starts it, but without its log.
+/// Returns the command that runs ZooKeeper's shell as its script does, but without logging.
 fn apache(home: &std::path::Path) -> Command {
     let class_path = tools::class_path(ZooKeeperRelease::Current);
     let log = home.join("silent.xml");

@@ -1,4 +1,4 @@
-//! Bringing learners up: no txn that they have acknowledged is lost.
+//! Tests that learners catch up without losing any transaction that they have acknowledged.
 
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Zxid};
@@ -11,7 +11,7 @@ use crate::replica::ZabPhase;
 use crate::zab::extension;
 use crate::zab::packet::{self, QuorumPacket, kind};
 
-/// The newest txn that a server's disk holds, in its log or in a received database.
+/// Returns the newest zxid on a server's disk, in its log or in a received snapshot.
 fn on_disk(bed: &TestEnsemble, sid: Sid) -> Zxid {
     let node = &bed.nodes[&sid];
     let logged = node.log.last().map_or(Zxid::ZERO, |(zxid, _)| *zxid);
@@ -27,7 +27,7 @@ fn wants_database(bed: &mut TestEnsemble, sid: Sid) {
 /// though the leader's own disk lags and it has not applied that yet.
 #[test]
 fn a_database_holds_what_is_committed() {
-    // The leader has no room to apply anything ahead of its disk.
+    // The leader has no cache space to apply transactions before they are on its disk.
     let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.cache_bytes_max = 1);
     assert_eq!(bed.leader(), Some(3));
     bed.create(1, "/a");
@@ -73,8 +73,8 @@ fn a_database_of_a_new_leader_holds_its_whole_log() {
     assert!(bed.has(1, "/b") && bed.nodes[&1].serves);
 }
 
-/// Three servers under server 3 that keep two txns in memory. Server 1 goes; then much is written.
-/// `permille`: how much of the log may be sent for the database.
+/// Creates three servers that cache two transactions and are led by server 3. Server 1 stops and
+/// misses many writes. `permille` limits how much log may be sent, relative to the database size.
 fn one_is_away(permille: Option<u32>) -> TestEnsemble {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     for sid in 1..=3 {
@@ -114,7 +114,8 @@ fn is_whole(bed: &mut TestEnsemble) {
     assert_eq!(bed.answer(1, xid), Some(Code::OK));
 }
 
-/// Goal: a learner that lacks more than memory holds is sent the log on disk, while writes go on.
+/// Goal: a learner that lacks more than the cache holds is sent the log on disk, while writes
+/// continue.
 #[test]
 fn the_log_on_disk_brings_a_learner_up() {
     let mut bed = one_is_away(Some(0));

@@ -1,4 +1,4 @@
-//! Certificates of members: which servers are let in, which are not, and what the log has about it.
+//! Tests which member certificates are accepted, and what the servers log about them.
 
 use zk_wire::{Code, Writer};
 
@@ -61,7 +61,7 @@ fn certified(names: PeerNamePolicy) -> TestEnsemble {
 }
 
 /// Goal: a server with another member's certificate is refused, whichever side dials, and is
-/// accepted with its own. The others go on, and log it a few times.
+/// accepted with its own. The others keep working, and log the refusal a few times.
 #[test]
 fn the_certificate_of_another_member_is_refused() {
     for sid in [1, 3] {

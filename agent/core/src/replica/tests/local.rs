@@ -108,7 +108,7 @@ fn a_local_session_is_in_no_txn_and_writes_all_the_same() {
         let expected = [1, 2, 3].map(|xid| (xid, Code::OK));
         assert_eq!(codes(&bed, sid, ANN), expected, "{}", bed.logs());
         assert!(bed.nodes[&sid].extra_clients[&ANN].closed);
-        // There were only two txns.
+        // There were only two transactions.
         assert_eq!(replies(&bed, sid, ANN)[2].zxid, Zxid(before.0 + 2));
         for sid in 1..=3 {
             assert!(bed.has(sid, "/a/b0000000000") && !bed.has(sid, "/late"));
@@ -147,7 +147,8 @@ fn a_local_session_lives_and_ends_with_its_server() {
     assert!(!reattach(&mut bed, 1, ConnId(6), &ann));
 }
 
-/// Goal: without upgrades an ephemeral gets Apache's error, with a zxid like any failed write.
+/// Goal: without session upgrades, creating an ephemeral znode fails with ZooKeeper's error, and
+/// uses a zxid like any failed write.
 #[test]
 fn an_ephemeral_is_refused_without_upgrading() {
     for sid in [1, 3] {
@@ -183,7 +184,7 @@ fn an_ephemeral_makes_a_session_the_ensembles() {
         bed.deliver();
         let expected = [1, 2, 3, 4].map(|xid| (xid, Code::OK));
         assert_eq!(codes(&bed, sid, ANN), expected, "{}", bed.logs());
-        // The session has a txn of its own between the two.
+        // The session has a transaction of its own between the two.
         let zxids: Vec<i64> = replies(&bed, sid, ANN).iter().map(|r| r.zxid.0).collect();
         let at = before.0;
         assert_eq!(zxids, [at + 1, at + 3, zxids[2], at + 4]);
@@ -233,7 +234,7 @@ fn a_client_that_comes_back_while_it_is_upgraded_keeps_its_session() {
     for sid in [1, 3] {
         let mut bed = three(LocalSessionMode::Upgraded);
         let ann = open(&mut bed, sid, ANN);
-        // Nobody acknowledges for now.
+        // No other server acknowledges for now.
         bed.delayed.extend((1..=3).filter(|other| *other != sid));
         bed.send(sid, ANN, 1, Op::CREATE, &create("/e", 1));
         bed.deliver();
@@ -256,8 +257,8 @@ fn a_client_that_comes_back_while_it_is_upgraded_keeps_its_session() {
 
 /// Goal: if the leader fails during an upgrade, the upgrade happens completely or not at all: no
 /// ephemeral is without its session, and a session that was not upgraded has expired.
-/// Method: the leader fails before the request arrives, when only it has the txn, and when a
-/// follower has it too; with a client of a follower and of the leader.
+/// Method: the leader fails before the request arrives, when only it has the transaction, and when
+/// a follower has it too; with a client of a follower and of the leader.
 #[test]
 fn a_leader_that_goes_in_the_middle_of_an_upgrade_leaves_all_or_nothing() {
     for (at, held) in [(1, &[3][..]), (1, &[1, 2]), (1, &[1]), (3, &[1, 2]), (3, &[1])] {
@@ -288,7 +289,7 @@ fn a_leader_that_goes_in_the_middle_of_an_upgrade_leaves_all_or_nothing() {
 }
 
 /// Goal: a closeSession in the throttle takes effect although its client is gone, for local and
-/// global sessions, and only the leader makes its txn.
+/// global sessions, and only the leader makes its transaction.
 #[test]
 fn an_end_that_waits_in_the_throttle_is_carried_out() {
     for sessions in [LocalSessionMode::Off, LocalSessionMode::On] {
@@ -305,7 +306,7 @@ fn an_end_that_waits_in_the_throttle_is_carried_out() {
             bed.deliver();
         }
         let ann = session_of(&bed, 1, ANN);
-        // Server 1 has an uncommitted txn while the leader receives nothing.
+        // Server 1 has an uncommitted transaction while the leader receives nothing.
         bed.send(3, BEN, 1, Op::CREATE, &create("/b", 0));
         bed.delayed.insert(3);
         bed.deliver();
@@ -335,7 +336,7 @@ fn a_leader_knows_its_own() {
     assert!(
         accepts(LocalSessionMode::On, 1 << 56) && !accepts(LocalSessionMode::On, (3 << 56) + 7)
     );
-    // As in Apache's leader, a server id above 127 never matches.
+    // As in a ZooKeeper leader, a server ID above 127 never matches.
     assert!(accepts(LocalSessionMode::On, i64::MIN) && !accepts(LocalSessionMode::On, 3 << 56));
     assert!(!accepts(LocalSessionMode::Off, 1 << 56));
 }

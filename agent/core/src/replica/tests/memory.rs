@@ -31,8 +31,9 @@ fn change(bed: &mut TestEnsemble, op: Op, middle: impl FnOnce(&mut Vec<u8>)) -> 
     bed.answer(2, xid)
 }
 
-/// Goal: no kind of write grows the tree beyond its limit, and the ways out stay open.
-/// Method: the leader's disk is slow, so it has to count txns that it has not applied.
+/// Goal: no kind of write grows the tree beyond its limit, and writes that free memory still
+/// succeed.
+/// Method: the leader's disk is slow, so it has to count transactions that it has not applied.
 #[test]
 fn only_growth_is_refused() {
     let bed = &mut TestEnsemble::with(&[1, 2, 3], |config| config.tree_bytes_max = BYTES_MAX);
@@ -56,8 +57,9 @@ fn only_growth_is_refused() {
     assert_eq!(create(bed, 50), Some(Code::OK));
 }
 
-/// Goal: after large values have filled the tree, small znodes are still made, up to the limit.
-/// Method: values of falling size take all the room that a large write can get.
+/// Goal: after large values have filled the tree, small znodes can still be created up to the
+/// limit.
+/// Method: values of decreasing size use all the memory that is available to large writes.
 #[test]
 fn small_writes_go_on_after_large_ones() {
     let bed = &mut TestEnsemble::with(&[1, 2, 3], |config| config.tree_bytes_max = BYTES_MAX);

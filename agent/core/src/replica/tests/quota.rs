@@ -6,7 +6,8 @@ use zk_wire::{Acl, Code, Op};
 use super::testbed::TestEnsemble;
 use crate::members::Sid;
 
-/// Three servers under server 3 that enforce quotas, with room for two znodes below `/w`.
+/// Creates three servers that enforce quotas and are led by server 3. The quota allows two znodes
+/// below `/w`.
 fn walled() -> TestEnsemble {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     for sid in 1..=3 {
@@ -59,7 +60,7 @@ fn an_existing_znode_is_reported_although_the_quota_is_full() {
     }
 }
 
-/// Goal: usage is what the leader has applied, as with Apache's. That includes what a quorum has
+/// Goal: usage is what the leader has applied, as in ZooKeeper. That includes what a quorum has
 /// committed while the leader's own disk lags.
 #[test]
 fn a_leader_verifies_by_what_it_has_applied() {

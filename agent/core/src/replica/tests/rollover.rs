@@ -8,7 +8,7 @@ use crate::event::Event;
 use crate::ids::ConnId;
 use crate::members::Sid;
 
-/// Three servers under server 3, whose epochs have few txns.
+/// Creates three servers that are led by server 3 and allow only a few transactions per epoch.
 fn short_epochs() -> TestEnsemble {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     for sid in 1..=3 {
@@ -82,8 +82,8 @@ fn writes_wait_for_the_next_epoch() {
     assert_eq!(lines(&bed, "looking for a leader"), 0);
 }
 
-/// Goal: the writes that wait are no history yet. After a restore an old member may have other txns with their
-/// zxids, and keeps them.
+/// Goal: writes that wait for the next epoch are not yet part of the history. After a restore, an
+/// old member may have different transactions with the same zxids, and keeps them.
 #[test]
 fn a_member_with_another_next_epoch_keeps_its_txns() {
     let [mut before, mut restored] = [short_epochs(), short_epochs()];
@@ -111,8 +111,8 @@ fn a_member_with_another_next_epoch_keeps_its_txns() {
     assert!(lines(&restored, "keeps its files and does not join") > 0, "{}", restored.logs());
 }
 
-/// Goal: whenever the leader fails during the change, the ensemble goes on with every acknowledged
-/// write.
+/// Goal: whenever the leader fails during the change, the ensemble continues with every
+/// acknowledged write.
 #[test]
 fn a_leader_may_go_at_any_moment_of_it() {
     for held in [&[][..], &[1], &[2], &[1, 2]] {

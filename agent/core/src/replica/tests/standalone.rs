@@ -191,7 +191,7 @@ fn a_session_that_is_silent_expires_with_its_ephemerals() {
     assert!(driver.replica.tree().find("/e").is_none());
 }
 
-/// Goal: many sessions expire completely, and never more than one batch of txns is pending.
+/// Goal: many sessions expire completely, and never more than one batch of transactions is pending.
 /// Method: the disk is held back while time passes from deadline to deadline.
 #[test]
 fn many_sessions_expire_in_batches() {
@@ -398,7 +398,8 @@ fn txns_are_apaches_to_the_byte() {
     assert_eq!(recovered.tree.digest(), 0xb9a7_4ca4);
 }
 
-/// Goal: without the switch no znode gets a TTL, as in Apache's servers, which would delete it.
+/// Goal: as in ZooKeeper, no znode gets a TTL unless TTLs are enabled. ZooKeeper would delete such
+/// a znode.
 #[test]
 fn a_ttl_needs_the_switch() {
     for (ttl_znodes, expected) in [(false, Code::UNIMPLEMENTED), (true, Code::OK)] {
