@@ -54,12 +54,13 @@ programs_are_built() {
 }
 
 # The program connects to port 2181, so it gets a network and a server of its own.
-readme_program_runs() {
-    code_blocks README.md c > "$root/srv/hello.c"
-    check "the README's program" says '^created /hello/world$' unshare --net --pid --fork sh -ec '
+manual_program_runs() {
+    local page=docs/reference/client-libraries.md
+    code_blocks "$page" c > "$root/srv/program.c"
+    check "the manual's program" says '^created /hello/world$' unshare --net --pid --fork sh -ec '
         ip link set lo up
         "$1/agent/usr/bin/zk-agent" "-DdataDir=$1/hello" -DclientPort=2181 &
-        chroot "$2" sh -ec "cd /srv; $3"' - "$work" "$root" "$(shown README.md 'cc hello.c' 2)"
+        chroot "$2" sh -ec "cd /srv; $3"' - "$work" "$root" "$(shown "$page" 'cc program.c' 2)"
 }
 
 manual_pages_are_found() {
@@ -102,7 +103,7 @@ root_of_hosts "$root"
 is_installed
 serve
 programs_are_built
-readme_program_runs
+manual_program_runs
 manual_pages_are_found
 is_installed_from_a_clone
 the_drop_in_drops_in
