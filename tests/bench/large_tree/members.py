@@ -1,4 +1,4 @@
-"""Runs three servers with default settings, and observes them through their admin sockets and logs."""
+"""Runs three servers without automatic snapshots, and observes them through their admin sockets and logs."""
 
 import contextlib
 import http.client
@@ -15,6 +15,8 @@ import zk
 
 # The time allowed for a step whose duration depends on the size of the tree.
 STEP_S_MAX = 600
+# A longer phase would otherwise contain snapshots that the same phase of a smaller tree does not.
+NO_AUTOMATIC_SNAPSHOTS = "snapCount=2000000000\nsnapSizeLimitInKb=0\n"
 
 
 class CheckFailure(Exception):
@@ -36,7 +38,7 @@ class Member:
         self.home.mkdir()
         (self.home / "zoo.cfg").write_text(
             f"tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir={self.data}\n"
-            f"clientPort={self.port}\nclientPortAddress=127.0.0.1\n{membership}"
+            f"clientPort={self.port}\nclientPortAddress=127.0.0.1\n{NO_AUTOMATIC_SNAPSHOTS}{membership}"
         )
 
     def start(self) -> None:
@@ -78,8 +80,9 @@ class Member:
             raise OSError(f"server {self.number} answered {path} with status {response.status}: {body!r}")
         return dict(json.loads(body or "{}"))
 
-    def is_writing_snapshot(self) -> bool:
-        return any(self.data.rglob("tmp-snapshot-*"))
+    def snapshots(self) -> set[Path]:
+        """Returns the snapshot files, including one that is being written."""
+        return set(self.data.rglob("*snapshot-*"))
 
     def take_peak_bytes(self) -> int:
         """Returns the highest resident memory since the previous call."""

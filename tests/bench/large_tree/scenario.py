@@ -105,15 +105,10 @@ class Scenario:
         return PhaseResult(name, seconds, peak_bytes, longest_wait_s, writes, problems)
 
     def _load(self) -> None:
+        before = [member.snapshots() for member in self.members]
         self.tree.grow(self._leader().port, self.groups, self._check_alive)
-        # Otherwise, the next phase would include the rest of a snapshot that loading has caused.
-        writing = list(self.members)
-
-        def have_finished() -> bool:
-            writing[:] = filter(Member.is_writing_snapshot, writing)
-            return not writing
-
-        self._wait("the running snapshots to finish", have_finished)
+        if [member.snapshots() for member in self.members] != before:
+            raise CheckFailure("a server wrote a snapshot during the load phase, which it does if disk space is short")
 
     def _take_snapshots(self) -> None:
         pool = ThreadPoolExecutor()
