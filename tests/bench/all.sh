@@ -32,6 +32,8 @@ suites jobs --suites 'jobs tls kafka' --job-rounds 3
 tests/bench/run.sh --report "$target"/bench/{cloud,jobs}.txt > /dev/null || failed+=(chart)
 suites linearizable --suites cloud --systems 'ours etcd' --linearizable-reads --workloads 'single read|100 reads' \
     --chart "$target/bench/linearizable.svg"
+suites aged --suites cloud --aged --systems 'ours zookeeper nullsync' --workloads 'write of 500 KB' --job-rounds 11 \
+    --chart "$target/bench/aged.svg"
 suites neighbors --suites neighbors --job-rounds 3
 suites sweep --suites sweep
 suites trace --suites trace

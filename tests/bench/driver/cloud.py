@@ -2,7 +2,7 @@
 
 import contextlib
 
-from . import delays, host, jobs
+from . import aging, delays, host, jobs
 from .samples import Sample
 from .settings import Settings
 from .turn import Results
@@ -15,13 +15,19 @@ def cloud(settings: Settings, results: Results) -> None:
     workloads = settings.selected(LINEARIZABLE_WORKLOADS if settings.linearizable_reads else COMPARED_WORKLOADS)
     with contextlib.ExitStack() as stack:
         devices = delays.DelayedDevices(stack)
-        ensembles = [jobs.start(stack, config, devices=devices) for config in jobs.systems("cloud", settings)]
+        setting = aging.configuration(settings) if settings.aged else ""
+        ensembles = [jobs.start(stack, config, None, devices, setting) for config in jobs.systems("cloud", settings)]
         probe_disk = jobs.new_home(stack) / "probe"
-        devices.mount_disk(probe_disk)
+        devices.mount_disk(probe_disk, stack)
         runner = jobs.WorkloadRunner("cloud", workloads, devices.processes)
         # With delays, a JVM would receive too few requests to compile its code.
         for turn in jobs.turns("cloud", settings, results, ensembles, jobs.warmup_rounds(settings)):
             runner.run(turn)
+        if settings.aged:
+            for servers in ensembles:
+                if servers.config.is_agent:
+                    row = f"log written to age {servers.config}, MiB"
+                    results.add(1, Sample(CONDITIONS_TABLE, row, "measured", aging.age(settings, servers)))
         devices.set_delays()
         for turn in jobs.turns("cloud", settings, results, ensembles, jobs.measured_rounds(settings)):
             if turn.servers is ensembles[0]:

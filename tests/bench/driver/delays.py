@@ -48,9 +48,9 @@ class DelayedDevices:
         """Returns unused ports whose traffic is delayed in both directions."""
         return [next(self._ports) for _ in range(count)]
 
-    def mount_disk(self, directory: Path) -> None:
-        """Creates the directory, and mounts a new disk with ext4 on it."""
-        directory.mkdir()
+    def mount_disk(self, directory: Path, stack: contextlib.ExitStack) -> None:
+        """Mounts a new disk with ext4 on the directory. Closing the stack discards the disk and frees its memory."""
+        directory.mkdir(exist_ok=True)
         image = directory.with_suffix(".img")
         image.touch()
         with contextlib.ExitStack() as image_mount:
@@ -62,16 +62,17 @@ class DelayedDevices:
                 outside = ["nsenter", f"--mount={self._outer_mounts}", "taskset", "-c", host.GENERATOR_CORE[0]]
                 command = [*outside, host.BIN / "delaydisk", IOPS, MEGABYTES_PER_S]
                 process = self._start(list(map(str, command)), fuse.fileno())
-                self._stack.callback(process.wait, zk.DEADLINE_S)
+                stack.callback(self.processes.remove, process)
+                stack.callback(process.wait, zk.DEADLINE_S)
             run("mkfs.ext4", "-q", "-E", "nodiscard,lazy_itable_init=1,lazy_journal_init=1", image)
-            self._stack.callback(unmount, directory)
+            stack.callback(unmount, directory)
             # The kernel releases a loop device that `mount` has set up when the file system is unmounted.
             run("mount", "-t", "ext4", "-o", "loop,noinit_itable", image, directory)
         # Without direct I/O, a loop device performs only one write at a time.
         run("losetup", "--direct-io=on", run("findmnt", "--noheadings", "--output=SOURCE", directory))
 
     def set_delays(self, round_trip_us: int = ROUND_TRIP_US, write_us: int = WRITE_US) -> None:
-        """Starts or changes the delays. Until the first call, the devices run at full speed."""
+        """Starts or changes the delays. A device runs at full speed until the first call, and with a delay of 0."""
         network, *disks = self.processes
         for process, delay_us in (network, round_trip_us // 2), *((disk, write_us) for disk in disks):
             call_libc("sigqueue", process.pid, int(signal.SIGRTMIN), ctypes.c_void_p(delay_us))

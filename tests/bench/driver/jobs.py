@@ -152,12 +152,17 @@ def start(
     kind = Etcd if config.server == "etcd" else Servers
     servers = kind(config, new_home(stack), certificates, devices.take_ports if devices else zk.free_ports)
     servers.environments = dict.fromkeys(servers.ports, environment or {})
+    launch(stack, servers, devices, setting)
+    return servers
+
+
+def launch(stack: contextlib.ExitStack, servers: Servers, devices: DelayedDevices | None, setting: str) -> None:
+    """Runs the servers until the stack is closed. With `devices`, they start on new disks."""
     if devices:
-        for number in range(1, config.size + 1):
-            devices.mount_disk(servers.data_directory(number))
+        for number in range(1, servers.config.size + 1):
+            devices.mount_disk(servers.data_directory(number), stack)
     stack.callback(servers.close)
     servers.start(setting)
-    return servers
 
 
 def warmup_rounds(settings: Settings) -> range:

@@ -34,6 +34,11 @@ sslQuorum=true
 ssl.quorum.keyStore.location={folder}/host.pem
 ssl.quorum.trustStore.location={folder}/ca.pem
 """
+METRICS_CFG = """\
+metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
+metricsProvider.httpHost=127.0.0.1
+metricsProvider.httpPort={port}
+"""
 JAVA_FLAGS = (
     "-XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:+ParallelRefProcEnabled -XX:+ExitOnOutOfMemoryError -Dlog4j2.level=INFO"
 )
@@ -68,6 +73,8 @@ class Servers:
         self.processes: list[subprocess.Popen[bytes]] = []
         # Additional environment variables for each server, by client port.
         self.environments: dict[int, dict[str, str]] = {}
+        # If this list is not empty, the servers of zk-agent export their metrics on these ports.
+        self.metrics_ports: list[int] = []
         self.zoo_cfg = ZOO_CFG
         self.peer_ports = take_peer_ports(config.size)
         if config.size > 1:
@@ -103,6 +110,7 @@ class Servers:
         for process in self.processes:
             process.kill()
             process.wait()
+        self.processes.clear()
 
     def are_running(self) -> bool:
         return all(process.poll() is None for process in self.processes)
@@ -151,6 +159,8 @@ class Servers:
             setting = TLS_CFG.format(port=self.client_ports[number - 1], folder=self.certificates) + setting
         if self.config.is_agent and self.config.has_linearizable_reads:
             setting = f"agent.linearizableReads=true\n{setting}"
+        if self.metrics_ports:
+            setting = METRICS_CFG.format(port=self.metrics_ports[number - 1]) + setting
         zoo_cfg.write_text(f"{self.zoo_cfg}dataDir={data}\nclientPort={port}\n{setting}\n")
         if self.config.is_agent:
             return [self.config.agent, "--config", zoo_cfg]

@@ -80,6 +80,7 @@ class Settings:
     floods: list[str]
     setups: list[str]
     linearizable_reads: bool
+    aged: bool
     previous: list[Path]
     configs: list[Config]
     rows: list[Row]
@@ -195,7 +196,7 @@ def parse() -> Settings:
     add("--job-rounds", type=parse_rounds, default=5, help="the same for cloud, jobs, tls, kafka, neighbors, sweep")
     add("--seconds", type=parse_seconds, default=2, help="seconds of each row, except in cloud and sweep")
     add("--cloud-seconds", type=parse_seconds, default=1, help="the same for cloud")
-    add("--sweep-seconds", type=parse_seconds, default=1, help="the same for sweep")
+    add("--sweep-seconds", type=parse_seconds, default=1, help="the same for sweep, where slow commits lengthen it")
     add("--seeds", type=parse_seeds, default=SEEDS, help="workloads of sweep, as in '7 100-199'")
     add("--systems", type=parse_systems, default=SYSTEMS, help="servers of the suites with ensembles")
     add(
@@ -207,6 +208,7 @@ def parse() -> Settings:
     add("--floods", type=partial(parse_names, FLOODS), default="", help="floods of neighbors, as in 'small|multis'")
     add("--setups", type=partial(parse_names, SETUPS), default="cloud", help=f"some of '{'|'.join(SETUPS)}'")
     add("--linearizable-reads", action="store_true", help="make the plain reads of zk-agent and etcd linearizable")
+    add("--aged", action="store_true", help="run cloud on zk-agent servers that have already purged their logs")
     add("--previous", type=Path, action="append", default=[], metavar="BINARY", help="another zk-agent; repeatable")
     add("--configs", type=parse_configs, default=CONFIGS, help="servers of the other suites; '' means all")
     add("--rows", type=parse_rows, default=ROWS, help="workloads of the matrix; '' means all")
@@ -222,6 +224,7 @@ def parse() -> Settings:
         ("--systems", "cloud jobs tls kafka neighbors sweep trace burst slowdisk"),
         ("--workloads", "cloud jobs tls"),
         ("--linearizable-reads", "cloud jobs tls kafka neighbors sweep"),
+        ("--aged", "cloud"),
         ("--floods", "neighbors"),
         ("--setups", "neighbors"),
         ("--seeds", "sweep"),

@@ -32,6 +32,20 @@ func fill(c client) {
 	}
 }
 
+// Makes the log grow, and leaves only an empty znode in the tree.
+func writeLog(c client, bytes int) {
+	const path, workers = "/aging", 8
+	c.create(path, nil)
+	remaining := atomic.Int64{}
+	remaining.Store(int64(bytes))
+	together(workers, func(int) {
+		for remaining.Add(-int64(len(large))) >= 0 {
+			c.set(path, large)
+		}
+	})
+	c.set(path, nil)
+}
+
 func read(c client, path string, isCurrent bool, expected []byte) {
 	check(len(c.get(path, isCurrent)) == len(expected), "a read has the wrong length")
 }

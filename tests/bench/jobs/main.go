@@ -35,6 +35,7 @@ var (
 	sweepSeed    = flag.Int64("seed", -1, "run the workload of this seed; the last server must be the leader")
 	leadIn       = flag.Duration("lead-in", 0, "time for which the seed's workload runs before it is measured")
 	describes    = flag.Bool("describe", false, "only print the seed's workload and conditions as JSON")
+	logBytes     = flag.Int("write-log", 0, "only add this many bytes to the servers' logs")
 )
 
 // One session.
@@ -139,6 +140,10 @@ func main() {
 	}
 	lone := connect(1)[0]
 	defer lone.close()
+	if *logBytes > 0 {
+		writeLog(lone, *logBytes)
+		return
+	}
 	if !*isNull {
 		fill(lone)
 	}

@@ -16,6 +16,12 @@ const (
 	// A watch counts as at least this much data in flight, which limits the number of waiting watches.
 	watchBytesMin = 10_000
 	leaderIndex   = 2
+	// zk-agent fills the next log segment with zeros at up to this amount per commit, so it falls behind a faster log.
+	zeroFillBytesPerCommit = 64 << 10
+	// Smaller writes cause snapshots by their number long before they have filled a few segments.
+	largeWriteBytesMin = 3_000
+	// This is BORROWED_BYTES_MAX in zk-agent.
+	queuedReadBytesMax = 4 << 20
 )
 
 var (
@@ -96,6 +102,30 @@ func drawDelays(random *rand.Rand) []delays {
 	isSimilar := func(ms int) bool { return max(ms, firstMs) < 4*min(ms, firstMs) }
 	laterMs := pick(random, slices.DeleteFunc(slices.Clone(commitLatenciesMs), isSimilar)...)
 	return []delays{split(firstMs), split(laterMs)}
+}
+
+// Returns whether the workload's rate depends on the state of zk-agent's log segments.
+func (w workload) writesMuch() bool {
+	written := 0
+	for _, operation := range w.operations {
+		if operation.writtenBytes >= largeWriteBytesMin {
+			written += operation.writtenBytes
+		}
+	}
+	return w.sessions*w.threads*written/len(w.operations) >= zeroFillBytesPerCommit
+}
+
+// Returns whether the limit on queued reads is the likely reason if zk-agent pauses the workload's connections.
+// A read is queued only after a write or sync of its own session.
+func (w workload) canReachReadLimit() bool {
+	written, read, waitsForLeader := 0, 0, false
+	for _, operation := range w.operations {
+		written += operation.writtenBytes
+		read += operation.readBytes
+		waitsForLeader = waitsForLeader || operation.readBytes == 0
+	}
+	readsInFlight := w.sessions * w.threads * read / len(w.operations)
+	return waitsForLeader && w.threads > 1 && read >= written && readsInFlight >= queuedReadBytesMax
 }
 
 func (w workload) String() string {

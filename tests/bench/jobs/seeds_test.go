@@ -19,3 +19,20 @@ func TestSeedsKeepTheirWorkloads(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkloadsAreClassified(t *testing.T) {
+	for seed, expected := range map[int64][2]bool{
+		46:  {false, false},
+		111: {false, false},
+		120: {true, false},
+		184: {true, false},
+		342: {true, false},
+		361: {true, true},
+		14:  {false, true},
+	} {
+		w := drawWorkload(seed)
+		if found := [2]bool{w.writesMuch(), w.canReachReadLimit()}; found != expected {
+			t.Errorf("seed %d (%v) is classified as %v instead of %v", seed, w, found, expected)
+		}
+	}
+}

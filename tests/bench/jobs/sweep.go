@@ -24,6 +24,8 @@ type operation struct {
 	requests int
 	watchers int // The number of additional sessions that the operation needs.
 	run      func(t *thread)
+	// The approximate amounts of data that the operation adds to the log and receives in replies.
+	writtenBytes, readBytes int
 }
 
 type thread struct {
@@ -59,23 +61,25 @@ func (t *thread) notify(watchers int, watch func(zooKeeperClient) <-chan zk.Even
 func getOperation(size int) operation {
 	return operation{fmt.Sprint("get ", size), size, 1, 0, func(t *thread) {
 		read(t, t.anyZnode(size), false, payload[:size])
-	}}
+	}, 0, size}
 }
 
 func setOperation(size int) operation {
-	return operation{fmt.Sprint("set ", size), size, 1, 0, func(t *thread) { t.set(t.anyZnode(size), payload[:size]) }}
+	return operation{fmt.Sprint("set ", size), size, 1, 0, func(t *thread) {
+		t.set(t.anyZnode(size), payload[:size])
+	}, size, 0}
 }
 
 func createOperation(size int) operation {
 	return operation{fmt.Sprint("create and delete ", size), size, 2, 0, func(t *thread) {
 		t.createAndDelete("/sweep/queue", size)
-	}}
+	}, size, 0}
 }
 
 func listOperation(count int) operation {
 	return operation{fmt.Sprint("list ", count), 24 * count, 1, 0, func(t *thread) {
 		check(t.list(listPath(count)) == count, "a list is incomplete")
-	}}
+	}, 0, 24 * count}
 }
 
 func multiOperation(length int) operation {
@@ -85,10 +89,10 @@ func multiOperation(length int) operation {
 			requests[n] = &zk.SetDataRequest{Path: t.anyZnode(len(small)), Data: small, Version: -1}
 		}
 		must(t.Multi(requests...))
-	}}
+	}, 150 * length, 0}
 }
 
-var syncOperation = operation{"sync", 100, 1, 0, func(t *thread) { must(t.Sync("/sweep")) }}
+var syncOperation = operation{"sync", 100, 1, 0, func(t *thread) { must(t.Sync("/sweep")) }, 0, 0}
 
 func dataWatchOperation(size, watchers int) operation {
 	name := fmt.Sprintf("set %d watched by %d", size, watchers)
@@ -99,7 +103,7 @@ func dataWatchOperation(size, watchers int) operation {
 			return must(event, err)
 		}
 		t.notify(watchers, watch, func() { t.set(path, payload[:size]) })
-	}}
+	}, size, 0}
 }
 
 func childWatchOperation(watchers int) operation {
@@ -110,7 +114,7 @@ func childWatchOperation(watchers int) operation {
 			return must(event, err)
 		}
 		t.notify(watchers, watch, func() { t.createAndDelete("/sweep/group", len(small)) })
-	}}
+	}, len(small), 0}
 }
 
 func fillForSweep(c zooKeeperClient) {
@@ -161,7 +165,10 @@ func (t *thread) repeat(operations []operation, from, until time.Time) (done tal
 func sweep(seed int64) {
 	w, servers := drawWorkload(seed), strings.Split(*addresses, ",")
 	if *describes {
-		must(0, json.NewEncoder(os.Stdout).Encode(map[string]any{"name": w.String(), "has_tls": w.hasTLS, "delays": w.delays}))
+		must(0, json.NewEncoder(os.Stdout).Encode(map[string]any{
+			"name": w.String(), "has_tls": w.hasTLS, "delays": w.delays, "sessions": w.sessions,
+			"writes_much": w.writesMuch(), "can_reach_read_limit": w.canReachReadLimit(),
+		}))
 		return
 	}
 	if seed == warmupSeed {
