@@ -4,7 +4,7 @@
 
 use std::net::SocketAddr;
 
-use zk_wire::{Code, Op, Stat};
+use zk_wire::{Code, Op, Stat, Writer};
 
 use crate::fixture::{RawSession, multi_results};
 use crate::record;
@@ -36,6 +36,21 @@ pub fn open(address: SocketAddr) -> RawSession {
     let stat = Stat { data_length: 4, ..Stat::default() };
     assert_eq!(session.data(FLAGS_PATH), (Some(vec![0xf2, 0x20, 0, 0]), stat));
     session
+}
+
+/// Returns the bytes that ClickHouse sends first with `use_xid_64`. The length omits the
+/// compression flag.
+pub fn wide_handshake(timeout_ms: i32, is_compressed: bool) -> Vec<u8> {
+    let mut out = Vec::new();
+    out.put_int(45);
+    out.put_int(11);
+    out.put_boolean(is_compressed);
+    out.put_long(0);
+    out.put_int(timeout_ms);
+    out.put_long(0);
+    out.put_buffer(Some(&[0; 16]));
+    out.put_boolean(true);
+    out
 }
 
 /// Returns the record of the getData request that reads the feature flags.

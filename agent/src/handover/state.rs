@@ -16,6 +16,10 @@
 //! null if they are unknown. Releases that ignore this part close all connections if any user has
 //! changed, and the same happens if the part is missing.
 //!
+//! If any connection has wide xids, a boolean for each connection follows. If it is true, it is
+//! followed by the connection's [`XidAliases`] and the core's state. That state is empty in its
+//! usual place, so releases that ignore this part close the connection and keep the others.
+//!
 //! The state contains client data, password hashes and session keys, so it is never written to
 //! disk. Any change that older releases cannot safely ignore requires a new format number. The
 //! next release must still be able to read the previous formats.
@@ -29,6 +33,7 @@ use zk_wire::jute::{DecodeError, Reader};
 
 use super::tls_state::{self, invalid, read_bytes};
 use crate::net::clients::readmission::SavedClientTls;
+use crate::net::clients::wide_xids::XidAliases;
 use crate::settings::admission::{AdmissionFingerprint, SaslLogins};
 
 pub const FORMAT_1: &[u8; 8] = b"zkag.ho1";
@@ -71,6 +76,8 @@ pub struct SavedConnection {
     pub core: Vec<u8>,
     pub tls: Option<SavedClientTls>,
     pub logins: SaslLogins,
+    /// This is set if the connection has wide xids.
+    pub xid_aliases: Option<XidAliases>,
 }
 
 /// An error from decoding the handover state.
@@ -120,7 +127,7 @@ impl HandoverState {
             out.put_long(conn.received as i64);
             out.put_buffer(Some(&conn.input));
             out.put_buffer(Some(&conn.output));
-            out.put_buffer(Some(&conn.core));
+            out.put_buffer(Some(if conn.xid_aliases.is_some() { &[] } else { &conn.core }));
         }
 
         let tls_states = Vec::from_iter(self.conns.iter().map(|conn| conn.tls.as_ref()));
@@ -138,6 +145,15 @@ impl HandoverState {
             match &conn.logins {
                 SaslLogins::Known(users) => encode_users(users, &mut out),
                 SaslLogins::Unknown => out.put_int(-1),
+            }
+        }
+        if self.conns.iter().any(|conn| conn.xid_aliases.is_some()) {
+            for conn in &self.conns {
+                out.put_boolean(conn.xid_aliases.is_some());
+                if let Some(aliases) = &conn.xid_aliases {
+                    aliases.encode(&mut out);
+                    out.put_buffer(Some(&conn.core));
+                }
             }
         }
         add_header(format, &out)
@@ -176,6 +192,14 @@ impl HandoverState {
         if !reader.is_empty() {
             for conn in &mut state.conns {
                 conn.logins = read_users(reader)?.map_or(SaslLogins::Unknown, SaslLogins::Known);
+            }
+        }
+        if !reader.is_empty() {
+            for conn in &mut state.conns {
+                if reader.boolean("Conn.wide")? {
+                    conn.xid_aliases = Some(XidAliases::decode(reader)?);
+                    conn.core = read_bytes(reader, "Conn.core")?;
+                }
             }
         }
         Ok(state)
@@ -227,6 +251,7 @@ impl SavedConnection {
             core: read_bytes(reader, "Conn.core")?,
             tls: None,
             logins: SaslLogins::Unknown,
+            xid_aliases: None,
         })
     }
 
@@ -236,7 +261,8 @@ impl SavedConnection {
             let buffers = &tls.stream.buffers;
             buffers.received.len() + buffers.plaintext.len() + buffers.unsent.len()
         });
-        self.input.len() + self.output.len() + self.core.len() + tls_bytes
+        let alias_bytes = self.xid_aliases.as_ref().map_or(0, XidAliases::size);
+        self.input.len() + self.output.len() + self.core.len() + tls_bytes + alias_bytes
     }
 }
 

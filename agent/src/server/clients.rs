@@ -9,8 +9,9 @@ use super::sasl::SaslAuthenticator;
 use super::{AT_ONCE, FIRST_CLIENT_TOKEN, LISTENER_TOKEN, NEVER, SECURE_LISTENER_TOKEN};
 use crate::net::certificates::{CertificateWatcher, LoadedCertificates};
 use crate::net::clients::batch::ReadBatch;
-use crate::net::clients::framing;
+use crate::net::clients::framing::{self, ClientInput, XidWidth};
 use crate::net::clients::throttle::ConnectionThrottle;
+use crate::net::clients::wide_xids::WideConnections;
 use crate::net::ports::AcceptedClient;
 use crate::net::{ClientListeners, ClientTable};
 use crate::settings::ServerSettings;
@@ -31,6 +32,7 @@ pub struct ClientFrontend {
     pub(super) ports: ClientListeners,
     pub(super) table: ClientTable,
     pub(super) sasl: SaslAuthenticator,
+    pub(super) wide: WideConnections,
     /// The certificate watcher, or `None` if no client port accepts TLS.
     certificates: Option<CertificateWatcher>,
     /// The settings under which this process admits TLS connections.
@@ -57,6 +59,7 @@ impl ClientFrontend {
             ports,
             table,
             sasl: SaslAuthenticator::new(settings.sasl.clone(), wake),
+            wide: WideConnections::default(),
             certificates,
             throttle: ConnectionThrottle::new(settings.throttle.clone(), now.mono_ms),
             rng_state: now.wall_ms as u64 | 1,
@@ -132,6 +135,29 @@ impl ClientFrontend {
             self.table.set_certificates(new);
         }
         self.table.advance_handshakes(now_ms);
+    }
+
+    /// Parses a client's next item, which is converted in `buffer` if the client has wide xids.
+    /// Returns `None` if the connection must be closed.
+    #[inline]
+    pub(super) fn next_input<'a>(
+        &mut self,
+        slot: u32,
+        batch: &'a mut ReadBatch,
+        length_max: usize,
+        buffer: &'a mut Vec<u8>,
+    ) -> Option<ClientInput<'a>> {
+        let is_first = batch.is_first();
+        let (input, width) = batch.next(length_max);
+        if width == XidWidth::Narrow {
+            return Some(input);
+        }
+        let narrowed = self.wide.narrow(slot, input, is_first, buffer);
+        if narrowed.is_err() {
+            let reason = "the client has too many unanswered requests";
+            self.table.note_refusal(slot, RefusalCause::Overflow, reason);
+        }
+        narrowed.ok()
     }
 
     pub(super) fn admits_handshake(&mut self, slot: u32, frame: &[u8], now_ms: i64) -> bool {

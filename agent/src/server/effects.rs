@@ -20,7 +20,7 @@ impl RunningServer {
         self.send_single_reply();
 
         let RunningServer { disk, peers, lifecycle, .. } = self;
-        let ClientFrontend { table: clients, sasl, .. } = &mut self.clients;
+        let ClientFrontend { table: clients, sasl, wide, .. } = &mut self.clients;
         let AdminFrontend { info, meters, .. } = &mut self.admin;
         let Effects { list, bytes } = &mut self.core.effects;
         for effect in list.drain(..) {
@@ -34,7 +34,10 @@ impl RunningServer {
                     meters.commits.on_logged(zxid, meters.turn_started_us);
                     self.appended = true;
                 }
-                Effect::Send { conn, frames } => clients.send(conn.0, &bytes[frames]),
+                Effect::Send { conn, frames } => match wide.get_mut(conn.0) {
+                    None => clients.send(conn.0, &bytes[frames]),
+                    Some(aliases) => clients.send(conn.0, &aliases.widen(&bytes[frames])),
+                },
                 Effect::Close { conn } => clients.close(conn.0, self.now.mono_ms),
                 Effect::Pause { conn, is_backpressure } => {
                     clients.set_paused(conn.0, true);
@@ -104,7 +107,12 @@ impl RunningServer {
         if !self.appended
             && let [Effect::Send { conn, frames }] = &list[..]
         {
-            self.clients.table.send_now(conn.0, &bytes[frames.clone()]);
+            let ClientFrontend { table, wide, .. } = &mut self.clients;
+            let frames = &bytes[frames.clone()];
+            match wide.get_mut(conn.0) {
+                None => table.send_now(conn.0, frames),
+                Some(aliases) => table.send_now(conn.0, &aliases.widen(frames)),
+            }
             list.clear();
         }
     }

@@ -177,6 +177,7 @@ impl RunningServer {
             }
             self.step(Event::ClientClosed { conn: ConnId(slot) });
             self.clients.sasl.forget(slot);
+            self.clients.wide.remove(slot);
             self.clients.table.release(slot);
         }
     }

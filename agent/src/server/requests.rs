@@ -143,6 +143,10 @@ impl RunningServer {
         let conn = ConnId(slot);
         let keeper_length_max = self.core.replica.keeper_request_bytes_max(conn);
         let length_max = keeper_length_max.unwrap_or(self.clients.table.limits().request_bytes_max);
+        if batch.is_first() && self.core.replica.config().keeper_features {
+            batch.offer_wide_xids();
+        }
+        let mut narrowed = Vec::new();
         let mut effects_seen = 0;
         let mut discount = 0;
         while self.clients.table.is_served(slot) {
@@ -166,7 +170,12 @@ impl RunningServer {
 
             let is_first = batch.is_first();
             let mut request = None;
-            let event = match batch.next(length_max) {
+            let Some(input) = self.clients.next_input(slot, &mut batch, length_max, &mut narrowed)
+            else {
+                batch.ended = true;
+                break;
+            };
+            let event = match input {
                 ClientInput::Frame(frame) => {
                     let refused = if is_first {
                         !self.clients.admits_handshake(slot, frame, self.now.mono_ms)

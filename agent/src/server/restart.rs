@@ -11,6 +11,7 @@ use crate::handover::state::{HandoverState, SavedConnection, TlsHandover};
 use crate::handover::{self, AdoptedConnections, STATE_BYTES_MAX, TOO_LATE};
 use crate::log_events::{HANDED_OVER, NOT_HANDED_OVER, SNAPSHOT_BEFORE_STOP};
 use crate::net::clients::DetachedClient;
+use crate::net::clients::framing::XidWidth;
 use crate::net::clients::readmission::TlsReadmission;
 use crate::settings::PortTlsMode;
 use crate::sys::clock;
@@ -122,6 +123,7 @@ impl RunningServer {
             core,
             tls,
             logins,
+            xid_aliases: self.clients.wide.remove(slot),
         };
         Ok((saved, socket))
     }
@@ -184,7 +186,11 @@ impl RunningServer {
         let slot = self.clients.admit(accepted, self.poll.registry(), self.now);
         let slot = slot.ok_or("a connection limit was reached")?;
         let counts = (conn.accepted_wall_ms, conn.received);
-        self.clients.table.restore_connection(slot, conn.input, &conn.output, tls, counts);
+        let width = if conn.xid_aliases.is_some() { XidWidth::Wide } else { XidWidth::Narrow };
+        self.clients.table.restore_connection(slot, conn.input, &conn.output, tls, counts, width);
+        if let Some(aliases) = conn.xid_aliases {
+            self.clients.wide.insert(slot, aliases);
+        }
         self.clients.sasl.restore_logins(slot, conn.logins);
         Ok((ConnId(slot), conn.core))
     }

@@ -27,6 +27,12 @@ pub const FEATURE_FLAGS_PATH: &str = "/keeper/feature_flags";
 /// the bit `0x80 >> (n % 8)` of byte `n / 8`.
 pub const FEATURE_FLAGS: [u8; 4] = [0xf2, 0x20, 0, 0];
 
+/// The protocol version with which a handshake asks for 64-bit xids. It is followed by a
+/// compression flag, which the frame's length does not count.
+pub const WIDE_XID_VERSION: i32 = 11;
+/// The ClickHouse option that selects [`WIDE_XID_VERSION`].
+pub const WIDE_XID_OPTION: &str = "use_xid_64";
+
 /// The values of a list's filter.
 pub mod filter {
     pub const ALL: u8 = 0;
@@ -61,10 +67,13 @@ pub fn reads_feature_flags(op: Op, body: &[u8]) -> bool {
 }
 
 /// Returns the ClickHouse option that selects a handshake's protocol version, if there is one.
+/// Compression takes precedence over 64-bit xids.
 pub fn handshake_option(handshake: &[u8]) -> Option<&'static str> {
-    match Reader::new(handshake).int("ConnectRequest.protocolVersion").ok()? {
+    let mut reader = Reader::new(handshake);
+    match reader.int("ConnectRequest.protocolVersion").ok()? {
         10 => Some("use_compression"),
-        11 => Some("use_xid_64"),
+        WIDE_XID_VERSION if reader.boolean("compression") == Ok(true) => Some("use_compression"),
+        WIDE_XID_VERSION => Some(WIDE_XID_OPTION),
         12 => Some("pass_opentelemetry_tracing_context"),
         _ => None,
     }

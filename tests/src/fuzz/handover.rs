@@ -105,6 +105,7 @@ pub fn corpus() -> Vec<Vec<u8>> {
             core,
             tls: None,
             logins: Default::default(),
+            xid_aliases: None,
         }
     };
     let head = replica.hand_over(now.mono_ms).expect("no write should be pending");
@@ -121,6 +122,7 @@ pub fn corpus() -> Vec<Vec<u8>> {
         stream: tls_records::saved_stream(tls_records::TLS13_AES_256),
         certificate: Some(certificate),
     });
+    state.conns[1].xid_aliases = Some(Default::default());
     vec![without_tls, state.encode()]
 }
 

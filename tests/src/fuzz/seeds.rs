@@ -5,7 +5,7 @@ use zk_wire::header::RequestHeader;
 use zk_wire::{Acl, Code, Op, Writer};
 
 use crate::raw::{framed, new_session, request};
-use crate::record;
+use crate::{keeper, record};
 
 /// Returns the opcode and a well-formed record for each kind of request.
 pub fn requests() -> Vec<(Op, Vec<u8>)> {
@@ -133,6 +133,7 @@ pub(super) fn corpus(target: &str) -> Vec<Vec<u8>> {
         "frame_cut" | "session_stream" | "client_stream" => {
             let mut list = vec![session()];
             list.extend(texts(&["ruok", "stmk\0\0\0\0\0\0\0\u{1}", "srvr\n"]));
+            list.push([keeper::wide_handshake(30_000, false), framed(&[1; 12])].concat());
             list
         }
         "request" => bodies(),

@@ -7,7 +7,8 @@ use zk_agent::admin::http::HttpRequest;
 use zk_agent::admin::http::body::RequestBody;
 use zk_agent::commands::container::shell_syntax;
 use zk_agent::history::HistoryMoment;
-use zk_agent::net::clients::framing::{ClientInput, FrameDecoder};
+use zk_agent::net::clients::framing::{ClientInput, FrameDecoder, XidWidth};
+use zk_agent::net::clients::wide_xids::WideConnections;
 use zk_agent::net::peers::hosts::MemberHosts;
 use zk_agent::net::peers::sasl_exchange::{self, PeerSaslExchange, SaslExchangeAction, SaslPacket};
 use zk_agent::settings::properties::parse_properties;
@@ -47,11 +48,19 @@ pub fn http_request(bytes: &[u8]) {
 fn items(bytes: &[u8], chunk_size: usize) -> Vec<Vec<u8>> {
     const MAX: usize = 1 << 16;
     let mut framing = FrameDecoder::default();
+    framing.offer_wide_xids();
+    let mut wide = WideConnections::default();
+    let mut narrowed = Vec::new();
     let mut out = Vec::new();
     let mut buffer = Vec::new();
     let mut delivered = 0;
     loop {
-        let (item, consumed) = framing.next(&buffer, MAX);
+        let is_first = !framing.has_connected();
+        let (mut item, consumed) = framing.next(&buffer, MAX);
+        if framing.xid_width() == XidWidth::Wide {
+            let Ok(converted) = wide.narrow(0, item, is_first, &mut narrowed) else { return out };
+            item = converted;
+        }
         assert!(consumed <= buffer.len(), "framing consumed more bytes than were available");
         match item {
             ClientInput::Frame(body) => out.push(body.to_vec()),

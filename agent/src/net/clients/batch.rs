@@ -5,7 +5,7 @@ use zk_wire::frame::{FrameStatus, peek};
 use zk_wire::header::RequestHeader;
 use zk_wire::jute::Reader;
 
-use crate::net::clients::framing::{ClientInput, FrameDecoder};
+use crate::net::clients::framing::{ClientInput, FrameDecoder, XidWidth};
 
 /// The cost of a batch's system calls, in the units of [`zk_core::request::cost`].
 pub const VISIT_COST: usize = 8 << 10;
@@ -38,18 +38,33 @@ pub struct ReadBatch {
 }
 
 impl ReadBatch {
-    /// Returns the unparsed bytes if they start with a request of an established session.
+    /// Returns the unparsed bytes if they start with a request of an established session, and are
+    /// in the format that the core understands.
     #[inline]
     pub fn requests(&self) -> Option<&[u8]> {
+        self.frames_ahead().filter(|_| self.framing.xid_width() == XidWidth::Narrow)
+    }
+
+    #[inline]
+    fn frames_ahead(&self) -> Option<&[u8]> {
         self.framing.is_at_frame().then(|| &self.bytes[self.position..self.end])
     }
 
-    /// Returns the operation and frame of the next complete request, without consuming it.
+    /// Allows the handshake to choose wide xids.
+    pub fn offer_wide_xids(&mut self) {
+        self.framing.offer_wide_xids();
+    }
+
+    /// Returns the operation and frame of the next complete request, without consuming it. A wide
+    /// xid is truncated to its low 32 bits.
     #[inline]
     pub fn peek_request(&self, length_max: usize) -> Option<(Op, &[u8])> {
-        let bytes = self.requests()?;
-        let FrameStatus::Frame { length } = peek(bytes, length_max) else { return None };
-        let frame = &bytes[4..4 + length];
+        let bytes = self.frames_ahead()?;
+        let extra_bytes = self.framing.xid_width().extra_bytes();
+        let FrameStatus::Frame { length } = peek(bytes, length_max + extra_bytes) else {
+            return None;
+        };
+        let frame = bytes.get(4 + extra_bytes..4 + length)?;
         Some((RequestHeader::decode(&mut Reader::new(frame)).ok()?.op, frame))
     }
 
@@ -63,9 +78,10 @@ impl ReadBatch {
         self.end - self.position
     }
 
-    /// Parses the next item. A frame longer than `length_max` is treated as oversized.
+    /// Parses the next item, and returns it with the connection's xid width. A frame longer than
+    /// `length_max` is treated as oversized.
     #[inline]
-    pub fn next(&mut self, length_max: usize) -> ClientInput<'_> {
+    pub fn next(&mut self, length_max: usize) -> (ClientInput<'_>, XidWidth) {
         let (item, used) = self.framing.next(&self.bytes[self.position..self.end], length_max);
         self.position += used;
         match item {
@@ -76,7 +92,7 @@ impl ReadBatch {
             }
             _ => self.missing = 0,
         }
-        item
+        (item, self.framing.xid_width())
     }
 
     /// Returns the number of frames parsed so far.

@@ -7,6 +7,8 @@
 use std::fmt;
 
 use zk_wire::frame::{FrameStatus, peek};
+use zk_wire::jute::Reader;
+use zk_wire::keeper::WIDE_XID_VERSION;
 
 use crate::settings::four_letter::{Word, four_letter};
 
@@ -17,6 +19,30 @@ pub const OVERSIZED_BYTES_MAX: usize = 64 << 20;
 pub const OVERSIZED_HEAD_BYTES: usize = 8;
 /// The maximum prefix of an oversized frame that the core receives.
 const OVERSIZED_HEAD_BYTES_MAX: usize = 4096;
+/// The lengths that a handshake for wide xids announces, without and with the read-only flag.
+const WIDE_HANDSHAKE_LENGTHS: [i32; 2] = [44, 45];
+
+/// The size of the xids on a connection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum XidWidth {
+    /// ZooKeeper's 32 bits.
+    #[default]
+    Narrow,
+    /// The 64 bits of ClickHouse's `use_xid_64`.
+    Wide,
+}
+
+impl XidWidth {
+    /// Returns how much longer a header is than in ZooKeeper's protocol. The limit on requests does
+    /// not count these bytes.
+    #[inline]
+    pub fn extra_bytes(self) -> usize {
+        match self {
+            XidWidth::Narrow => 0,
+            XidWidth::Wide => 4,
+        }
+    }
+}
 
 /// The state of one connection's frame decoder.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,11 +51,26 @@ pub struct FrameDecoder {
     has_connected: bool,
     /// The number of bytes of an oversized frame that remain to be discarded.
     skip: u32,
+    /// Whether the handshake may choose wide xids.
+    offers_wide_xids: bool,
+    width: XidWidth,
 }
 
 impl FrameDecoder {
-    /// The state between two frames of an established session.
-    pub const CONNECTED: FrameDecoder = FrameDecoder { has_connected: true, skip: 0 };
+    /// Returns the state between two frames of an established session.
+    pub fn connected(width: XidWidth) -> FrameDecoder {
+        FrameDecoder { has_connected: true, width, ..FrameDecoder::default() }
+    }
+
+    /// Allows the handshake to choose wide xids, if it has not been received yet.
+    pub fn offer_wide_xids(&mut self) {
+        self.offers_wide_xids = true;
+    }
+
+    #[inline]
+    pub fn xid_width(&self) -> XidWidth {
+        self.width
+    }
 
     /// Returns whether the next byte starts a frame of an established session.
     #[inline]
@@ -105,7 +146,13 @@ impl FrameDecoder {
             let mask = if matches!(word, Word::Stmk | Word::Itself) { mask } else { None };
             return (ClientInput::Word(word, mask), bytes.len());
         }
-        match peek(bytes, length_max) {
+        if !self.has_connected
+            && self.offers_wide_xids
+            && let Some(handshake) = self.wide_handshake(bytes)
+        {
+            return handshake;
+        }
+        match peek(bytes, length_max + self.width.extra_bytes()) {
             FrameStatus::Frame { length } => {
                 self.has_connected = true;
                 (ClientInput::Frame(&bytes[4..4 + length]), 4 + length)
@@ -113,6 +160,25 @@ impl FrameDecoder {
             FrameStatus::Wait { missing } => (ClientInput::Incomplete(missing), 0),
             FrameStatus::TooLong { length } => self.too_long(bytes, length),
         }
+    }
+
+    /// Decodes a handshake that asks for wide xids. Returns `None` for any other input.
+    #[cold]
+    fn wide_handshake<'a>(&mut self, bytes: &'a [u8]) -> Option<(ClientInput<'a>, usize)> {
+        let mut reader = Reader::new(bytes);
+        let length = reader.int("length").ok()?;
+        if !WIDE_HANDSHAKE_LENGTHS.contains(&length)
+            || reader.int("version") != Ok(WIDE_XID_VERSION)
+        {
+            return None;
+        }
+        // The length does not count the compression flag.
+        let end = 4 + length as usize + 1;
+        if bytes.len() < end {
+            return Some((ClientInput::Incomplete(end - bytes.len()), 0));
+        }
+        *self = FrameDecoder::connected(XidWidth::Wide);
+        Some((ClientInput::Frame(&bytes[4..end]), end))
     }
 
     #[cold]
@@ -133,8 +199,9 @@ impl FrameDecoder {
             return (ClientInput::Refused(InvalidFrameLength { length }), bytes.len());
         }
         let end = bytes.len().min(4 + length as usize);
-        if end < 4 + OVERSIZED_HEAD_BYTES {
-            return (ClientInput::Incomplete(4 + OVERSIZED_HEAD_BYTES - end), 0);
+        let head_end = 4 + OVERSIZED_HEAD_BYTES + self.width.extra_bytes();
+        if end < head_end {
+            return (ClientInput::Incomplete(head_end - end), 0);
         }
         self.skip = length as u32 - (end - 4) as u32;
         (ClientInput::Oversized(&bytes[4..end.min(4 + OVERSIZED_HEAD_BYTES_MAX)], length), end)
@@ -153,7 +220,7 @@ mod tests {
     const MAX: usize = 100;
 
     fn greeted() -> FrameDecoder {
-        FrameDecoder { has_connected: true, skip: 0 }
+        FrameDecoder::connected(XidWidth::Narrow)
     }
 
     fn frame(length: i32, body: &[u8]) -> Vec<u8> {

@@ -5,6 +5,7 @@
 //! outlive a connection, so they contain its generation as well as its slot.
 
 pub mod framing;
+pub mod wide_xids;
 pub mod batch;
 pub mod throttle;
 pub mod refusals;

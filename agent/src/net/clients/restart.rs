@@ -5,7 +5,7 @@ use std::os::fd::OwnedFd;
 
 use super::ClientTable;
 use super::conn::{ClientConnection, OUTPUT_SOFT_BYTES, SocketOwner};
-use super::framing::FrameDecoder;
+use super::framing::{FrameDecoder, XidWidth};
 use super::readmission::{ReadmittedTls, SavedClientTls};
 
 /// A connection that has been removed from the table.
@@ -73,11 +73,12 @@ impl ClientTable {
         output: &[u8],
         tls: Option<ReadmittedTls>,
         counts: (i64, u64),
+        width: XidWidth,
     ) {
         self.input_bytes += input.len();
         let conn = self.slots[slot as usize].as_mut().expect("the connection was just admitted");
         (conn.accepted_wall_ms, conn.frames_received) = counts;
-        conn.framing = FrameDecoder::CONNECTED;
+        conn.framing = FrameDecoder::connected(width);
         conn.has_backlog = !input.is_empty();
         conn.input = input;
 

@@ -295,8 +295,8 @@ fn other_connections_see_no_difference() {
 #[test]
 fn unsupported_handshake_options_are_named() {
     let off = server(&[]);
-    let options = ["use_compression", "use_xid_64", "pass_opentelemetry_tracing_context"];
-    for (protocol_version, option) in (10..).zip(options) {
+    let options = [(10, "use_compression"), (12, "pass_opentelemetry_tracing_context")];
+    for (protocol_version, option) in options {
         let on = server(&[ENABLED]);
         let handshake = ConnectRequest { protocol_version, ..new_session(30_000) };
         assert!(RawSession::with_handshake(off.address(), &handshake).is_some());

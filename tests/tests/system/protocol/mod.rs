@@ -13,6 +13,7 @@ mod stat;
 mod reads;
 mod multi;
 mod keeper;
+mod wide_xids;
 mod watches;
 mod set_watches;
 mod audit_log;

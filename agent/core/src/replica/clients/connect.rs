@@ -29,6 +29,15 @@ fn has_valid_password(request: &ConnectRequest<'_>) -> bool {
     request.session_id == 0 || constant_time_eq(password, &session_password(request.session_id))
 }
 
+fn unsupported_option_reason(option: &str, has_keeper_features: bool) -> String {
+    let problem = if option == keeper::WIDE_XID_OPTION && !has_keeper_features {
+        "needs agent.keeperFeatures=true; set that on all members, or remove the option"
+    } else {
+        "is not supported; remove it"
+    };
+    format!("ClickHouse's {option} {problem} from the <zookeeper> section")
+}
+
 impl ClientManager {
     pub(super) fn on_connect(&mut self, server: &mut ClientEventContext, id: ConnId, bytes: &[u8]) {
         server.cx.metrics.counts.connects += 1;
@@ -51,12 +60,11 @@ impl ClientManager {
         let decoded = ConnectRequest::decode(&mut Reader::new(bytes));
         // ZooKeeper ignores the protocol version. ClickHouse's additional fields shift the later
         // ones, however, so that its handshake looks malformed or seems to have a wrong password.
+        // If the server offers 64-bit xids, the shell has already converted such a handshake.
         if let Some(option) = keeper::handshake_option(bytes)
             && (server.cx.config.keeper_features || !decoded.as_ref().is_ok_and(has_valid_password))
         {
-            let reason = format!(
-                "ClickHouse's {option} is not supported; remove it from the <zookeeper> section"
-            );
+            let reason = unsupported_option_reason(option, server.cx.config.keeper_features);
             self.reject(server.cx, id, RefusalCause::Malformed, reason);
             return;
         }
