@@ -14,7 +14,7 @@ import opcode_proxy as opcodes
 import zk
 from clickhouse_server import REPLICAS, expect, query, start_replicas
 from opcode_proxy import MULTI_READ, OpcodeProxy, Operation
-from trial import HERE, KEEPER_FEATURES, PATIENCE_S, ZKPEER, Trial
+from trial import HERE, KEEPER_FEATURES, PAGES, PATIENCE_S, ZKPEER, Trial
 
 # The limits for other clients, which the large scans must exceed.
 ORDINARY_REQUEST_BYTES_MAX = 1 << 20
@@ -28,6 +28,9 @@ def sessions() -> list[str]:
 
 class KeeperFeaturesTrial(Trial):
     heading = "ClickHouse"
+    # Additional elements of ClickHouse's `zookeeper` section, and the protocol version that they select.
+    options = ""
+    protocol_version = 0
 
     def server_settings(self, at: int) -> list[str]:
         return [*self.members(), KEEPER_FEATURES]
@@ -39,6 +42,7 @@ class KeeperFeaturesTrial(Trial):
         self.run_commands()
         self.proxy = OpcodeProxy(self.ports[0])
         self.settings = re.sub(r"<port>\d+", f"<port>{self.proxy.port}", self.blocks("xml"))
+        self.settings = self.settings.replace("</zookeeper>", f"{self.options}</zookeeper>")
         epoch = self.epoch()
 
         self.check(
@@ -67,6 +71,7 @@ class KeeperFeaturesTrial(Trial):
         assert self.epoch() == epoch, "a query has caused an election"
         self.check(self.leader_killed)
         assert sessions() == original_sessions, "a session has ended"
+        assert self.proxy.protocol_versions == {self.protocol_version}, self.proxy.protocol_versions
 
     def check(self, feature: Callable[[], None], *operations: Operation) -> None:
         """Checks a feature, which must send each of the operations."""
@@ -127,3 +132,10 @@ class KeeperFeaturesTrial(Trial):
             list(pool.map(insert, range(100)))
         for replica in REPLICAS:
             expect(replica, "SELECT count(), sum(key) FROM busy", "100,4950")
+
+
+class WideXidTrial(KeeperFeaturesTrial):
+    """The same checks with the manual's option for 64-bit xids."""
+
+    [options] = re.findall(r"`(<use_xid_64>.*?)`", PAGES)
+    protocol_version = opcodes.WIDE_XID_VERSION

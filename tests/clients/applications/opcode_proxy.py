@@ -15,6 +15,8 @@ FILTERED_LIST, CHECK_NOT_EXISTS, CREATE_IF_NOT_EXISTS, CHECK_STAT, LIST_WITH_STA
 # A request's opcode, followed by the opcode of a part if the request is a multi or multiRead.
 Operation = tuple[int, ...]
 
+# The protocol version of `use_xid_64`.
+WIDE_XID_VERSION = 11
 PART_HEADER = struct.Struct(">i?i")
 # The size of the fields that follow a part's path, data and ACL.
 FIXED_BYTES = {
@@ -44,6 +46,7 @@ class OpcodeProxy:
         self.counts: Counter[Operation] = Counter()
         self.multi_read_bytes_max = 0
         self.reply_bytes_max = 0
+        self.protocol_versions: set[int] = set()
         self.listener = socket.create_server(("127.0.0.1", self.port))
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -60,8 +63,17 @@ class OpcodeProxy:
             except ConnectionError:
                 client.close()
                 continue
-            for direction in (client, server, self.on_request), (server, client, self.on_reply):
-                threading.Thread(target=forward, args=direction, daemon=True).start()
+            threading.Thread(target=self.serve, args=(client, server), daemon=True).start()
+
+    def serve(self, client: socket.socket, server: socket.socket) -> None:
+        version = read_int(client.recv(8, socket.MSG_PEEK | socket.MSG_WAITALL), 4)
+        self.protocol_versions.add(version)
+        threading.Thread(target=forward, args=(server, client, self.on_reply), daemon=True).start()
+        if version == WIDE_XID_VERSION:
+            # The handshake's length does not count its compression flag.
+            forward(client, server, lambda frame: self.on_request(frame[4:]), uncounted_bytes=1)
+        else:
+            forward(client, server, self.on_request)
 
     def on_request(self, frame: bytes) -> None:
         opcode = read_int(frame, 4)
@@ -77,14 +89,18 @@ class OpcodeProxy:
             self.reply_bytes_max = max(self.reply_bytes_max, len(frame))
 
 
-def forward(source: socket.socket, target: socket.socket, on_frame: Callable[[bytes], None]) -> None:
+def forward(
+    source: socket.socket, target: socket.socket, on_frame: Callable[[bytes], None], uncounted_bytes: int = 0
+) -> None:
     """Copies frames until either side closes, and passes every frame after the handshake to `on_frame`."""
     target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     is_handshake = True
     with contextlib.suppress(OSError), source.makefile("rb") as stream:
         while length := stream.read(4):
             frame = stream.read(int.from_bytes(length))
-            if not is_handshake:
+            if is_handshake:
+                frame += stream.read(uncounted_bytes)
+            else:
                 on_frame(frame)
             is_handshake = False
             target.sendall(length + frame)

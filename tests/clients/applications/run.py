@@ -23,7 +23,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import zk  # noqa: E402
 from clickhouse_existing import ExistingClickHouseTrial  # noqa: E402
-from clickhouse_features import KeeperFeaturesTrial  # noqa: E402
+from clickhouse_features import KeeperFeaturesTrial, WideXidTrial  # noqa: E402
 from clickhouse_migration import DowngradeTrial, MigrationTrial, SecuredMigrationTrial  # noqa: E402
 from namespace import isolate_network  # noqa: E402
 from trial import EARLIER_SERVERS, HERE, PATIENCE_S, ZKPEER, Trial  # noqa: E402
@@ -149,6 +149,7 @@ DEFAULT_TRIALS: dict[str, type[Trial]] = {
     "Kafka": Trial,
     "secured": SecuredTrial,
     "keeper-features": KeeperFeaturesTrial,
+    "wide-xids": WideXidTrial,
     "migration": MigrationTrial,
     "secured-migration": SecuredMigrationTrial,
     "existing-clickhouse": ExistingClickHouseTrial,
