@@ -164,3 +164,27 @@ impl AdmissionFingerprint {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_mechanism(hash: u64) -> AdmissionFingerprint {
+        let settings = BTreeMap::from([(SASL_MECHANISM.to_owned(), hash)]);
+        AdmissionFingerprint { settings, ..AdmissionFingerprint::default() }
+    }
+
+    /// Goal: logins under a keytab that was loaded only temporarily do not survive a restart.
+    #[test]
+    fn a_reloaded_sasl_mechanism_stays_changed_after_it_is_put_back() {
+        let original = with_mechanism(7);
+        let mut running = original.clone();
+        running.on_reloaded(&original);
+        assert_eq!(running.check(&original), Ok(()));
+
+        running.on_reloaded(&with_mechanism(8));
+        running.on_reloaded(&original);
+        let change = AdmissionChange::Setting(SASL_MECHANISM.to_owned());
+        assert_eq!(running.check(&original), Err(change));
+    }
+}
