@@ -7,6 +7,7 @@ mod auth;
 mod bad_peers;
 mod catch_up;
 mod certificates;
+mod designated_successor;
 mod ensemble_id;
 mod failed_creates;
 mod failover;

@@ -1,0 +1,27 @@
+//! A leader can name its successor, which then leads without an election.
+
+use super::testbed::TestEnsemble;
+use crate::event::Event;
+use crate::log_events::ELECTED;
+
+/// Goal: a successor that has discarded transactions does not try to lead members that have them.
+#[test]
+fn a_successor_that_discards_transactions_holds_an_election() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.create(2, "/opens-the-session");
+    bed.slow.insert(1);
+    bed.create(2, "/applied-ahead");
+    bed.step(1, Event::DiskSpace { available: false });
+    bed.step(1, Event::LogStuck);
+
+    bed.peers(1).voting.designated = Some(1);
+    bed.step(1, Event::LogStuck);
+    bed.advance_time(2_000);
+    assert!(!bed.has(1, "/applied-ahead"), "{}", bed.logs());
+
+    bed.step(1, Event::DiskSpace { available: true });
+    bed.resume_disk(1);
+    bed.advance_time(2_000);
+    assert!(!bed.logs().contains(&format!("{ELECTED} leader=1")), "{}", bed.logs());
+    assert!(bed.nodes[&1].serves && bed.has(1, "/applied-ahead"), "{}", bed.logs());
+}
