@@ -273,7 +273,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_saved_is_loaded_and_every_flipped_bit_is_seen() {
+    fn saved_files_are_loaded_and_every_flipped_bit_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("identity");
         let mut identity = DirectoryIdentity::generate(3, 1_700_000_000_000).unwrap();

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_at_work_is_busy_until_it_ends() {
+    fn the_timer_runs_from_the_start_of_an_operation_to_its_end() {
         let busy = BusyTimer::idle();
         assert_eq!(busy.elapsed_ms(), 0);
         busy.begin();

@@ -274,7 +274,7 @@ mod tests {
     /// Goal: the result shows whether the log lacks the learner's last transaction or starts after
     /// it.
     #[test]
-    fn what_stands_before_a_chunk_is_told() {
+    fn a_chunk_names_the_transaction_that_precedes_it() {
         let temp = tempfile::tempdir().unwrap();
         let (_dir, recovery, _) = recover_all(temp.path()).unwrap();
         let mut log = TestLog::start(recovery);

@@ -236,7 +236,7 @@ fn a_full_disk_refuses_early_and_recovers_by_itself() {
 
 /// Goal: transactions that do not fit wait for disk space, and are neither acknowledged nor lost.
 #[test]
-fn what_was_handed_over_waits_for_room() {
+fn submitted_transactions_wait_for_disk_space() {
     let test = tempfile::tempdir().unwrap();
     let (dir, recovery, _) = recover_all(test.path()).unwrap();
     let mut log = TestLog::start(recovery);
