@@ -122,6 +122,8 @@ pub fn disable_direct_io(file: &File) -> io::Result<()> {
 /// Returns any other error from `open` or `fsync`.
 pub fn sync_dir(path: &Path) -> io::Result<()> {
     static LOGGED: Once = Once::new();
+    #[cfg(test)]
+    DIRECTORY_SYNCS.set(DIRECTORY_SYNCS.get() + 1);
     match File::open(path)?.sync_all() {
         Err(error) if matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EOPNOTSUPP)) => {
             LOGGED.call_once(|| {
@@ -135,6 +137,12 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
         }
         other => other,
     }
+}
+
+#[cfg(test)]
+thread_local! {
+    /// The number of times that this thread has called [`sync_dir`].
+    pub static DIRECTORY_SYNCS: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
 }
 
 /// Waits for any writeback in progress in a range, and then starts writing its dirty pages.

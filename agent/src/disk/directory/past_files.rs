@@ -99,6 +99,7 @@ mod tests {
     use super::*;
     use crate::disk::directory::layout::{list_segments, list_spares};
     use crate::disk::testing::{TestLog, recover_all};
+    use crate::sys::file::DIRECTORY_SYNCS;
 
     #[test]
     fn recycling_leaves_one_spare_and_the_current_log() {
@@ -118,5 +119,18 @@ mod tests {
         assert!(list_past(dir.paths()).unwrap().is_empty());
         assert_eq!(list_spares(dir.logs()).unwrap(), [spare_path(dir.logs(), 9)]);
         assert_eq!(list_segments(dir.logs()).unwrap(), current);
+    }
+
+    /// Goal: a power cut cannot bring back the old name of a segment that has a new header.
+    #[test]
+    fn the_rename_of_a_recycled_past_segment_is_synced() {
+        let home = tempfile::tempdir().unwrap();
+        let paths = DataPaths::new(home.path(), None);
+        fs::create_dir_all(&paths.logs).unwrap();
+        let name = format!("{}{LOG_PREFIX}{:016x}", prefix(Zxid(5)), 1);
+        fs::write(paths.logs.join(name), "old").unwrap();
+        let earlier_syncs = DIRECTORY_SYNCS.get();
+        assert!(recycle_past(&paths).unwrap());
+        assert_eq!(DIRECTORY_SYNCS.get(), earlier_syncs + 1);
     }
 }
