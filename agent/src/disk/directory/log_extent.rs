@@ -172,46 +172,26 @@ enum LogExtentCommand {
 struct LogExtentTask {
     paths: DataPaths,
     extent: LogExtentRecord,
-    file: File,
+    /// The extent file, or `None` until there has been space to save it.
+    file: Option<File>,
     progress: Arc<DurableProgress>,
     next_write_at: Option<Instant>,
     has_failed: bool,
 }
 
 impl LogExtentRecorder {
-    /// Records that the log has a segment and ends at `zxid`, and starts the thread. Returns `None`
-    /// if the disk is full, which must not prevent the server from starting.
-    pub(crate) fn start(paths: &DataPaths, zxid: Zxid) -> Result<Option<LogExtentRecorder>> {
-        let mut extent = LogExtentRecord {
-            zxid,
-            has_log: true,
-            ..LogExtentRecord::load(&paths.data)?.unwrap_or_default()
-        };
-        match extent.save_in(paths) {
-            Err(error) if error.is_full() => {
-                log::warn!("disk: extent_not_saved error=\"{error}\"");
-                return Ok(None);
-            }
+    /// Records that the log has a segment and ends at `zxid`, and starts the thread. A full disk
+    /// must not prevent the server from starting, so [`Self::restore_removed_files`] then retries.
+    pub(crate) fn start(paths: &DataPaths, zxid: Zxid) -> Result<LogExtentRecorder> {
+        let mut task = LogExtentTask::new(paths, zxid)?;
+        match task.save() {
+            Err(error) if error.is_full() => task.report(Err(error)),
             other => other?,
         }
-        remove(&paths.logs.join(WAS_CUT))?;
-
-        let path = paths.data.join(EXTENT);
-        let file = open(&path).context("open", &path)?;
-        let progress = Arc::new(DurableProgress { zxid: zxid.0.into(), is_awake: false.into() });
-        let task = LogExtentTask {
-            paths: paths.clone(),
-            extent,
-            file,
-            progress: Arc::clone(&progress),
-            next_write_at: None,
-            has_failed: false,
-        };
+        let progress = Arc::clone(&task.progress);
         let worker = WorkerThread::start("zk-extent", task, &(Arc::new(|| ()) as WakeFn));
-        Ok(Some(LogExtentRecorder {
-            worker: worker.context("start a thread for", &path)?,
-            progress,
-        }))
+        let worker = worker.context("start a thread for", &paths.data.join(EXTENT))?;
+        Ok(LogExtentRecorder { worker, progress })
     }
 
     /// Schedules a durable zxid to be recorded. Dropping the recorder flushes the last value.
@@ -223,7 +203,7 @@ impl LogExtentRecorder {
         }
     }
 
-    /// Recreates the extent and generation files if another program has removed either of them.
+    /// Recreates the extent and generation files if either of them is missing or was not saved.
     pub(crate) fn restore_removed_files(&self) {
         self.worker.submit(LogExtentCommand::Restore);
     }
@@ -237,7 +217,7 @@ impl WorkerTask for LogExtentTask {
         if let LogExtentCommand::Restore = command
             && let Err(error) = self.restore()
         {
-            log::warn!("disk: extent_not_saved error=\"{error}\"");
+            self.report(Err(error));
         }
         self.next_write_at = Some(Instant::now() + RECORD_EVERY);
         self.write();
@@ -263,11 +243,32 @@ impl Drop for LogExtentTask {
 }
 
 impl LogExtentTask {
-    fn restore(&mut self) -> Result<()> {
+    fn new(paths: &DataPaths, zxid: Zxid) -> Result<LogExtentTask> {
+        let stored = LogExtentRecord::load(&paths.data)?.unwrap_or_default();
+        Ok(LogExtentTask {
+            paths: paths.clone(),
+            extent: LogExtentRecord { zxid, has_log: true, ..stored },
+            file: None,
+            progress: Arc::new(DurableProgress { zxid: zxid.0.into(), is_awake: false.into() }),
+            next_write_at: None,
+            has_failed: false,
+        })
+    }
+
+    fn save(&mut self) -> Result<()> {
+        self.extent.save_in(&self.paths)?;
+        remove(&self.paths.logs.join(WAS_CUT))?;
         let path = self.paths.data.join(EXTENT);
-        if !exists(&path)? || !exists(&self.paths.logs.join(GENERATION))? {
-            self.extent.save_in(&self.paths)?;
-            self.file = open(&path).context("open", &path)?;
+        self.file = Some(open(&path).context("open", &path)?);
+        Ok(())
+    }
+
+    fn restore(&mut self) -> Result<()> {
+        if self.file.is_none()
+            || !exists(&self.paths.data.join(EXTENT))?
+            || !exists(&self.paths.logs.join(GENERATION))?
+        {
+            self.save()?;
         }
         Ok(())
     }
@@ -277,14 +278,20 @@ impl LogExtentTask {
         if std::mem::replace(&mut self.extent.zxid, zxid) == zxid {
             return;
         }
+        let Some(file) = &self.file else { return };
         // If the write fails, the file keeps an older zxid, which is still a valid lower bound.
-        let written = self.file.write_all_at(&self.extent.encode(), 0);
-        if let Err(error) = &written
+        let written = file.write_all_at(&self.extent.encode(), 0);
+        self.report(written.context("write", &self.paths.data));
+    }
+
+    /// Logs the first of a series of failures.
+    fn report(&mut self, result: Result<()>) {
+        if let Err(error) = &result
             && !self.has_failed
         {
             log::warn!("disk: extent_not_saved error=\"{error}\"");
         }
-        self.has_failed = written.is_err();
+        self.has_failed = result.is_err();
     }
 }
 
@@ -296,5 +303,23 @@ mod tests {
     fn the_mount_point_is_found_even_for_a_missing_path() {
         assert_eq!(mount_depth(Path::new("/missing/log")), 1);
         assert_eq!(mount_depth(Path::new("/proc/self/missing")), 2);
+    }
+
+    #[test]
+    fn recording_resumes_after_a_startup_that_could_not_save_the_extent() {
+        let home = tempfile::tempdir().unwrap();
+        let paths = DataPaths::new(home.path(), None);
+        std::fs::create_dir_all(&paths.data).unwrap();
+        LogExtentRecord::start_generation(&paths, Zxid(3), true).unwrap();
+        let mut task = LogExtentTask::new(&paths, Zxid(5)).unwrap();
+        for (zxid, command, expected) in [
+            (6, LogExtentCommand::Record, 3),
+            (7, LogExtentCommand::Restore, 7),
+            (8, LogExtentCommand::Record, 8),
+        ] {
+            task.progress.zxid.store(zxid, SeqCst);
+            task.on_request(command);
+            assert_eq!(LogExtentRecord::load(&paths.data).unwrap().unwrap().zxid, Zxid(expected));
+        }
     }
 }

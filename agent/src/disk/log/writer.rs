@@ -137,7 +137,7 @@ impl LogWriter {
         };
 
         let recorder = match paths {
-            Some(paths) => LogExtentRecorder::start(&paths, last)?,
+            Some(paths) => Some(LogExtentRecorder::start(&paths, last)?),
             None => None,
         };
         let has_records = segments.last().is_some_and(|segment| segment.after.is_some());
