@@ -139,15 +139,16 @@ impl LogThread {
         let mut batches = VecDeque::new();
         let mut used: Vec<Vec<u8>> = Vec::new();
         while self.wait(&mut batches, &mut used) {
-            let mut bytes = 0;
-            for mut batch in batches.drain(..) {
-                bytes += batch.len() as u64;
-                let used_percent = self.segment.next_offset() * 100 / self.segment.header.size;
+            let bytes: usize = batches.iter().map(Vec::len).sum();
+            if bytes > 0 {
                 self.allocator.log_activity().on_write(
-                    bytes as usize,
+                    bytes,
                     self.segment.file.is_direct(),
-                    used_percent,
+                    self.segment.next_offset(),
+                    self.segment.header.size,
                 );
+            }
+            for mut batch in batches.drain(..) {
                 self.copy(&mut batch)?;
                 used.push(batch);
             }
@@ -155,7 +156,7 @@ impl LogThread {
             self.shared.free_bytes.store(self.segment.free_bytes(), Ordering::Release);
             if bytes > 0 {
                 self.sync()?;
-                self.shared.queued_bytes.fetch_sub(bytes, Ordering::AcqRel);
+                self.shared.queued_bytes.fetch_sub(bytes as u64, Ordering::AcqRel);
                 (self.wake)();
             } else {
                 self.write_mark()?;

@@ -1,9 +1,9 @@
 //! Fills new segments with zeros, so that log writes do not have to update filesystem metadata.
 //!
 //! Zero-filling doubles the amount of data written. For large writes, that costs more than the
-//! metadata updates, so filling pauses while the log's writes are large. If the segment is needed
-//! early, the rest of it is left unfilled. Both shortcuts apply only with direct I/O, where the log
-//! writer can add the missing zeros later.
+//! metadata updates, so filling pauses while the log's writes are large. If the log is about to
+//! need the segment, the rest of it is left unfilled. Both shortcuts apply only with direct I/O,
+//! where the log writer can add the missing zeros later.
 
 use std::fs::File;
 use std::io;
@@ -28,6 +28,10 @@ const ZEROS_BYTES: usize = 1 << 20;
 const PAUSE: Duration = Duration::from_millis(5);
 /// Zero-filling is paced to finish when this percentage of the current segment is used.
 const COMPLETE_AT_PERCENT: u64 = 80;
+/// Zero-filling ends when the current segment has space for about this many more log writes.
+/// Syncing and renaming the next segment waits for the disk about half as often, so it finishes in
+/// time however slow the disk is.
+const WRITES_AHEAD: u64 = 16;
 /// The time for which zero-filling pauses after a large log write.
 const AFTER_LARGE_WRITE: Duration = Duration::from_millis(50);
 /// The pause between the pieces of a fill that large writes have postponed, while the log is idle.
@@ -56,6 +60,10 @@ pub struct LogActivity {
     write_bytes: AtomicUsize,
     /// The percentage of the current segment that is used.
     used_percent: AtomicU64,
+    /// A moving sum of the sizes of about the last `WRITES_AHEAD` log writes.
+    recent_bytes: AtomicU64,
+    /// Whether the current segment has less space left than `recent_bytes`.
+    is_ending: AtomicBool,
 }
 
 impl LogActivity {
@@ -74,13 +82,19 @@ impl LogActivity {
         self.is_hurried.store(is_needed, Relaxed);
         self.is_needed.store(is_needed, Relaxed);
         self.used_percent.store(0, Relaxed);
+        self.is_ending.store(false, Relaxed);
     }
 
-    /// Records the start of a log write.
-    pub fn on_write(&self, bytes: usize, is_direct: bool, used_percent: u64) {
+    /// Records the start of a log write at `offset` in a segment of `size` bytes.
+    pub fn on_write(&self, bytes: usize, is_direct: bool, offset: u64, size: u64) {
         self.is_direct.store(is_direct, Relaxed);
-        self.used_percent.store(used_percent, Relaxed);
+        self.used_percent.store(offset * 100 / size, Relaxed);
         self.write_bytes.fetch_max(bytes, Relaxed);
+
+        let earlier_bytes = self.recent_bytes.load(Relaxed);
+        let recent_bytes = earlier_bytes - earlier_bytes / WRITES_AHEAD + bytes as u64;
+        self.recent_bytes.store(recent_bytes, Relaxed);
+        self.is_ending.store(offset + bytes as u64 + recent_bytes > size, Relaxed);
     }
 
     fn is_urgent(&self) -> bool {
@@ -127,6 +141,11 @@ impl ZeroFillPacer<'_> {
         now < self.active_until && !self.pace.is_urgent()
     }
 
+    /// Returns whether the log needs the segment now, or will within a few writes.
+    fn is_due(&mut self) -> bool {
+        self.pace.is_urgent() || (self.is_log_active() && self.pace.is_ending.load(Relaxed))
+    }
+
     fn should_wait(&mut self, offset: u64) -> bool {
         let is_ahead = offset * COMPLETE_AT_PERCENT
             > self.size * self.pace.used_percent.load(Relaxed)
@@ -142,10 +161,10 @@ impl ZeroFillPacer<'_> {
         }
         let mut is_paced = false;
         if offset > 0 && self.is_allocated && self.pace.is_direct.load(Relaxed) {
-            while self.should_wait(offset) {
+            while self.should_wait(offset) && !self.is_due() {
                 std::thread::sleep(PAUSE);
             }
-            if self.pace.is_urgent() {
+            if self.is_due() {
                 return None;
             }
             is_paced = self.was_postponed && !self.is_log_active();
@@ -263,7 +282,7 @@ mod tests {
         let mut pacer = ZeroFillPacer::new(&pace, 100 << 20, true);
         assert!(!pacer.should_wait(99 << 20), "the log is idle");
         for (at_mib, waits) in [(49, false), (51, true)] {
-            pace.on_write(100, true, 40);
+            pace.on_write(100, true, 40 << 20, 100 << 20);
             assert_eq!(pacer.should_wait(at_mib << 20), waits);
         }
     }
@@ -276,7 +295,7 @@ mod tests {
             SegmentHeader { serial: 1, salt: 1, size: 3 * ZEROS_BYTES as u64, directory_id: 1 };
         let end_after = |write_bytes, is_direct, is_needed| {
             let pace = LogActivity::default();
-            pace.on_write(write_bytes, is_direct, 0);
+            pace.on_write(write_bytes, is_direct, 0, 64 << 20);
             pace.set_needed(is_needed);
             let end = create_zeroed(&path, &header, &pace).unwrap();
             assert_eq!(SegmentHeader::read(&fs::read(&path).unwrap()).unwrap(), Ok(header));
@@ -295,11 +314,37 @@ mod tests {
     fn a_postponed_fill_continues_slowly_and_yields_to_a_purge() {
         let pace = LogActivity::default();
         let mut pacer = ZeroFillPacer::new(&pace, 64 << 20, true);
-        pace.on_write(LARGE_WRITE_BYTES, true, 0);
+        pace.on_write(LARGE_WRITE_BYTES, true, 0, 64 << 20);
         let began = Instant::now();
         assert_eq!(pacer.next_piece(1 << 20), Some(YIELDING_BYTES));
         assert!(began.elapsed() >= ACTIVE_AFTER_WRITE + POSTPONED_PAUSE);
         pace.hurry();
         assert_eq!(pacer.next_piece(2 << 20), None);
+    }
+
+    /// Goal: the segment is finished while the log still has space for the writes that it makes in
+    /// the meantime, but the fill is not abandoned much earlier.
+    #[test]
+    fn a_fill_that_is_behind_ends_a_few_writes_before_the_segment_is_needed() {
+        const SIZE: u64 = 64 << 20;
+        for bytes in [4_000, 100_000, 500_000] {
+            let pace = LogActivity::default();
+            let mut pacer = ZeroFillPacer::new(&pace, SIZE, true);
+            let due_at = (0..SIZE).step_by(bytes).find(|offset| {
+                pace.on_write(bytes, true, *offset, SIZE);
+                pacer.is_due()
+            });
+            let writes_left = (SIZE - due_at.unwrap()) / bytes as u64;
+            assert!((12..=20).contains(&writes_left), "{writes_left} writes of {bytes} bytes");
+            pace.on_write(bytes, true, due_at.unwrap(), SIZE);
+            assert_eq!(pacer.next_piece(1 << 20), None);
+        }
+    }
+
+    #[test]
+    fn a_single_large_write_does_not_end_the_fill() {
+        let pace = LogActivity::default();
+        pace.on_write(1 << 20, true, 0, 4 << 20);
+        assert!(!ZeroFillPacer::new(&pace, 8 << 20, true).is_due());
     }
 }
