@@ -252,6 +252,22 @@ pub fn list_spares(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(list(dir, SPARE_PREFIX)?.into_iter().map(|(_, path)| path).collect())
 }
 
+/// Removes spares until `bytes` have been freed, and returns the size of the removed files.
+///
+/// The oldest spare stays, because the log can continue in it on a full disk. The log may be
+/// running, in which case it skips the spares that are gone.
+pub fn shed_spares(dir: &Path, bytes: u64) -> Result<u64> {
+    let mut freed_bytes = 0;
+    for spare in list_spares(dir)?.iter().skip(1).rev() {
+        if freed_bytes >= bytes {
+            break;
+        }
+        freed_bytes += spare.metadata().map_or(0, |file| file.len());
+        remove(spare)?;
+    }
+    Ok(freed_bytes)
+}
+
 pub fn segment_path(dir: &Path, serial: u64) -> PathBuf {
     dir.join(format!("{LOG_PREFIX}{serial:016x}"))
 }

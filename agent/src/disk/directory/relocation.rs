@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 
 use super::completeness::{MOVING, check_directories};
 use super::identity::{DirectoryIdentity, replace_file};
-use super::layout::{list_segments, list_snapshots, remove_temporaries};
+use super::layout::{list_segments, list_snapshots, remove_temporaries, shed_spares};
 use super::log_extent::{EXTENT, GENERATION, LogExtentRecord, WAS_CUT};
 use super::paths::{
     DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, SNAPSHOT_PREFIX, SPARE_PREFIX, is_same_dir, lock,
@@ -78,6 +78,7 @@ pub fn move_data(
     let intent = encode_marker(&old, new)?;
     if unfinished.is_none() {
         check_target(&old, new)?;
+        shed_spares(&old.logs, u64::MAX)?;
         check_space(&old, new)?;
         record_extent(&old)?;
     }

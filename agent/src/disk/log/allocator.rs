@@ -7,7 +7,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -123,6 +123,7 @@ impl SegmentDir {
     ) -> io::Result<EmptySegment> {
         match created {
             Err(error) if is_full(&error) => {
+                discard_unusable(spares, SEGMENT_BYTES_MIN);
                 let spare = spares.pop().ok_or(error)?;
                 self.recycle(&spare, serial).inspect_err(|_| spares.push(spare))
             }
@@ -488,24 +489,36 @@ impl SegmentAllocatorTask {
             return Some(segment);
         }
 
-        self.spares.retain(|spare| {
-            let large = file_bytes(spare) >= size;
-            if !large {
-                remove_spare(spare);
-            }
-            large
-        });
-        if !self.spares.is_empty() {
-            let spare = self.spares.remove(0);
-            match self.segment_dir.recycle(&spare, serial) {
-                Ok(segment) => return Some(segment),
-                Err(error) => {
-                    log::warn!("disk: cannot recycle {} error=\"{error}\"", spare.display())
+        discard_unusable(&mut self.spares, size);
+        if self.spares.is_empty() {
+            return None;
+        }
+        let spare = self.spares.remove(0);
+        match self.segment_dir.recycle(&spare, serial) {
+            Ok(segment) => Some(segment),
+            Err(error) => {
+                // A snapshot may have just removed the spare.
+                if !is_purged(&spare) {
+                    log::warn!("disk: cannot recycle {} error=\"{error}\"", spare.display());
+                    remove_spare(&spare);
                 }
+                None
             }
         }
-        None
     }
+}
+
+/// Removes the spares that are smaller than `size`, and those that have another hard link, which
+/// may belong to a backup.
+fn discard_unusable(spares: &mut Vec<PathBuf>, size: u64) {
+    spares.retain(|spare| {
+        let is_usable =
+            fs::metadata(spare).is_ok_and(|file| file.len() >= size && file.nlink() <= 1);
+        if !is_usable {
+            remove_spare(spare);
+        }
+        is_usable
+    });
 }
 
 /// Returns the cause and remedy of a failure to create a segment, unless the disk is full.
@@ -675,5 +688,28 @@ mod tests {
             allocator.take(6, 1 << 16).unwrap();
             assert_eq!(fs::read_dir(&dir).unwrap().count(), 1 + spares);
         }
+    }
+
+    #[test]
+    fn a_segment_with_another_hard_link_is_not_overwritten() {
+        let dir = tempfile::tempdir().unwrap();
+        let segment_dir = segment_dir(&dir);
+        let used = segment_dir.create(1, 1 << 20, &LogActivity::default()).unwrap();
+        let backup = dir.path().join("backup");
+        fs::rename(&used.path, &backup).unwrap();
+        let spare = spare_path(dir.path(), 1);
+        let linked_spares = || {
+            fs::hard_link(&backup, &spare).unwrap();
+            vec![spare.clone()]
+        };
+
+        let full = Err(io::Error::from_raw_os_error(libc::ENOSPC));
+        assert!(is_full(&segment_dir.recycle_if_full(full, 2, &mut linked_spares()).unwrap_err()));
+        let allocator =
+            SegmentAllocator::start(segment_dir, Vec::new(), linked_spares(), &no_wake()).unwrap();
+        allocator.request(2, 1 << 20);
+        allocator.take(2, 1 << 20).unwrap();
+        assert_eq!(SegmentFile::open(&backup).unwrap().unwrap().header, used.header);
+        assert!(!spare.exists());
     }
 }

@@ -149,14 +149,22 @@ impl ListedSegment {
         let header =
             self.header.map_err(|error| LogGap::BadHeader { path: path.clone(), error })?;
         let source = MappedFile::open(path).context("open", path)?;
-        let is_unchanged = match SegmentHeader::read(&source).context("read", path)? {
+        let file = SegmentFile { source, header };
+        self.check_unchanged(&file)?;
+        Ok(file)
+    }
+
+    /// Reports a segment that has been recycled in the same way as one that has been removed.
+    fn check_unchanged(&self, file: &SegmentFile) -> Result<()> {
+        let header = file.header;
+        let is_unchanged = match SegmentHeader::read(&file.source).context("read", &self.path)? {
             Ok(current) => current == header,
             Err(error) => error == HeaderError::WrongSize { size: self.size, header },
         };
         if !is_unchanged {
-            return Err(ErrorKind::NotFound.into()).context("open", path);
+            return Err(ErrorKind::NotFound.into()).context("open", &self.path);
         }
-        Ok(SegmentFile { source, header })
+        Ok(())
     }
 
     /// Makes the remaining records readable if the file has the wrong size but an intact header.
@@ -219,6 +227,7 @@ impl ListedSegment {
                 ReadStopReason::NoRecord if end.is_some() && cursor.last >= end => break,
                 ReadStopReason::NoRecord => {
                     let later = view.search_from(cursor.offset)?;
+                    self.check_unchanged(&file)?;
                     // Records are written in order. If the record exists now, the log has only
                     // grown and is not damaged.
                     if view.head_at(cursor.offset)?.is_some() {

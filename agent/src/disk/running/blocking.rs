@@ -119,6 +119,7 @@ impl DiskService {
                         task.name()
                     );
                 }
+                self.give_up_spares();
                 self.retries.push_back((task, Instant::now() + DISK_FULL_RETRY));
                 None
             }
@@ -193,6 +194,7 @@ impl DiskService {
                 log::error!("disk: not_reloaded cause={:?}", error.cause());
                 let empty = without_data(&self.dir, &self.config)?;
                 self.log = LogState::Damaged;
+                self.give_up_spares();
                 Ok(LoadedState { needs_repair: true, ..empty })
             }
             Err(error) => Err(error),

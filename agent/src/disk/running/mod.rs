@@ -205,8 +205,9 @@ impl DiskService {
             wake: Arc::clone(wake),
             config,
         };
-        if let Some(position) = position {
-            disk.open_log(position)?;
+        match position {
+            Some(position) => disk.open_log(position)?,
+            None => disk.give_up_spares(),
         }
         Ok(disk)
     }

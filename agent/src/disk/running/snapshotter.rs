@@ -247,9 +247,9 @@ impl SnapshotWriter {
                 }
             }
             if let (Some(purged), Some(log)) = (purged, log) {
-                if purged.log.through != self.last_purge.log.through
-                    || purged.log.spare_bytes < self.last_purge.log.spare_bytes / 2
-                {
+                // A lower limit for the spares needs no hurry, because no segment is being filled
+                // while there are any.
+                if purged.log.through != self.last_purge.log.through {
                     log.hurry();
                 }
                 // The log is not rolled over here, because that would leave its segment partly
@@ -326,6 +326,7 @@ impl SnapshotTask {
                 }
                 self.discard();
                 self.number = number;
+                self.options.housekeeping.retention.begin_snapshot();
                 let SnapshotOptions { dir, directory_id, .. } = &self.options;
                 let path = if received { received_path(dir) } else { snapshot_path(dir, zxid) };
                 self.file =
@@ -333,6 +334,8 @@ impl SnapshotTask {
             }
             SnapshotCommand::Piece { ref buffer, yields } => {
                 if let Some((file, _, received)) = &mut self.file {
+                    let retention = &mut self.options.housekeeping.retention;
+                    retention.make_space_for_snapshot(buffer.len() as u64);
                     file.yields = yields && !*received;
                     file.write_piece(buffer)?;
                 }
@@ -377,7 +380,7 @@ impl Drop for SnapshotTask {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::directory::layout::{DataDir, list_snapshots};
+    use crate::disk::directory::layout::{DataDir, list_snapshots, list_spares, spare_path};
     use crate::disk::snapshots::purge::{RetentionPolicy, SnapshotRetention};
     use crate::disk::snapshots::snapshot::SnapshotReader;
     use crate::disk::source::MappedFile;
@@ -396,12 +399,9 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_snapshot_is_taken_within_the_queue_bound_and_a_failed_one_is_reported() {
-        let test = tempfile::tempdir().unwrap();
-        let dir = DataDir::open(test.path(), None, 1, 0).unwrap();
+    fn start_writer(dir: &DataDir) -> SnapshotWriter {
         let retention =
-            RetentionPolicy::new(&dir, SnapshotRetention::Default, HistoryLimits::default());
+            RetentionPolicy::new(dir, SnapshotRetention::Default, HistoryLimits::default());
         let housekeeping = DirectoryHousekeeper::new(dir.paths(), retention);
         let options = SnapshotOptions {
             dir: dir.data().to_owned(),
@@ -409,7 +409,29 @@ mod tests {
             barrier: LogBarrier::default(),
             housekeeping,
         };
-        let mut writer = SnapshotWriter::start(options, &no_wake()).unwrap();
+        SnapshotWriter::start(options, &no_wake()).unwrap()
+    }
+
+    /// No purge runs while the log is damaged, so the snapshot itself must remove the spares.
+    #[test]
+    fn spares_give_way_to_a_received_snapshot_without_a_log() {
+        let test = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(test.path(), None, 1, 0).unwrap();
+        for serial in 1..=5 {
+            std::fs::write(spare_path(dir.logs(), serial), [0; 1000]).unwrap();
+        }
+        let mut writer = start_writer(&dir);
+        writer.begin(Zxid(9), true);
+        writer.piece(&[3; 2500], true);
+        assert_eq!(wait(|| writer.next_outcome(None)), SnapshotOutcome::Received(Zxid(9)));
+        assert_eq!(list_spares(dir.logs()).unwrap().len(), 2);
+    }
+
+    #[test]
+    fn a_snapshot_is_taken_within_the_queue_bound_and_a_failed_one_is_reported() {
+        let test = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(test.path(), None, 1, 0).unwrap();
+        let mut writer = start_writer(&dir);
         writer.begin(Zxid(4), false);
         for number in 1..=100 {
             wait(|| {

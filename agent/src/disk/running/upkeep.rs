@@ -1,6 +1,7 @@
 //! Periodic maintenance that keeps the data directory complete and within its space budget.
 
 use super::{DiskService, LogState};
+use crate::disk::directory::layout::shed_spares;
 use crate::disk::log::writer::LogWriter;
 use crate::disk::log::zero_fill::ACTIVE_AFTER_WRITE;
 use crate::disk::snapshots::purge::RetentionPolicy;
@@ -21,6 +22,14 @@ impl DiskService {
     pub fn request_space(&self) {
         if let Some(log) = self.log.writer() {
             log.request_space();
+        }
+    }
+
+    /// Frees the space of the spares. This is needed while the log is not open, because no purge
+    /// runs then.
+    pub(super) fn give_up_spares(&self) {
+        if let Err(error) = shed_spares(self.dir.logs(), u64::MAX) {
+            log::warn!("disk: {error}");
         }
     }
 

@@ -153,6 +153,16 @@ impl SpaceBudget {
         self.if_shared(self.next_snapshot_bytes())
     }
 
+    /// Returns how large a snapshot may become before spares have to give way to it, if the
+    /// server's files are `below_peak_bytes` smaller than they have been.
+    pub fn snapshot_headroom_bytes(&self, below_peak_bytes: u64) -> u64 {
+        if self.data_volume.is_some() {
+            return u64::MAX;
+        }
+        let reserved_bytes = SEGMENTS_RESERVED * self.segment_bytes();
+        below_peak_bytes.min(self.log_volume.free_bytes.saturating_sub(reserved_bytes))
+    }
+
     /// Returns the free space that the snapshot volume would have if only `kept` were retained.
     pub fn free_snapshot_bytes(&self, kept: DiskUsage) -> u64 {
         let kept_bytes = kept.snapshot_bytes + self.if_shared(kept.log_bytes);
@@ -247,5 +257,15 @@ mod tests {
             budget.slack(kept, SpaceMargin::Reserve).is_some()
         };
         assert_eq!((fits(2), fits(3), budget.log_share()), (true, false, 64 << 20));
+    }
+
+    #[test]
+    fn spares_give_way_only_to_a_snapshot_on_their_own_volume() {
+        let shared = budget(256 << 20, 0);
+        assert_eq!(shared.snapshot_headroom_bytes(10 << 20), 10 << 20);
+        // Another program has taken most of the space that the server once used.
+        assert_eq!(shared.snapshot_headroom_bytes(1 << 30), 224 << 20);
+        let separate = SpaceBudget { data_volume: Some(shared.log_volume), ..shared };
+        assert_eq!(separate.snapshot_headroom_bytes(0), u64::MAX);
     }
 }

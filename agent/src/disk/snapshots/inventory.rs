@@ -125,6 +125,10 @@ impl FileInventory {
         Ok(())
     }
 
+    pub fn spare_count(&self) -> usize {
+        self.files.iter().filter(|(name, _)| name.starts_with(SPARE_PREFIX)).count()
+    }
+
     pub fn chains(&self) -> impl Iterator<Item = &SnapshotLogChain> {
         self.past.iter().chain([&self.current])
     }

@@ -3,6 +3,9 @@
 //! When space is short, spares are removed first, then the history, and then surplus snapshots. One
 //! complete snapshot and its log are always kept, as is the number of snapshots that the operator
 //! has configured.
+//!
+//! Spares never raise the peak disk usage. The log creates a file only if it has no spare to reuse,
+//! and a snapshot removes spares before it takes the server's files beyond their earlier peak.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,7 +16,7 @@ use super::budget::{DiskUsage, KEEP_MIN, SpaceBudget, SpaceMargin, VolumeSpace};
 use super::inventory::FileInventory;
 use super::replay_bases::{self, ReplayBase};
 use super::volumes::StorageVolumes;
-use crate::disk::directory::layout::DataDir;
+use crate::disk::directory::layout::{DataDir, shed_spares};
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::Result;
 use crate::disk::files::remove;
@@ -22,9 +25,8 @@ use crate::disk::log::discarded_tail;
 use crate::settings::HistoryLimits;
 use crate::sys::file::dir_bytes;
 
-/// The number of obsolete segments to keep for reuse, not counting segments purged from the
-/// history.
-const SPARES_MAX: u64 = 2;
+/// How far a snapshot may grow before it looks for spares again, if it has found none to remove.
+const SPARE_CHECK_BYTES: u64 = 16 << 20;
 /// The name prefixes of files and directories that are kept for the operator even if space is low.
 const SET_ASIDE_PREFIXES: [&str; 4] = ["aside-", "damaged-", "cut-", "tail-"];
 const UNREACHABLE_RETENTION: &str = "the disk may fill up, because autopurge.snapRetainCount \
@@ -53,6 +55,10 @@ pub struct RetentionPolicy {
     /// load, even if it looks complete.
     trusted: Option<Zxid>,
     inventory: FileInventory,
+    /// The largest total size that the snapshots, segments and spares have had.
+    peak_bytes: u64,
+    /// How much the running snapshot may still grow before spares have to give way.
+    snapshot_headroom_bytes: u64,
 }
 
 /// The assumption that a purge makes about free disk space.
@@ -110,6 +116,8 @@ impl RetentionPolicy {
             history,
             trusted: None,
             inventory: FileInventory::default(),
+            peak_bytes: 0,
+            snapshot_headroom_bytes: 0,
         }
     }
 
@@ -131,7 +139,7 @@ impl RetentionPolicy {
     /// # Errors
     /// Fails if a directory cannot be read or synced, or if a file cannot be removed.
     pub fn purge(&mut self, free_space: FreeSpaceAssumption, now_ms: i64) -> Result<PurgeOutcome> {
-        self.inventory.refresh(&self.paths)?;
+        self.measure_files()?;
         let mut outcome = self.purge_within(self.budget(free_space), free_space, now_ms)?;
         if free_space == FreeSpaceAssumption::Exhausted {
             // The log also requests such a purge when it has stopped at the reserve.
@@ -151,8 +159,10 @@ impl RetentionPolicy {
         now_ms: i64,
     ) -> Result<PurgeOutcome> {
         let (wanted, history_count, required_from) = self.wanted_states(&budget, now_ms);
-        let mut first =
-            if free_space == FreeSpaceAssumption::Exhausted { history_count } else { 0 };
+        let is_exhausted = free_space == FreeSpaceAssumption::Exhausted;
+        // Removing the spares may be enough. If it is not, the next failure finds them gone.
+        let drops_history = is_exhausted && self.inventory.spare_count() <= 1;
+        let mut first = if drops_history { history_count } else { 0 };
         while first < required_from {
             let history = &wanted[first.min(history_count)..history_count];
             let margin = budget.history_margin(replay_bases::bytes(history));
@@ -190,8 +200,8 @@ impl RetentionPolicy {
         Ok(PurgeOutcome {
             log: LogSpaceAllowance {
                 through,
-                has_surplus: free_space == FreeSpaceAssumption::Reported && first < required_from,
-                spare_bytes: self.spare_bytes(&budget, kept, history),
+                has_surplus: !is_exhausted && first < required_from,
+                spare_bytes: spare_bytes(&budget, self.usage(kept), free_space),
                 segment_bytes_max: budget.segment_bytes(),
                 snapshot_reserve_bytes: budget.snapshot_reserve_bytes(),
                 stops_at_reserve: (!purges && current.states.len() <= 1)
@@ -213,11 +223,40 @@ impl RetentionPolicy {
     /// # Errors
     /// Fails if a directory cannot be read.
     pub fn obtainable_bytes(&mut self) -> Result<u64> {
-        self.inventory.refresh(&self.paths)?;
+        self.measure_files()?;
         let budget = self.budget(FreeSpaceAssumption::Reported);
         // The time affects only the history, which is optional.
         let (wanted, _, required_from) = self.wanted_states(&budget, i64::MAX);
         Ok(budget.free_snapshot_bytes(self.usage(&wanted[required_from..])))
+    }
+
+    /// Determines how large a new snapshot may become before spares have to give way.
+    pub fn begin_snapshot(&mut self) {
+        // The purge reports a directory that cannot be read.
+        let below_peak_bytes = self.measure_files().map_or(0, |bytes| self.peak_bytes - bytes);
+        let budget = self.budget(FreeSpaceAssumption::Reported);
+        self.snapshot_headroom_bytes = budget.snapshot_headroom_bytes(below_peak_bytes);
+    }
+
+    /// Removes the spares that have to give way before the running snapshot grows by `bytes`.
+    pub fn make_space_for_snapshot(&mut self, bytes: u64) {
+        if bytes > self.snapshot_headroom_bytes {
+            let missing_bytes = bytes - self.snapshot_headroom_bytes;
+            // The snapshot may fit anyway, and the log reports a spare that cannot be removed.
+            let freed_bytes = shed_spares(&self.paths.logs, missing_bytes).unwrap_or(0);
+            self.snapshot_headroom_bytes =
+                freed_bytes.checked_sub(missing_bytes).unwrap_or(SPARE_CHECK_BYTES);
+        } else {
+            self.snapshot_headroom_bytes -= bytes;
+        }
+    }
+
+    /// Updates the inventory and the peak, and returns the total size of the files.
+    fn measure_files(&mut self) -> Result<u64> {
+        self.inventory.refresh(&self.paths)?;
+        let bytes = self.inventory.used.snapshot_bytes + self.inventory.used.log_bytes;
+        self.peak_bytes = self.peak_bytes.max(bytes);
+        Ok(bytes)
     }
 
     fn budget(&self, free_space: FreeSpaceAssumption) -> SpaceBudget {
@@ -304,25 +343,6 @@ impl RetentionPolicy {
         }
     }
 
-    fn spare_bytes(
-        &self,
-        budget: &SpaceBudget,
-        kept: &[ReplayBase],
-        history: &[ReplayBase],
-    ) -> u64 {
-        let slack = |margin| budget.slack(self.usage(kept), margin).unwrap_or(0);
-        let mut wanted = SPARES_MAX * budget.segment_bytes();
-        if !history.is_empty() {
-            // All segments of a base are released together. Keeping them as spares avoids
-            // zero-filling new ones.
-            let bytes_max = self.history.bytes_max;
-            wanted += (bytes_max - replay_bases::bytes(history))
-                .min(bytes_max / u64::from(replay_bases::PARTS));
-        }
-        let one_spare = budget.segment_bytes().min(slack(SpaceMargin::Reserve));
-        wanted.min(slack(SpaceMargin::Generous)).max(one_spare)
-    }
-
     /// Removes obsolete snapshots and past segments. The allocator removes the segments of the
     /// current log.
     ///
@@ -372,11 +392,26 @@ impl RetentionPolicy {
     }
 }
 
+/// Returns the maximum total size of the spares.
+///
+/// A purge releases a part of the log at once, and the log needs as much again before the next
+/// purge. The spares may therefore be as large as the retained log, and shrink when it does.
+fn spare_bytes(budget: &SpaceBudget, kept: DiskUsage, free_space: FreeSpaceAssumption) -> u64 {
+    let slack = |margin| budget.slack(kept, margin).unwrap_or(0);
+    let one_spare = budget.segment_bytes().min(slack(SpaceMargin::Reserve));
+    match free_space {
+        FreeSpaceAssumption::Reported => {
+            kept.log_bytes.min(slack(SpaceMargin::Generous)).max(one_spare)
+        }
+        FreeSpaceAssumption::Exhausted => one_spare,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::snapshot::SnapshotFile;
     use super::*;
-    use crate::disk::directory::layout::{list_snapshots, snapshot_path};
+    use crate::disk::directory::layout::{list_snapshots, list_spares, snapshot_path, spare_path};
 
     /// Writes a snapshot whose modification time, in seconds, equals its zxid.
     fn write_snapshot(dir: &DataDir, zxid: i64) {
@@ -548,5 +583,75 @@ mod tests {
             purge_on_volume(&mut retention, free_mib, 0);
             assert_eq!(snapshot_zxids(&dir), expected);
         }
+    }
+
+    /// Creates sparse spares of 16 MiB each.
+    fn create_spares(dir: &DataDir, count: u64) {
+        for serial in 1..=count {
+            fs::File::create(spare_path(dir.logs(), serial)).unwrap().set_len(16 << 20).unwrap();
+        }
+    }
+
+    #[test]
+    fn spares_are_limited_by_the_retained_log_and_by_the_free_space() {
+        use FreeSpaceAssumption::{Exhausted, Reported};
+        let volume = |free: u64| VolumeSpace { free_bytes: free << 20, size_bytes: 10_000 << 20 };
+        let kept = DiskUsage { snapshot_bytes: 0, log_bytes: 2000 << 20 };
+        for data_volume in [None, Some(volume(10_000))] {
+            for (free_mib, free_space, expected_mib) in [
+                (6000, Reported, 2000),
+                (500, Reported, 500),
+                (0, Reported, 64),
+                (6000, Exhausted, 64),
+            ] {
+                let budget = SpaceBudget {
+                    log_volume: volume(free_mib),
+                    data_volume,
+                    used: DiskUsage { snapshot_bytes: 0, log_bytes: 3000 << 20 },
+                    snapshot_bytes: 0,
+                    snapshots_required: None,
+                    snapshot_count: 3,
+                };
+                assert_eq!(spare_bytes(&budget, kept, free_space), expected_mib << 20);
+            }
+        }
+    }
+
+    #[test]
+    fn spares_give_way_before_the_history_when_a_write_does_not_fit() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();
+        for zxid in 1..=4 {
+            write_snapshot(&dir, zxid);
+        }
+        create_spares(&dir, 8);
+        let limits = HistoryLimits { age_ms: 12_000, bytes_max: 1 << 30 };
+        let mut retention = RetentionPolicy::new(&dir, SnapshotRetention::Configured(3), limits);
+        let outcome = retention.purge(FreeSpaceAssumption::Exhausted, 0).unwrap();
+        assert_eq!(snapshot_zxids(&dir), [1, 2, 3, 4]);
+        assert!(outcome.log.spare_bytes <= 16 << 20);
+
+        shed_spares(dir.logs(), u64::MAX).unwrap();
+        retention.purge(FreeSpaceAssumption::Exhausted, 0).unwrap();
+        assert_eq!(snapshot_zxids(&dir), [2, 3, 4]);
+    }
+
+    #[test]
+    fn a_snapshot_removes_spares_instead_of_raising_the_peak_usage() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();
+        create_spares(&dir, 6);
+        let mut retention =
+            RetentionPolicy::new(&dir, SnapshotRetention::Default, HistoryLimits::default());
+        retention.purge(FreeSpaceAssumption::Reported, 0).unwrap();
+        fs::remove_file(spare_path(dir.logs(), 6)).unwrap();
+
+        retention.begin_snapshot();
+        for (bytes, spares) in [(16 << 20, 5), (1, 4), ((16 << 20) - 1, 4), (17 << 20, 2)] {
+            retention.make_space_for_snapshot(bytes);
+            assert_eq!(list_spares(dir.logs()).unwrap().len(), spares, "after {bytes} bytes");
+        }
+        retention.make_space_for_snapshot(1 << 30);
+        assert_eq!(list_spares(dir.logs()).unwrap(), [spare_path(dir.logs(), 1)]);
     }
 }

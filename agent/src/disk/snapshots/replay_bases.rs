@@ -9,7 +9,7 @@ use zk_wire::Zxid;
 use crate::settings::HistoryLimits;
 
 /// The number of intervals into which the bases divide each history limit.
-pub const PARTS: u32 = 4;
+const PARTS: u32 = 4;
 
 /// A snapshot, or the empty tree before the first transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,3 +3,4 @@
 mod lifecycle;
 mod crash;
 mod operator;
+mod reuse;
