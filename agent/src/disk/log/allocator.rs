@@ -56,6 +56,9 @@ pub struct LogSpaceAllowance {
     /// Whether to report a full disk rather than use the snapshot reserve. This is set if the
     /// settings prevent purging, and correcting them may free nothing without a new snapshot.
     pub stops_at_reserve: bool,
+    /// The space that the log may use only at the rate of one small segment for each snapshot.
+    pub rationed_bytes: u64,
+    pub newest_snapshot: Zxid,
 }
 
 impl Default for LogSpaceAllowance {
@@ -67,6 +70,8 @@ impl Default for LogSpaceAllowance {
             segment_bytes_max: SEGMENT_BYTES_MAX,
             snapshot_reserve_bytes: 0,
             stops_at_reserve: false,
+            rationed_bytes: 0,
+            newest_snapshot: Zxid::ZERO,
         }
     }
 }
@@ -222,6 +227,7 @@ impl SegmentAllocator {
             retry: None,
             allowed: LogSpaceAllowance::default(),
             expects_snapshot: false,
+            last_ration: None,
             closing: false,
         };
         Ok(SegmentAllocator { worker: WorkerThread::start("zk-log-next", task, wake)?, flags })
@@ -335,6 +341,8 @@ struct SegmentAllocatorTask {
     retry: Option<(Instant, SegmentRequest)>,
     allowed: LogSpaceAllowance,
     expects_snapshot: bool,
+    /// The newest snapshot when a segment last took rationed space, and that segment's serial.
+    last_ration: Option<(Zxid, u64)>,
     closing: bool,
 }
 
@@ -441,16 +449,33 @@ impl SegmentAllocatorTask {
     }
 
     fn would_take_reserve(&self, size: u64) -> bool {
-        let needed = size + self.allowed.snapshot_reserve_bytes;
-        space(&self.segment_dir.dir).is_ok_and(|(free, total)| total > 0 && free < needed)
+        self.lacks_space(size + self.allowed.snapshot_reserve_bytes)
     }
 
-    fn make(&self, serial: u64, size: u64, min_bytes: u64) -> Option<EmptySegment> {
-        let created = if self.allowed.stops_at_reserve && self.would_take_reserve(size) {
+    fn lacks_space(&self, bytes: u64) -> bool {
+        space(&self.segment_dir.dir).is_ok_and(|(free, total)| total > 0 && free < bytes)
+    }
+
+    fn make(&mut self, serial: u64, size: u64, min_bytes: u64) -> Option<EmptySegment> {
+        let LogSpaceAllowance { stops_at_reserve, rationed_bytes, newest_snapshot, .. } =
+            self.allowed;
+        let smallest = min_bytes.max(SEGMENT_BYTES_MIN);
+        let needs_ration = rationed_bytes > 0 && self.lacks_space(size + rationed_bytes);
+        // A segment that was too small for a transaction is replaced within the same ration.
+        let is_spent = self
+            .last_ration
+            .is_some_and(|(snapshot, taken)| snapshot == newest_snapshot && taken != serial);
+        let has_ration = size <= smallest && !is_spent;
+        let created = if (stops_at_reserve && self.would_take_reserve(size))
+            || (needs_ration && !has_ration)
+        {
             Err(io::Error::from_raw_os_error(libc::ENOSPC))
         } else {
             self.segment_dir.create(serial, size, &self.flags.pace)
         };
+        if needs_ration && created.is_ok() {
+            self.last_ration = Some((newest_snapshot, serial));
+        }
         let error = match created {
             Ok(segment) => return Some(segment),
             Err(error) => error,
@@ -461,7 +486,6 @@ impl SegmentAllocatorTask {
             if (self.allowed.has_surplus || self.expects_snapshot) && !self.closing {
                 return None;
             }
-            let smallest = min_bytes.max(SEGMENT_BYTES_MIN);
             if size > smallest {
                 return self.make(serial, smallest, smallest);
             }
@@ -711,5 +735,29 @@ mod tests {
         allocator.take(2, 1 << 20).unwrap();
         assert_eq!(SegmentFile::open(&backup).unwrap().unwrap().header, used.header);
         assert!(!spare.exists());
+    }
+
+    #[test]
+    fn rationed_space_gives_one_small_segment_for_each_snapshot() {
+        let dir = tempfile::tempdir().unwrap();
+        let allocator =
+            SegmentAllocator::start(segment_dir(&dir), Vec::new(), Vec::new(), &no_wake()).unwrap();
+        let ration = |zxid| {
+            allocator.release(LogSpaceAllowance {
+                rationed_bytes: u64::MAX / 2,
+                newest_snapshot: Zxid(zxid),
+                ..LogSpaceAllowance::default()
+            });
+        };
+        for serial in 1..=2 {
+            ration(serial as i64);
+            allocator.request(serial, 8 << 20);
+            assert_eq!(allocator.take(serial, 100).unwrap().header.size, SEGMENT_BYTES_MIN);
+        }
+        allocator.request(2, 8 << 20);
+        assert_eq!(allocator.take(2, 2 << 20).unwrap().header.size, 2 << 20);
+        allocator.request(3, 8 << 20);
+        allocator.close();
+        assert!(allocator.take(3, 100).is_none());
     }
 }

@@ -100,6 +100,25 @@ impl SpaceBudget {
             && self.log_volume.free_bytes >= self.snapshot_reserve_bytes()
     }
 
+    /// Returns the space that the log may use only at one small segment for each snapshot.
+    ///
+    /// A configured retention releases the log only after that many more snapshots. Each of them
+    /// needs a new transaction, which a log without any space could never accept.
+    pub fn rationed_bytes(&self) -> u64 {
+        // On a shared volume, such snapshots would take the space that protects the last one.
+        if self.data_volume.is_none() && self.is_retention_unreachable() {
+            return 0;
+        }
+        self.snapshots_required.unwrap_or(0) as u64 * SEGMENT_BYTES_MIN
+    }
+
+    /// Returns whether the next segment would take some of the [rationed
+    /// space](Self::rationed_bytes).
+    pub fn is_rationing(&self) -> bool {
+        let rationed_bytes = self.rationed_bytes();
+        rationed_bytes > 0 && self.log_volume.free_bytes < rationed_bytes + self.segment_bytes()
+    }
+
     /// Returns the capacity left for the log after subtracting the required snapshots and one
     /// snapshot in progress.
     fn log_share(&self) -> u64 {
@@ -245,6 +264,7 @@ mod tests {
             };
             assert_eq!(budget.is_retention_unreachable(), is_unreachable);
             assert_eq!(budget.snapshot_interval_bytes(), 10 << 20);
+            assert_eq!(budget.rationed_bytes(), 20 << 20);
         }
     }
 

@@ -22,6 +22,7 @@ use crate::disk::error::Result;
 use crate::disk::files::remove;
 use crate::disk::log::allocator::LogSpaceAllowance;
 use crate::disk::log::discarded_tail;
+use crate::disk::log::segment_set::ListedSegment;
 use crate::settings::HistoryLimits;
 use crate::sys::file::dir_bytes;
 
@@ -88,6 +89,9 @@ pub struct PurgeOutcome {
     pub snapshot_interval_bytes: Option<u64>,
     /// The total size of the full segments written since the newest snapshot.
     pub releasable_bytes: u64,
+    /// Whether the log needs a snapshot to get more of the [rationed
+    /// space](SpaceBudget::rationed_bytes).
+    pub needs_ration: bool,
     /// Whether another program has removed a snapshot or segment that recovery would need.
     pub is_incomplete: bool,
     /// If space is short or bound to run out, a message that lists the files and settings that
@@ -98,7 +102,8 @@ pub struct PurgeOutcome {
 impl PurgeOutcome {
     /// Returns whether the log since the newest snapshot exceeds its share of the volume.
     pub fn has_excess_log(&self) -> bool {
-        self.snapshot_interval_bytes.is_some_and(|interval| self.releasable_bytes > interval)
+        self.needs_ration
+            || self.snapshot_interval_bytes.is_some_and(|interval| self.releasable_bytes > interval)
     }
 }
 
@@ -141,15 +146,23 @@ impl RetentionPolicy {
     pub fn purge(&mut self, free_space: FreeSpaceAssumption, now_ms: i64) -> Result<PurgeOutcome> {
         self.measure_files()?;
         let mut outcome = self.purge_within(self.budget(free_space), free_space, now_ms)?;
-        if free_space == FreeSpaceAssumption::Exhausted {
-            // The log also requests such a purge when it has stopped at the reserve.
-            let reported = self.budget(FreeSpaceAssumption::Reported);
-            if reported.protects_last_snapshot() {
-                outcome.log.stops_at_reserve = true;
-                outcome.log.snapshot_reserve_bytes = reported.snapshot_reserve_bytes();
-            }
+        // The log also requests a purge of an exhausted disk when it has stopped at a reserve, so
+        // the reserves depend on the reported space.
+        let reported = self.budget(FreeSpaceAssumption::Reported);
+        if free_space == FreeSpaceAssumption::Exhausted && reported.protects_last_snapshot() {
+            outcome.log.stops_at_reserve = true;
+            outcome.log.snapshot_reserve_bytes = reported.snapshot_reserve_bytes();
         }
+        outcome.log.rationed_bytes = reported.rationed_bytes();
+        outcome.needs_ration = reported.is_rationing() && self.has_segment_after(outcome.newest);
         Ok(outcome)
+    }
+
+    /// Returns whether the log has begun a segment since the snapshot at `base`. The inventory
+    /// cannot tell, because the first write to a segment changes no file name or size.
+    fn has_segment_after(&self, base: Zxid) -> bool {
+        let newest = ListedSegment::newest_used(&self.paths.logs).ok().flatten();
+        newest.is_some_and(|segment| segment.after() >= Some(base))
     }
 
     fn purge_within(
@@ -206,6 +219,8 @@ impl RetentionPolicy {
                 snapshot_reserve_bytes: budget.snapshot_reserve_bytes(),
                 stops_at_reserve: (!purges && current.states.len() <= 1)
                     || budget.protects_last_snapshot(),
+                rationed_bytes: 0,
+                newest_snapshot: newest,
             },
             begins_ms: kept.first().map(|oldest| oldest.time_ms),
             is_shortened: first > 0,
@@ -213,6 +228,7 @@ impl RetentionPolicy {
             snapshot_bytes: budget.snapshot_bytes,
             snapshot_interval_bytes: purges.then(|| budget.snapshot_interval_bytes()),
             releasable_bytes: current.releasable_bytes(newest),
+            needs_ration: false,
             is_incomplete: Some(newest) < self.trusted || current.lacks_log_above(newest),
             obstacles,
         })

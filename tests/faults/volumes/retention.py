@@ -1,0 +1,64 @@
+#!/usr/bin/env python3
+"""Checks that servers ($ZK_AGENT_BIN) with autopurge.snapRetainCount recover from a log that has filled its volume.
+
+Snapshots fail until the log's volume is full. The log is then released only after three snapshots, each of which needs
+a new transaction. Writes must resume without a restart, although some may be refused between the snapshots. Needs root.
+"""
+
+import sys
+import tempfile
+from contextlib import closing
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
+import zk
+from drawn_settings import Settings
+from host import Host, create_hosts, enter_namespaces
+from other_program import RECOVERY_S, WRITE_BYTES, WRITE_TIMEOUT_S, Filler
+from scenario import SUFFICIENT_MIB, wait_for_writes
+
+SETTINGS = Settings({"dataLogDir": "separate", "autopurge.snapRetainCount": "3", "initLimit": "10", "syncLimit": "5"})
+# Together, these writes need more space than a server holds back for its snapshots.
+WRITES = 30
+
+
+def accepts_writes(host: Host) -> bool:
+    host.assert_running()
+    try:
+        with closing(zk.Client(host.port, WRITE_TIMEOUT_S)) as client:
+            return all(client.call(*zk.set_data("/", bytes(WRITE_BYTES)))[0] == 0 for _ in range(WRITES))
+    except OSError:
+        return False
+
+
+def fill_and_recover(hosts: list[Host]) -> None:
+    for host in hosts:
+        host.start()
+    for host in hosts:
+        wait_for_writes(host)
+    fillers = [Filler(host.volume, 0, float("inf")) for host in hosts]
+    try:
+        zk.wait("a full log", lambda: not accepts_writes(hosts[0]))
+    finally:
+        for filler in fillers:
+            filler.free()
+    zk.wait("all servers to accept writes", lambda: all(map(accepts_writes, hosts)), seconds=RECOVERY_S)
+
+
+def main() -> None:
+    enter_namespaces()
+    for voters in (1, 3):
+        with (
+            tempfile.TemporaryDirectory(prefix="zk-volumes-") as directory,
+            create_hosts(Path(directory), voters, SUFFICIENT_MIB, SETTINGS, environment={}) as hosts,
+        ):
+            try:
+                fill_and_recover(hosts)
+            except (AssertionError, OSError):
+                print("\n".join(host.last_lines() for host in hosts), flush=True)
+                raise
+        print(f"voters={voters}: writes have resumed", flush=True)
+
+
+if __name__ == "__main__":
+    main()
