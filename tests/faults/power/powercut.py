@@ -7,6 +7,7 @@ connections write; at a random moment the filesystem is shut down without flushi
 mounted again and the server started on it. What is there must be what some prefix of each
 connection's writes leaves, and that prefix must hold every acknowledged write. In every second round
 the log has holes for its zeros, as after a sparse copy, and direct writes go through the page cache.
+Every third round first writes until the log is in a recycled segment, so that old records follow its end.
 
 The settings come from ../settings.txt, and are drawn again for each cut. With forceSync=no, a cut
 may lose acknowledged writes, but a restart may not. The deployment is drawn once: the log may have
@@ -16,6 +17,7 @@ the end, the servers are stopped, their files verified strictly, and their trees
 Needs root, a loop device, gcc, mkfs.ext4, unshare. Everything that it makes is removed again.
 """
 import argparse
+import contextlib
 import fcntl
 import glob
 import os
@@ -46,6 +48,8 @@ LARGE_BYTES_MAX = 4_000_000
 IMAGE_BYTES = 4 << 30
 # Longer than the interval at which a server checks its files.
 UPKEEP_S = 1.2
+# Several times the log that a server writes before it recycles a segment.
+RECYCLED_WITHIN_MB = 2000
 
 
 def is_in_burst(root, index):
@@ -182,11 +186,11 @@ class Machine:
         self.servers = [Server(1 + index, self.home, self.disks) for index in range(1 + settings.number("observers"))]
         self.voter = self.servers[0]
 
-    def configure(self, settings: Settings) -> None:
+    def configure(self, settings: Settings, *extra_lines: str) -> None:
         self.settings = settings
         for server in self.servers:
             lines = [f"dataDir={server.data_dir}", f"clientPort={server.port}", "clientPortAddress=127.0.0.1"]
-            lines += ["agent.historyMaxMb=128", "4lw.commands.whitelist=*", *settings.lines()]
+            lines += ["agent.historyMaxMb=128", "4lw.commands.whitelist=*", *settings.lines(), *extra_lines]
             if len(self.disks) > 1:
                 lines.append(f"dataLogDir={server.log_dir}")
             if len(self.servers) > 1:
@@ -369,9 +373,32 @@ def restart_under_load(machine: Machine, number: int, rng: random.Random, settle
     check_writers(machine, writers, False, settled, totals)
 
 
+def segments_with_old_records(server: Server) -> set[str]:
+    """Returns the prepared segments whose first record has the tag of an earlier use."""
+    found = set()
+    for path in glob.glob(f"{server.log_dir}/zk-agent/log-*"):
+        with contextlib.suppress(FileNotFoundError), open(path, "rb") as segment:
+            start = segment.read(4096 + 12)
+            if start[-4:] not in (start[24:28], bytes(4)):
+                found.add(path)
+    return found
+
+
+def write_until_recycled(server: Server) -> None:
+    client, seen = Client(server.port), set()
+    for _ in range(RECYCLED_WITHIN_MB):
+        assert client.call(*set_data(b"/", b"\xee" * 1_000_000))[0] == 0
+        prepared = segments_with_old_records(server)
+        if seen - prepared:
+            return
+        seen |= prepared
+    raise AssertionError(f"no segment was recycled within {RECYCLED_WITHIN_MB} MB")
+
+
 def round_of(machine, number, rng, settled, totals):
     settings = Settings.draw(rng)
-    machine.configure(settings)
+    recycles = number % 3 == 2 and settings.purges and settings.number("autopurge.snapRetainCount") <= 10
+    machine.configure(settings, *["snapSizeLimitInKb=32768"] if recycles else [])
     snapshots = machine.voter.snapshots()
     is_cached = number % 2 == 1
     if is_cached:
@@ -380,6 +407,9 @@ def round_of(machine, number, rng, settled, totals):
     machine.start(is_cached)
     if not settings.syncs:
         restart_under_load(machine, number, rng, settled, totals)
+    if recycles:
+        write_until_recycled(machine.voter)
+        totals["recycled"] += 1
     writers = start_writers(machine, b"r%d" % number)
     time.sleep(rng.uniform(0.02, 0.6))
     machine.cut()
@@ -408,7 +438,7 @@ def main():
     binary = os.path.realpath(os.environ["ZK_AGENT_BIN"])
     print(f"powercut: seed {options.seed}", flush=True)
     rng, settled = random.Random(options.seed), {}
-    totals = {"acknowledged": 0, "survived": 0, "lost": 0, "refused": 0, "exits": {}}
+    totals = {"acknowledged": 0, "survived": 0, "lost": 0, "refused": 0, "recycled": 0, "exits": {}}
     machine = Machine(binary)
     try:
         machine.deploy(Settings.draw(rng))
@@ -430,7 +460,8 @@ def main():
     if totals["acknowledged"] < options.cuts * CONNECTIONS:
         raise SystemExit(f"powercut: too few writes to show anything: {totals}")
     print(
-        f"powercut: {options.cuts} cuts, {totals['acknowledged']} acknowledged writes, "
+        f"powercut: {options.cuts} cuts, at least {totals['recycled']} of them in recycled segments, "
+        f"{totals['acknowledged']} acknowledged writes, "
         f"{totals['survived']} survived, {totals['lost']} were lost with forceSync=no and none otherwise; "
         f"exit codes {totals['exits']}, connections refused at the end {totals['refused']}"
     )

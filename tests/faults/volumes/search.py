@@ -19,6 +19,7 @@ from pathlib import Path
 from random import Random
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
+import spares
 import steps
 import zk
 from clock import Clock, build_library
@@ -28,14 +29,21 @@ from other_program import fill_and_free
 from scenario import SUFFICIENT_MIB, SUPPORTED_MIB, Scenario, sufficient_mib
 
 STEPS_PER_SEED = 4
+# The share of the steps that begin with many spares, if the settings allow it.
+SPARES_SHARE = 0.6
 
 
-def play(scenario: Scenario, seed: int, plan: list[steps.Step]) -> None:
+def play(scenario: Scenario, seed: int, plan: list[steps.Step]) -> int:
+    """Returns the largest number of spares that a server had at the beginning of a step."""
+    spares_max = 0
     for host in scenario.hosts:
         host.start()
     steps.use_servers(scenario)
     for number, step in enumerate(plan, 1):
         scenario.journal.append(f"  {number}. {step.__name__}")
+        if Random(f"{seed} {number} spares").random() < SPARES_SHARE:
+            spares.accumulate_spares(scenario)
+        spares_max = max(spares_max, *map(spares.count, scenario.hosts))
         snapshots = steps.snapshot_names(scenario.victim)
         for action in (step, steps.use_servers):
             # With a generator for each action, the files that one finds do not affect the choices of the next.
@@ -47,6 +55,7 @@ def play(scenario: Scenario, seed: int, plan: list[steps.Step]) -> None:
     scenario.journal.append("  final checks")
     steps.check_settings(scenario)
     steps.stop_verify_and_restart(scenario)
+    return spares_max
 
 
 def run_seed(seed: int, clock_library: Path, only_full_volumes: bool) -> tuple[bool, str]:
@@ -69,12 +78,13 @@ def run_seed(seed: int, clock_library: Path, only_full_volumes: bool) -> tuple[b
         with create_hosts(Path(directory), count, volume_mib, settings, clock.environment) as hosts:
             scenario = Scenario(hosts, settings, clock, random)
             try:
-                play(scenario, seed, plan)
+                spares_max = play(scenario, seed, plan)
             except Exception as error:
                 reason = str(error) if isinstance(error, AssertionError) and error.args else traceback.format_exc()
                 logs = [host.last_lines() for host in hosts]
                 return False, "\n".join([f"{title} FAILED: {reason}", *scenario.journal, *logs])
-    return True, f"{title} passed in {time.monotonic() - started:.0f} s: {' '.join(step.__name__ for step in plan)}"
+    names = " ".join(step.__name__ for step in plan)
+    return True, f"{title} passed in {time.monotonic() - started:.0f} s with up to {spares_max} spares: {names}"
 
 
 def main() -> int:

@@ -15,6 +15,7 @@ from damage import cleanup_job, damage_files, damage_record
 from host import MIB, Host, describe, full_volume, newest_snapshot
 from other_program import fill_and_free
 from scenario import LARGEST_WRITE, Scenario, wait_for_writes
+from spares import displace_spares
 
 Step = Callable[[Scenario], None]
 # Long enough for the checks of the clock and of free space that a server makes every second.
@@ -164,5 +165,5 @@ def stop_verify_and_restart(scenario: Scenario) -> None:
 
 
 DAMAGING: list[Step] = [cleanup_job, damage_files, damage_record, restore_all]
-STANDALONE: list[Step] = [flood, restart, full_disk, fill_and_free, clock_jump, *DAMAGING]
+STANDALONE: list[Step] = [flood, restart, full_disk, fill_and_free, displace_spares, clock_jump, *DAMAGING]
 ENSEMBLE: list[Step] = [*STANDALONE, fall_behind, restore_member]
