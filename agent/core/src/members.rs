@@ -83,6 +83,11 @@ pub const LENIENT_RULES: MembershipRules =
     MembershipRules { standalone: false, several_addresses: true, secure_clients: true };
 
 impl EnsembleMembership {
+    /// Returns whether groups and weights decide what a quorum is.
+    pub fn is_hierarchical(&self) -> bool {
+        self.ensemble.hierarchical
+    }
+
     /// Creates a membership from a copy of `ensemble`.
     pub fn from_ensemble(ensemble: &Ensemble) -> EnsembleMembership {
         EnsembleMembership::new(ensemble.clone())

@@ -53,7 +53,6 @@ pub fn ensemble_facts(
                 Some([line.addresses[0].quorum_port, line.addresses[0].election_port]);
         }
     }
-    let quorum_rule =
-        if membership.hierarchical { QuorumRule::Hierarchical } else { QuorumRule::Majority };
+    let quorum_rule = QuorumRule::known(membership.hierarchical);
     EnsembleFacts { members, quorum_rule, ..EnsembleFacts::default() }
 }

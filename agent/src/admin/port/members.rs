@@ -216,8 +216,7 @@ fn findings(local: &LocalEnsembleView, reports: &[MemberReport]) -> Vec<Json> {
         }
         facts
     });
-    let has_groups = membership.text.lines().any(|line| line.starts_with("group."));
-    let quorum_rule = if has_groups { QuorumRule::Hierarchical } else { QuorumRule::Majority };
+    let quorum_rule = QuorumRule::known(membership.is_hierarchical());
     let facts = EnsembleFacts { members: members.collect(), quorum_rule, ..Default::default() };
     let findings = diagnose(&facts).into_iter().map(|finding| {
         let at_fault = facts.members.iter().filter(|member| finding.members.contains(&member.name));

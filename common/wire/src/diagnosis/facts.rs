@@ -37,6 +37,13 @@ pub enum QuorumRule {
     Hierarchical,
 }
 
+impl QuorumRule {
+    /// Returns the rule of a membership that the caller knows completely.
+    pub fn known(is_hierarchical: bool) -> QuorumRule {
+        if is_hierarchical { QuorumRule::Hierarchical } else { QuorumRule::Majority }
+    }
+}
+
 /// The facts about one server.
 #[derive(Clone, Debug, Default)]
 pub struct MemberFacts {

@@ -107,11 +107,7 @@ fn examine_hosts(
     let has_groups = |member: &ManagedMember| {
         member.conf.document.entries().any(|(key, _)| key.starts_with("group."))
     };
-    let quorum_rule = if members.iter().any(has_groups) {
-        QuorumRule::Hierarchical
-    } else {
-        QuorumRule::Majority
-    };
+    let quorum_rule = QuorumRule::known(members.iter().any(has_groups));
     Ok((
         EnsembleFacts { members: examined, quorum_rule, now_s: now_s(), ..Default::default() },
         members,
