@@ -136,6 +136,12 @@ impl RemoteConfig {
         RemoteConfig::read(&self.remote, &self.path)
     }
 
+    /// Returns the text of the file that a setting names, which is empty if the setting is missing.
+    pub fn read_named_file(&self, key: &str) -> Result<String> {
+        let bytes = self.document.path(key).map(|path| self.remote.read_file(&path)).transpose()?;
+        Ok(String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned())
+    }
+
     /// Fails if the server would reject `text` as its configuration. Otherwise returns the server's
     /// warnings, each with its key.
     pub fn check(&self, text: &PropertiesDocument) -> Result<Vec<(String, String)>> {

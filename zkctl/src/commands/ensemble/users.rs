@@ -194,15 +194,19 @@ fn complete(
     Ok(())
 }
 
-/// Returns a checksum of each user's password on a member, which is valid only in this process.
-pub fn password_checksums(member: &ManagedMember) -> Result<BTreeMap<String, u64>> {
-    let path = member.conf.document.path(SASL_USERS);
-    let bytes = path.map(|path| member.remote().read_file(&path)).transpose()?;
-    let text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
+/// Returns the password of each user in a member's users file.
+pub fn passwords(member: &ManagedMember) -> Result<BTreeMap<String, String>> {
+    let text = member.conf.read_named_file(SASL_USERS)?;
     let lines = user_lines(text.trim_start_matches('\u{feff}'));
     let users = lines.filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(':'));
+    Ok(users.map(|(name, password)| (name.to_owned(), password.to_owned())).collect())
+}
+
+/// Returns a checksum of each user's password on a member, which is valid only in this process.
+pub fn password_checksums(member: &ManagedMember) -> Result<BTreeMap<String, u64>> {
     let hasher = BuildHasherDefault::<DefaultHasher>::default();
-    Ok(users.map(|(name, password)| (name.to_owned(), hasher.hash_one(password))).collect())
+    let users = passwords(member)?.into_iter();
+    Ok(users.map(|(name, password)| (name, hasher.hash_one(password))).collect())
 }
 
 /// Returns whether a member may have missed a user's removal or new password. A missed change

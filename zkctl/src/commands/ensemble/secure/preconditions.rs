@@ -2,10 +2,7 @@
 
 use std::path::Path;
 
-use zk_config::names::{
-    CLIENT_PORT_UNIFICATION, ENFORCE_AUTH, JAAS_FILE, REQUIRE_SASL, SASL_USERS,
-};
-use zk_secure::sasl::digest::user_lines;
+use zk_config::names::{CLIENT_PORT_UNIFICATION, ENFORCE_AUTH, JAAS_FILE, REQUIRE_SASL};
 
 use crate::base::failure::Result;
 use crate::commands::ensemble::certificates::X509_SUPERUSER;
@@ -15,6 +12,7 @@ use crate::commands::ensemble::members::{self, ManagedMember};
 use crate::commands::ensemble::restart;
 use crate::commands::ensemble::secured_setup::{AUTH_SCHEMES, CLIENT_AUTH};
 use crate::commands::ensemble::stores::{self, KEY_STORE, TRUST_STORE};
+use crate::commands::ensemble::users;
 use crate::commands::tls::authority;
 use crate::session::secure;
 
@@ -132,24 +130,16 @@ fn check_stores(member: &ManagedMember, dir: &Path) -> Result<()> {
 
 /// Fails if adding the administrator would change someone else's password or rights.
 fn check_administrator(member: &ManagedMember, dir: &Path) -> Result<()> {
-    let read = |key| -> Result<String> {
-        let path = member.conf.document.path(key);
-        let bytes = path.map(|path| member.remote().read_file(&path)).transpose()?;
-        Ok(String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned())
-    };
     let name = member.name();
     let jaas_key = format!("user_{ADMINISTRATOR}");
-    if read(JAAS_FILE)?.split(|c: char| c.is_whitespace() || c == '=').any(|word| word == jaas_key)
-    {
+    let jaas = member.conf.read_named_file(JAAS_FILE)?;
+    if jaas.split(|c: char| c.is_whitespace() || c == '=').any(|word| word == jaas_key) {
         return refuse(format!(
             "the JAAS file of {name} has a user named {ADMINISTRATOR}, who would become this \
              job's administrator; rename that user, or {MANUAL_REMEDY}"
         ));
     }
-    let users = read(SASL_USERS)?;
-    let prefix = format!("{ADMINISTRATOR}:");
-    let mut lines = user_lines(users.trim_start_matches('\u{feff}'));
-    let Some(password) = lines.find_map(|line| line.strip_prefix(&prefix)) else { return Ok(()) };
+    let Some(password) = users::passwords(member)?.remove(ADMINISTRATOR) else { return Ok(()) };
     let file = dir.join(format!("{ADMINISTRATOR}.pw"));
     if file.exists() && secure::password(Some(&file))? == password {
         return Ok(());
