@@ -6,8 +6,8 @@ use super::discovered_settings::DiscoveredSettings;
 use super::newest_data::ServerProgram;
 
 const WARNING: &str = "agent.keeperFeatures is on, but ZooKeeper does not offer these features; \
-    drop ClickHouse's refreshable views in Replicated databases and disable its transactions; \
-    see docs/guides/connect-clickhouse.md";
+    drop ClickHouse's refreshable views in Replicated databases, disable its transactions, and \
+    remove use_xid_64; see docs/guides/connect-clickhouse.md";
 
 /// Returns a warning if zk-agent's settings enable `agent.keeperFeatures`.
 pub fn warning(agent: &DiscoveredSettings) -> Option<&'static str> {
