@@ -45,7 +45,7 @@ impl RunningServer {
         self.disk.is_preloading() || self.core.replica.is_writing_snapshot()
     }
 
-    /// Stores the client connections for the next process, and closes those that cannot be kept.
+    /// Stores the client connections for the next process, and closes any that cannot be kept.
     /// Call this after [`Event::HandingOver`].
     pub(super) fn hand_over(&mut self, stopped_ms: i64) {
         self.clients.table.stop_threads();

@@ -59,7 +59,7 @@ impl ConnectedClient {
             key: (status.session, Some(conn.peer)),
             logins: logins(status.ids),
             certificate: conn.certificate.clone(),
-            server_port: conn.server_port.filter(|_| !conn.is_internal),
+            server_port: if conn.is_internal { None } else { conn.server_port },
             uses_tls: conn.owner.tls_version().is_some(),
             bytes: conn.bytes,
             recent_bytes: view.meters.client_bytes.recent(slot, conn.generation, conn.bytes),

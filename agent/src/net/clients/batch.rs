@@ -42,7 +42,7 @@ impl ReadBatch {
     /// in the format that the core understands.
     #[inline]
     pub fn requests(&self) -> Option<&[u8]> {
-        self.frames_ahead().filter(|_| self.framing.xid_width() == XidWidth::Narrow)
+        if self.framing.xid_width() == XidWidth::Narrow { self.frames_ahead() } else { None }
     }
 
     #[inline]

@@ -196,7 +196,7 @@ impl ActiveSettings {
         changes
     }
 
-    /// Returns the changed membership entries, and adopts those that do not require a restart.
+    /// Returns the changed membership entries, and adopts each one that needs no restart.
     fn reload_members(&mut self, new: &ServerSettings, stays_member: bool) -> Vec<SettingChange> {
         let own_prefix =
             new.core.ensemble.as_ref().map(|ensemble| format!("server.{}=", ensemble.me));

@@ -53,7 +53,7 @@ impl ForwardedSyncs {
         self.in_flight.push_back(1);
     }
 
-    /// Adds a read to those that the next shared sync confirms.
+    /// Adds a read for the next shared sync to confirm.
     pub fn add_read(&mut self, client: ClientHandle, session: i64) {
         self.waiting.push_back(Some(client));
         if bugs::on(PlantedBug::ReadSharesSync)
