@@ -72,11 +72,11 @@ pub(super) struct TestServer {
 }
 
 impl TestServer {
-    fn stored(&mut self) -> &mut EnsembleConfig {
+    pub fn stored(&mut self) -> &mut EnsembleConfig {
         self.config.ensemble.as_mut().unwrap()
     }
 
-    fn recover(&self) -> LoadedState {
+    pub fn recover(&self) -> LoadedState {
         let mut loader = StateLoader::new(&self.config);
         if let Some((zxid, pieces)) = &self.base {
             for piece in pieces {
