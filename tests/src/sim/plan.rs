@@ -293,8 +293,7 @@ pub struct SimPlan {
     pub file_episodes: usize,
     /// The value of `agent.holdMs`.
     pub hold_ms: i64,
-    /// Whether transactions record their author. Regression seeds disable this, because longer
-    /// transactions would change their runs.
+    /// Whether transactions record their author.
     pub logs_authors: bool,
     /// The servers with `agent.holdMs=0`. Like other server versions, they do not log session
     /// resumes when they lead.
@@ -536,21 +535,6 @@ impl SimPlan {
     /// Returns the total number of servers, including spares.
     pub fn servers(&self) -> usize {
         self.voters + self.observers + self.spares
-    }
-
-    /// Returns a plan with three servers, frequent leader partitions and frequent client
-    /// reconnects.
-    pub fn deposed_leaders() -> SimPlan {
-        SimPlan {
-            faults: [&[SimFault::IsolateLeader, SimFault::Mend][..], &[SimFault::Hangup; 3]]
-                .concat(),
-            faults_ms: 20_000,
-            fault_every_ms: 300,
-            readers: 1,
-            think_ms: 60,
-            hold_ms: 0,
-            ..SimPlan::quiet(3, 0)
-        }
     }
 
     /// Returns a plan without faults, which is the starting point for scripted scenarios.
