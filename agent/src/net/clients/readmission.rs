@@ -21,8 +21,8 @@ const LOOKUPS_TIMEOUT: Duration = Duration::from_millis(250);
 const THREADS_MAX: usize = 8;
 /// The number of chains for which an additional thread is worthwhile.
 const CHAINS_PER_THREAD: usize = 64;
-const NOT_VERIFIED: &str =
-    "the client's certificate was not verified in time; raise agent.holdMs to allow more time";
+const NOT_VERIFIED: &str = "the client's certificate was not verified in time; to allow more \
+    time, raise agent.holdMs and any short session timeouts";
 
 /// The TLS state of a connection while it is handed over.
 #[derive(Debug, PartialEq, Eq)]
@@ -59,19 +59,23 @@ impl TlsReadmission {
         }
     }
 
-    /// Verifies as many of the certificates as possible before `deadline`, which also limits the
-    /// later DNS lookups. [`Self::readmit`] refuses all other certificates.
+    /// Verifies as many of the certificates as possible before `deadline`, but leaves time for
+    /// the later DNS lookups. [`Self::readmit`] refuses all other certificates.
     pub fn verify_chains<'a>(
         &mut self,
         certificates: impl Iterator<Item = &'a ClientCertificate>,
         deadline: Instant,
     ) {
+        let time = deadline.saturating_duration_since(Instant::now());
+        let reserved = self.lookup_time_left.unwrap_or_default().min(time / 3);
+        let chains_deadline = deadline - reserved;
+
         let mut seen = HashSet::new();
         let distinct = Vec::from_iter(certificates.filter(|each| seen.insert(&each.chain)));
         let next_index = AtomicUsize::new(0);
         let verify_some = || {
             let mut verdicts = Vec::new();
-            while Instant::now() < deadline
+            while Instant::now() < chains_deadline
                 && let Some(certificate) = distinct.get(next_index.fetch_add(1, Ordering::Relaxed))
             {
                 verdicts.push((certificate.chain.clone(), self.verify_chain(certificate)));
@@ -97,7 +101,8 @@ impl TlsReadmission {
         self.chains.extend(verdicts);
 
         if let Some(time_left) = &mut self.lookup_time_left {
-            *time_left = deadline.saturating_duration_since(Instant::now()).min(*time_left);
+            *time_left =
+                deadline.saturating_duration_since(Instant::now()).clamp(reserved, *time_left);
         }
     }
 
