@@ -24,6 +24,9 @@ const AMPLIFICATION_MAX: u64 = 8;
 /// A history of up to `1 / SMALL_HISTORY_PART` of the available space is not discarded for other
 /// programs. That is about two segments, one of which would be kept as a spare anyway.
 const SMALL_HISTORY_PART: u64 = SEGMENTS_MIN / 2;
+/// No space is rationed if that would take more than `1 / RATIONED_PART_MAX` of the log's volume,
+/// because ordinary writes would then be refused on a volume that has space for them.
+const RATIONED_PART_MAX: u64 = 16;
 
 #[derive(Clone, Copy, Debug)]
 pub struct VolumeSpace {
@@ -109,7 +112,9 @@ impl SpaceBudget {
         if self.data_volume.is_none() && self.is_retention_unreachable() {
             return 0;
         }
-        self.snapshots_required.unwrap_or(0) as u64 * SEGMENT_BYTES_MIN
+        // The second half is for a large transaction, or for a restart, which takes a ration too.
+        let bytes = 2 * self.snapshots_required.unwrap_or(0) as u64 * SEGMENT_BYTES_MIN;
+        if bytes <= self.log_volume.size_bytes / RATIONED_PART_MAX { bytes } else { 0 }
     }
 
     /// Returns whether the next segment would take some of the [rationed
@@ -211,7 +216,9 @@ impl SpaceBudget {
             self.snapshot_capacity()
                 .checked_sub(kept.snapshot_bytes + free_min(volume, self.next_snapshot_bytes()))?;
         }
-        let reserve = self.snapshot_reserve_bytes() + SEGMENTS_RESERVED * self.segment_bytes();
+        let reserve = self.snapshot_reserve_bytes()
+            + self.rationed_bytes()
+            + SEGMENTS_RESERVED * self.segment_bytes();
         let kept_bytes = kept.log_bytes + self.if_shared(kept.snapshot_bytes);
         self.log_capacity().checked_sub(kept_bytes + free_min(self.log_volume, reserve))
     }
@@ -264,7 +271,21 @@ mod tests {
             };
             assert_eq!(budget.is_retention_unreachable(), is_unreachable);
             assert_eq!(budget.snapshot_interval_bytes(), 10 << 20);
-            assert_eq!(budget.rationed_bytes(), 20 << 20);
+        }
+    }
+
+    #[test]
+    fn rationed_space_is_a_small_part_of_the_volume_and_of_the_reserve() {
+        for (required, rationed_mib) in [(None, 0), (Some(3), 6), (Some(8), 16), (Some(100), 0)] {
+            let budget = SpaceBudget {
+                data_volume: Some(VolumeSpace { free_bytes: 1 << 40, size_bytes: 1 << 40 }),
+                snapshots_required: required,
+                ..budget(256 << 20, 1 << 20)
+            };
+            assert_eq!(budget.rationed_bytes(), rationed_mib << 20);
+            let reserve = (rationed_mib << 20) + SEGMENTS_RESERVED * budget.segment_bytes();
+            let slack = budget.slack(DiskUsage::default(), SpaceMargin::Reserve);
+            assert_eq!(slack, Some((256 << 20) - reserve));
         }
     }
 
