@@ -26,11 +26,20 @@ const SIZE_MIN: usize = 256 << 10;
 /// A round with at most this much work measures the base latency. It leaves space for several
 /// servers that have the smallest window.
 const UNLOADED_COST_MAX: usize = 6 * SIZE_MIN;
-/// The time between two probes. A probe leaves the ensemble almost idle for one or two commits.
+/// The shortest time between two probes. A probe leaves the ensemble almost idle for one or two
+/// commits, so the time doubles up to `PROBE_INTERVALS_MAX` times this until it has enough rounds.
 const PROBE_INTERVAL_MS: i64 = 5000;
+const PROBE_INTERVALS_MAX: usize = 8;
+const ROUNDS_PER_PROBE: usize = 8;
+/// A window takes part in probes after this many rounds of bulk writes without a break. A shorter
+/// batch ends before its queue matters, and would only be delayed.
+const FLOOD_ROUNDS: usize = 4;
 /// The work per millisecond that a probe assumes for writes which it could not hold back. It
 /// corresponds to about 18,000 small writes or 20 MB per second.
 const ASSUMED_COST_PER_MS: usize = 80 << 10;
+/// The work per millisecond that a probe assumes for the data of its own write, which is about
+/// 100 MB per second. The base latency is meant for small writes, because quiet clients make those.
+const TRANSFER_COST_PER_MS: usize = 400 << 10;
 /// The target latency as a multiple of the base latency. Group commit alone doubles the latency,
 /// and slow disks also need large batches.
 const TARGET_FACTOR: usize = 4;
@@ -65,6 +74,7 @@ struct WindowRound {
     answered: usize,
     answered_cost: usize,
     total_latency_ms: usize,
+    /// The lowest latency, less the time for that write's data.
     least_latency_ms: usize,
     /// The number of applied transactions from the clients of all servers.
     applied: usize,
@@ -88,6 +98,10 @@ pub(super) struct WriteWindow {
     idle_from_ms: i64,
     /// Whether no bulk write has been answered since the window was idle.
     is_burst: bool,
+    /// The number of rounds since the window was idle.
+    busy_rounds: usize,
+    /// The average latency in the last round that was not a probe.
+    latency_ms: usize,
     /// The largest part of `size` that was used since the last probe.
     peak_used: usize,
     /// The ensemble's highest work per millisecond since the last probe.
@@ -107,6 +121,8 @@ impl WriteWindow {
             used: 0,
             idle_from_ms: i64::MIN,
             is_burst: false,
+            busy_rounds: 0,
+            latency_ms: 0,
             peak_used: 0,
             peak_rate: 0,
             base_latency_ms: 0,
@@ -124,9 +140,11 @@ impl WriteWindow {
 
     #[inline]
     pub fn on_submitted(&mut self, bulk_cost: u32, now_ms: i64) {
-        // Before the first round, a burst's latency would become the base latency.
-        let knows_base = self.base_latency_ms > 0;
-        self.is_burst |= knows_base && self.used == 0 && now_ms >= self.idle_from_ms;
+        if self.used == 0 && now_ms >= self.idle_from_ms {
+            self.busy_rounds = 0;
+            // Before the first round, a burst's latency would become the base latency.
+            self.is_burst |= self.base_latency_ms > 0;
+        }
         self.used += bulk_cost as usize;
         let round = self.round.get_or_insert_with(|| WindowRound {
             started_ms: now_ms,
@@ -141,13 +159,23 @@ impl WriteWindow {
     pub fn on_applied(&mut self, op: Op, bytes: usize, time_ms: i64) {
         let probe_number = time_ms / PROBE_INTERVAL_MS;
         if self.probe_number.replace(probe_number).is_some_and(|last| last != probe_number) {
-            // Without writes in progress, the measurement may happen long after the others' probes.
-            let is_shared = self.round.take().is_some() || self.used > 0;
-            self.probe = Some(Probe { is_shared, first_latency_ms: None });
+            self.begin_shared_probe_if_due(probe_number);
         }
         if let Some(round) = &mut self.round {
             round.applied += 1;
             round.applied_cost += write_cost(op, bytes);
+        }
+    }
+
+    #[cold]
+    fn begin_shared_probe_if_due(&mut self, probe_number: i64) {
+        // All servers see about the same latency, so they skip the same probes.
+        let intervals = (ROUNDS_PER_PROBE * self.latency_ms).div_ceil(PROBE_INTERVAL_MS as usize);
+        let intervals = intervals.next_power_of_two().min(PROBE_INTERVALS_MAX);
+        let is_flooded = self.used > 0 && self.busy_rounds >= FLOOD_ROUNDS;
+        if is_flooded && probe_number % intervals as i64 == 0 {
+            self.round = None;
+            self.probe = Some(Probe { is_shared: true, first_latency_ms: None });
         }
     }
 
@@ -166,7 +194,8 @@ impl WriteWindow {
             round.answered += 1;
             round.answered_cost += write.bulk_cost as usize;
             round.total_latency_ms += latency_ms;
-            round.least_latency_ms = round.least_latency_ms.min(latency_ms);
+            let transfer_ms = (write.bulk_cost as usize / TRANSFER_COST_PER_MS).min(latency_ms / 2);
+            round.least_latency_ms = round.least_latency_ms.min(latency_ms - transfer_ms);
             round.is_complete |= write.arrived_ms >= round.started_ms;
         }
     }
@@ -174,6 +203,7 @@ impl WriteWindow {
     /// Resizes the window if the round is complete. Call this after a batch of transactions.
     pub fn adjust(&mut self) {
         let Some(round) = self.round.take_if(|round| round.is_complete) else { return };
+        self.busy_rounds += 1;
         match self.probe.take() {
             Some(probe) => self.continue_probe(probe, &round),
             None => self.resize(&round),
@@ -182,6 +212,7 @@ impl WriteWindow {
 
     fn resize(&mut self, round: &WindowRound) {
         let latency_ms = (round.total_latency_ms / round.answered).max(1);
+        self.latency_ms = latency_ms;
         self.base_latency_ms = self.base_latency_ms.min(latency_ms);
         let target_ms = TARGET_MS_MIN.max(TARGET_FACTOR * self.base_latency_ms);
 

@@ -127,6 +127,34 @@ fn competing_windows_settle_on_a_slow_disk() {
     }
 }
 
+/// Goal: probes take little of the time, even if a commit takes as long as their usual interval.
+#[test]
+fn a_flood_keeps_its_throughput_with_very_slow_commits() {
+    for sync_ms in [250, 1000, 3000] {
+        let slow = Delays { link_ms: 1, sync_ms };
+        let mut ensemble = FloodedEnsemble::new(&[800], 100, 2);
+        ensemble.run(60_000, slow);
+        ensemble.run(120_000, slow);
+        let percent = ensemble.answered() as i64 * sync_ms * 100 / (800 * 120_000);
+        assert!(percent >= 75, "{percent}% of the throughput with syncs of {sync_ms} ms");
+    }
+}
+
+/// Goal: a batch after a quiet interval is not delayed by the probe that was due in the meantime.
+#[test]
+fn an_occasional_batch_meets_no_probe() {
+    let slow = Delays { link_ms: 1, sync_ms: 100 };
+    let mut ensemble = FloodedEnsemble::new(&[60], 100_000, 2);
+    ensemble.run(3000, slow);
+    for _ in 0..3 {
+        ensemble.servers[0].demand = 0;
+        ensemble.run(PROBE_INTERVAL_MS, slow);
+        ensemble.servers[0].demand = 60;
+        ensemble.run(350, slow);
+        assert_eq!(ensemble.answered(), 120);
+    }
+}
+
 /// Goal: a window grows only by being used, so that it limits the next flood.
 #[test]
 fn a_changing_latency_does_not_inflate_an_unused_window() {
@@ -145,7 +173,7 @@ fn only_an_idle_window_accepts_a_burst() {
     let header = RequestHeader { xid: 1, op: Op::SET_DATA };
     let mut write = UnappliedWrite::new(None, header, Now::default());
     write.bulk_cost = 4 << 20;
-    let mut window = WriteWindow { base_latency_ms: 1, ..WriteWindow::new() };
+    let mut window = WriteWindow { base_latency_ms: 1, probe: None, ..WriteWindow::new() };
     for (now_ms, is_full) in [(0, false), (1, true), (1 + IDLE_AFTER_MS, false)] {
         window.on_submitted(write.bulk_cost, now_ms);
         assert_eq!(window.is_full(), is_full, "at {now_ms} ms");
