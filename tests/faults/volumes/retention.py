@@ -2,11 +2,13 @@
 """Checks that servers ($ZK_AGENT_BIN) with autopurge.snapRetainCount recover from a log that has filled its volume.
 
 Snapshots fail until the log's volume is full. The log is then released only after three snapshots, each of which needs
-a new transaction. Writes must resume without a restart, although some may be refused between the snapshots. Needs root.
+a new transaction. Writes must resume by themselves, although some may be refused between the snapshots. Needs root.
 """
 
+import signal
 import sys
 import tempfile
+import time
 from contextlib import closing
 from pathlib import Path
 
@@ -20,6 +22,8 @@ from scenario import SUFFICIENT_MIB, wait_for_writes
 SETTINGS = Settings({"dataLogDir": "separate", "autopurge.snapRetainCount": "3", "initLimit": "10", "syncLimit": "5"})
 # Together, these writes need more space than a server holds back for its snapshots.
 WRITES = 30
+# No restart may use any of that space.
+RESTARTS = 3
 
 
 def accepts_writes(host: Host) -> bool:
@@ -39,6 +43,12 @@ def fill_and_recover(hosts: list[Host]) -> None:
     fillers = [Filler(host.volume, 0, float("inf")) for host in hosts]
     try:
         zk.wait("a full log", lambda: not accepts_writes(hosts[0]))
+        for _ in range(RESTARTS):
+            for host in hosts:
+                host.stop(signal.SIGTERM)
+                host.start()
+            time.sleep(1)
+            zk.wait("a full log after a restart", lambda: not accepts_writes(hosts[0]))
     finally:
         for filler in fillers:
             filler.free()

@@ -206,6 +206,10 @@ enum SegmentAllocatorCommand {
     InUse(SegmentInfo),
     SetBase(Zxid),
     Release(LogSpaceAllowance),
+    ResumeRationing {
+        bytes: u64,
+        newest_snapshot: Zxid,
+    },
     Close,
 }
 
@@ -324,6 +328,12 @@ impl SegmentAllocator {
         self.worker.submit(SegmentAllocatorCommand::Release(allowance));
     }
 
+    /// Applies the rationing until the first [`Self::release`]. Otherwise, each restart would take
+    /// rationed space without a snapshot.
+    pub fn resume_rationing(&self, bytes: u64, newest_snapshot: Zxid) {
+        self.worker.submit(SegmentAllocatorCommand::ResumeRationing { bytes, newest_snapshot });
+    }
+
     /// Stops [`SegmentAllocator::take`] from waiting for free space, so that the log can close.
     pub fn close(&self) {
         self.log_activity().close();
@@ -366,6 +376,14 @@ impl WorkerTask for SegmentAllocatorTask {
                 self.release(allowance);
                 // The release may have freed enough space for a pending request.
                 return self.on_deadline();
+            }
+            SegmentAllocatorCommand::ResumeRationing { bytes, newest_snapshot } => {
+                self.allowed.rationed_bytes = bytes;
+                self.allowed.newest_snapshot = newest_snapshot;
+                let current = self.segments.last()?;
+                if current.after >= Some(newest_snapshot) {
+                    self.last_ration = Some((newest_snapshot, current.serial));
+                }
             }
             SegmentAllocatorCommand::Close => {
                 self.closing = true;

@@ -47,6 +47,8 @@ pub struct RecoveredLogState {
     pub segments: Vec<SegmentInfo>,
     /// Obsolete segments that are available for reuse.
     pub spares: Vec<PathBuf>,
+    /// The [rationed space](LogSpaceAllowance::rationed_bytes) until the first purge.
+    pub rationed_bytes: u64,
 }
 
 /// Cumulative statistics from the log thread.
@@ -114,7 +116,8 @@ impl LogWriter {
             current,
             mut segments,
             mut spares,
-            ..
+            base,
+            rationed_bytes,
         } = position;
         segment_dir.force_sync = force_sync;
         let dir = segment_dir.dir.clone();
@@ -143,6 +146,7 @@ impl LogWriter {
         let has_records = segments.last().is_some_and(|segment| segment.after.is_some());
         let allocator = SegmentAllocator::start(segment_dir, segments, spares, &wake);
         let allocator = Arc::new(allocator.context("start a thread for", &dir)?);
+        allocator.resume_rationing(rationed_bytes, base);
         allocator.request(segment.header.serial + 1, next_size(segment.header.size));
 
         let shared = Arc::new(SharedLogState::new(last, &segment));

@@ -494,6 +494,7 @@ fn prepare_log(
         current,
         segments: kept,
         spares,
+        rationed_bytes: 0,
     })
 }
 

@@ -288,6 +288,7 @@ fn install(
         current: None,
         segments: Vec::new(),
         spares,
+        rationed_bytes: 0,
     })
 }
 

@@ -463,7 +463,8 @@ impl DiskService {
 
     fn open_log(&mut self, position: RecoveredLogState) -> Result<(), DiskError> {
         self.snapshots.protect_from_purge(position.base);
-        let log = self.start_writer(position)?;
+        let rationed_bytes = self.retention().rationed_bytes();
+        let log = self.start_writer(RecoveredLogState { rationed_bytes, ..position })?;
         self.last_stats = log.stats();
         self.log = LogState::Open(log);
         // A writer reports only changes, and its predecessor may have reported a full disk.

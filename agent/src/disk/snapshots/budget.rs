@@ -112,7 +112,7 @@ impl SpaceBudget {
         if self.data_volume.is_none() && self.is_retention_unreachable() {
             return 0;
         }
-        // The second half is for a large transaction, or for a restart, which takes a ration too.
+        // The second half is for transactions that do not fit in the smallest segment.
         let bytes = 2 * self.snapshots_required.unwrap_or(0) as u64 * SEGMENT_BYTES_MIN;
         if bytes <= self.log_volume.size_bytes / RATIONED_PART_MAX { bytes } else { 0 }
     }

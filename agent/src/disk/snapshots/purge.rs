@@ -246,6 +246,11 @@ impl RetentionPolicy {
         Ok(budget.free_snapshot_bytes(self.usage(&wanted[required_from..])))
     }
 
+    /// Returns the [rationed space](SpaceBudget::rationed_bytes).
+    pub fn rationed_bytes(&self) -> u64 {
+        self.budget(FreeSpaceAssumption::Reported).rationed_bytes()
+    }
+
     /// Determines how large a new snapshot may become before spares have to give way.
     pub fn begin_snapshot(&mut self) {
         // The purge reports a directory that cannot be read.

@@ -75,6 +75,7 @@ fn record_images(
         current,
         segments: Vec::new(),
         spares: Vec::new(),
+        rationed_bytes: 0,
     };
     let mut log = TestLog::start_at(position);
 
