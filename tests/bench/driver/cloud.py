@@ -38,4 +38,8 @@ def cloud(settings: Settings, results: Results) -> None:
                     results.add(turn.round, Sample(CONDITIONS_TABLE, row, "measured", measured_us))
                     if measured_us < configured_us:
                         raise host.BenchError(f"{row}: measured {measured_us:.0f}, so the delay does not apply")
+            if settings.aged and turn.servers.config.is_agent:
+                devices.set_delays(0, 0)
+                aging.use_up_prepared_segments(settings, turn.servers)
+                devices.set_delays()
             runner.run(turn)
