@@ -30,7 +30,7 @@ const UNLOADED_COST_MAX: usize = 6 * SIZE_MIN;
 /// commits, so the time doubles up to `PROBE_INTERVALS_MAX` times this until it has enough rounds.
 const PROBE_INTERVAL_MS: i64 = 5000;
 const PROBE_INTERVALS_MAX: usize = 8;
-const ROUNDS_PER_PROBE: usize = 8;
+const ROUNDS_PER_PROBE: usize = 24;
 /// A window takes part in probes after this many rounds of bulk writes without a break. A shorter
 /// batch ends before its queue matters, and would only be delayed.
 const FLOOD_ROUNDS: usize = 4;
@@ -187,8 +187,10 @@ impl WriteWindow {
             self.is_burst = false;
             self.idle_from_ms = now_ms + IDLE_AFTER_MS;
         }
+        // A window in use is sized by its own writes, which may be slower than small ones.
         if let Some(round) = &mut self.round
             && write.client.is_some()
+            && (write.bulk_cost > 0 || self.used == 0)
         {
             let latency_ms = usize::try_from(now_ms - write.arrived_ms).unwrap_or(0);
             round.answered += 1;

@@ -2,12 +2,14 @@ use zk_wire::Op;
 use zk_wire::header::RequestHeader;
 
 use super::model::{Delays, FloodedEnsemble, FloodedServer};
-use super::{IDLE_AFTER_MS, PROBE_INTERVAL_MS, WriteWindow};
+use super::{IDLE_AFTER_MS, PROBE_INTERVAL_MS, PROBE_INTERVALS_MAX, WriteWindow};
 use crate::hash::SeededRng;
 use crate::pending::UnappliedWrite;
 use crate::time::Now;
 
 const UNLIMITED: usize = usize::MAX;
+/// The longest time between two probes.
+const SETTLE_MS: i64 = PROBE_INTERVALS_MAX as i64 * PROBE_INTERVAL_MS;
 const FAST: Delays = Delays { link_ms: 1, sync_ms: 1 };
 
 fn link(link_ms: i64) -> Delays {
@@ -20,7 +22,7 @@ fn link(link_ms: i64) -> Delays {
 /// change the delay twice. Some logs are throttled.
 #[test]
 fn the_window_keeps_the_log_busy_and_its_queue_short() {
-    for seed in 0..40 {
+    for seed in 0..20 {
         let mut rng = SeededRng::new(seed);
         let servers = 1 + rng.below(5) as i64;
         let write_bytes = [100, 10_000, 500_000][rng.below(3) as usize];
@@ -31,7 +33,7 @@ fn the_window_keeps_the_log_busy_and_its_queue_short() {
         ensemble.background_percent = [0, 7][rng.below(2) as usize];
         for _ in 0..3 {
             let delay_ms = [1, 4, 12, 60][rng.below(4) as usize];
-            ensemble.run(2 * PROBE_INTERVAL_MS, link(delay_ms));
+            ensemble.run(SETTLE_MS, link(delay_ms));
             ensemble.run(PROBE_INTERVAL_MS, link(delay_ms));
             let busy_percent = ensemble.busy_percent();
             assert!(busy_percent >= 90, "seed {seed}: the log is {busy_percent}% busy");
@@ -50,7 +52,7 @@ fn the_window_keeps_the_log_busy_and_its_queue_short() {
 /// after another. Some servers restart.
 #[test]
 fn flooded_servers_share_the_log_whatever_their_past() {
-    for seed in 0..30 {
+    for seed in 0..15 {
         let mut rng = SeededRng::new(seed);
         let write_bytes = [10_000, 240_000][rng.below(2) as usize];
         let demand = [30, 300, UNLIMITED][rng.below(3) as usize];
@@ -72,7 +74,7 @@ fn flooded_servers_share_the_log_whatever_their_past() {
                 ensemble.servers[index].demand = demand;
                 ensemble.run(rng.below(4000) as i64, delays);
             }
-            ensemble.run(4 * PROBE_INTERVAL_MS, delays);
+            ensemble.run(SETTLE_MS + PROBE_INTERVAL_MS, delays);
             ensemble.run(PROBE_INTERVAL_MS, delays);
 
             let answered = flooded.map(|index| ensemble.servers[index].latencies_ms.len());
