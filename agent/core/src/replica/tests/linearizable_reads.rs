@@ -115,8 +115,8 @@ fn a_read_sees_only_the_earlier_writes_of_its_connection() {
         let before = read(&mut bed, sid, Op::EXISTS);
         bed.create(sid, "/a");
         let after = read(&mut bed, sid, Op::EXISTS);
-        bed.step(sid, Event::Tick);
         bed.release(sid);
+        bed.advance_time(5);
         assert_eq!([before, after].map(|xid| bed.answer(sid, xid)), [MISSING, FOUND]);
     }
 }

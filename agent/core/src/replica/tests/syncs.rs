@@ -52,9 +52,11 @@ fn a_member_has_ended_its_repair_when_it_answers_a_sync() {
 
 const LEADER: Sid = 3;
 
-/// Sends a sync to the leader, and ends its turn. Returns the xid, and whether a tick was due.
+/// Sends a sync to the leader, and lets a millisecond pass. Returns the xid, and whether a tick was
+/// due.
 fn sync_on_the_leader(bed: &mut TestEnsemble) -> (i32, bool) {
     let xid = bed.request(LEADER, Op::SYNC, |out| out.put_string("/"));
+    bed.now.mono_ms += 1;
     let now = bed.now;
     let is_due = bed.replica(LEADER).deadline(now) <= now.mono_ms;
     if is_due {
@@ -88,9 +90,10 @@ fn a_flood_of_syncs_starts_a_limited_number_of_rounds() {
     let mut bed = TestEnsemble::of(&[1, 2, LEADER]);
     bed.create(LEADER, "/opens-the-session");
     bed.delayed.extend([1, 2]);
-    let syncs = [(); 300].map(|()| sync_on_the_leader(&mut bed));
+    let syncs = [(); 200].map(|()| sync_on_the_leader(&mut bed));
     let ticks = syncs.iter().filter(|(_, was_due)| *was_due).count();
-    assert!((60..=64).contains(&ticks), "{ticks} rounds began");
+    // A few ticks are for other timers.
+    assert!((60..70).contains(&ticks), "{ticks} ticks were due");
 
     bed.release(1);
     bed.advance_time(5);

@@ -214,12 +214,10 @@ impl Leader {
     }
 
     pub fn deadline_ms(&self, peers: &PeerState) -> i64 {
-        if self.is_round_due(peers) {
-            return 0;
-        }
         let rollover_ms =
             self.rollover.as_ref().map_or(i64::MAX, rollover::EpochRollover::deadline_ms);
-        self.clock.deadline_ms().min(self.deadlines.earliest_ms()).min(rollover_ms)
+        let timers_ms = self.clock.deadline_ms().min(self.round_due_ms(peers));
+        timers_ms.min(self.deadlines.earliest_ms()).min(rollover_ms)
     }
 
     pub fn status(&self, peers: &PeerState) -> LeadingStatus {

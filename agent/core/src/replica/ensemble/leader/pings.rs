@@ -26,6 +26,7 @@ pub(super) struct LeaderTimers {
     next_half_tick_ms: i64,
     /// The number of the latest round of pings.
     round: u64,
+    round_began_ms: i64,
     /// The time at which the leader next pings its zk-agent learners and checks its own disk.
     next_check_ms: i64,
     /// The zxid at which the leader's disk is stuck behind a quorum of followers, and the time at
@@ -41,6 +42,7 @@ impl LeaderTimers {
             half_ticks: 0,
             next_half_tick_ms: now_ms,
             round: 0,
+            round_began_ms: now_ms,
             next_check_ms: now_ms,
             lagging: None,
             sessions_extended_ms: now_ms,
@@ -49,6 +51,10 @@ impl LeaderTimers {
 
     pub fn round(&self) -> u64 {
         self.round
+    }
+
+    pub fn round_began_ms(&self) -> i64 {
+        self.round_began_ms
     }
 
     pub fn tick(&self) -> i64 {
@@ -159,6 +165,7 @@ impl Leader {
     /// Starts a new round by pinging every serving learner.
     pub(super) fn begin_round(&mut self, cx: &mut StepContext, pipeline: &CommitPipeline) {
         self.clock.round += 1;
+        self.clock.round_began_ms = cx.now.mono_ms;
         self.ping(cx, pipeline, |_| true);
     }
 
@@ -203,12 +210,12 @@ impl Leader {
     }
 
     pub(super) fn on_tick(&mut self, replica: &mut RoleContext) -> RoleResult {
-        if self.is_round_due(replica.peers) {
+        let now_ms = replica.now_ms();
+        if now_ms >= self.round_due_ms(replica.peers) {
             self.begin_round(&mut replica.cx, replica.pipeline);
             self.answer_syncs(replica);
         }
 
-        let now_ms = replica.now_ms();
         if now_ms >= self.clock.next_check_ms {
             self.clock.next_check_ms = now_ms + extension::PING_MS;
             if self.serves() {

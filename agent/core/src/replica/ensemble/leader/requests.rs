@@ -216,17 +216,26 @@ impl Leader {
         let round = self.clock.round() + 1;
         self.syncs.queue.push_back(PendingSync { from, after: pipeline.logged(), round });
         self.syncs.needed_round = round;
-        // Concurrent syncs wait for the tick at the end of this turn, and share its round.
+        // Concurrent syncs wait for a tick, and share its round.
         if self.syncs.len() == 1 {
             self.begin_round(cx, pipeline);
         }
     }
 
-    /// Returns whether a sync is waiting for a round of pings that may begin now.
-    pub(super) fn is_round_due(&self, peers: &PeerState) -> bool {
+    /// Returns the time at which to begin a round of pings for the syncs that still need one.
+    ///
+    /// Overlapping rounds begin a millisecond apart. With a round in every turn, the pings would
+    /// take a third of the CPU time from a flood of syncs.
+    pub(super) fn round_due_ms(&self, peers: &PeerState) -> i64 {
         let round = self.clock.round();
-        self.syncs.needed_round > round
-            && round < self.confirmed_round(peers) + UNCONFIRMED_ROUNDS_MAX
+        if self.syncs.needed_round <= round {
+            return i64::MAX;
+        }
+        match round.saturating_sub(self.confirmed_round(peers)) {
+            0 => 0,
+            1..UNCONFIRMED_ROUNDS_MAX => self.clock.round_began_ms() + 1,
+            _ => i64::MAX,
+        }
     }
 
     /// Answers the confirmed syncs whose preceding transactions have been applied.
