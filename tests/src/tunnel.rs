@@ -52,7 +52,8 @@ impl TlsTunnel {
                 let tls = client.open("localhost").expect("invalid server name");
                 let shared_errors = Arc::clone(&shared_errors);
                 std::thread::spawn(move || {
-                    if let Err(error) = relay(&plain, server, tls) {
+                    let upstream = TcpStream::connect(server);
+                    if let Err(error) = upstream.and_then(|upstream| relay(&plain, upstream, tls)) {
                         shared_errors.lock().expect("mutex poisoned").push(error.to_string());
                     }
                     let _ = plain.shutdown(Shutdown::Both);
@@ -74,8 +75,10 @@ impl TlsTunnel {
 }
 
 /// Relays bytes in both directions until either side closes its connection.
-fn relay(plain: &TcpStream, server: SocketAddr, mut tls: TlsStream) -> io::Result<()> {
-    let mut upstream = TcpStream::connect(server)?;
+///
+/// # Errors
+/// Returns any error from the sockets or from TLS.
+pub fn relay(plain: &TcpStream, mut upstream: TcpStream, mut tls: TlsStream) -> io::Result<()> {
     for stream in [plain, &upstream] {
         stream.set_nodelay(true)?;
         stream.set_nonblocking(true)?;

@@ -3,6 +3,7 @@
 use std::fs;
 
 use serde_json::Value;
+use zk_agent::handover::state::HandoverState;
 
 use super::recorded::Recorded;
 use super::unpacked::{Running, Unpacked};
@@ -133,4 +134,19 @@ pub fn check_settings(files: &Unpacked, name: &str) {
     for line in files.relocate(&format!("{folder}.printed"), &folder).lines().filter(counts) {
         assert!(printed.lines().any(|today| today == line), "{name}: no {line} in\n{printed}");
     }
+}
+
+/// Moves the clock readings in a handover state, as if its server had just stopped.
+pub fn as_of_now(stored: &[u8]) -> Vec<u8> {
+    let mut state = HandoverState::decode(stored).unwrap();
+    let uptime = fs::read_to_string("/proc/uptime").unwrap();
+    let now_ms = (uptime.split(' ').next().unwrap().parse::<f64>().unwrap() * 1000.0) as i64;
+    // The head ends with the times of the last contact with a quorum and of the stop.
+    for reading in state.head.rchunks_mut(8).take(2) {
+        reading.copy_from_slice(&now_ms.to_be_bytes());
+    }
+    for conn in &mut state.conns {
+        conn.due_ms = now_ms + 60_000;
+    }
+    state.encode()
 }

@@ -5,7 +5,6 @@ use std::net::TcpListener;
 use std::os::fd::AsRawFd;
 
 use serde_json::{Value, json};
-use zk_agent::handover::state::HandoverState;
 use zk_agent::sys::pass_fds::park;
 use zk_tests::fixture::RawSession;
 use zk_tests::process::TestProcess;
@@ -17,9 +16,9 @@ use zk_wire::Op;
 use zk_wire::connect::ConnectRequest;
 
 use super::checks::{
-    ADMIN_PORT, CLIENT_PORT, assert_contains, assert_rows, check_export, check_offline_tools,
-    check_settings, entries, recorded, recorded_ensemble, start_empty, start_ensemble,
-    zkctl_as_super,
+    ADMIN_PORT, CLIENT_PORT, as_of_now, assert_contains, assert_rows, check_export,
+    check_offline_tools, check_settings, entries, recorded, recorded_ensemble, start_empty,
+    start_ensemble, zkctl_as_super,
 };
 use super::unpacked::Unpacked;
 use super::znodes::{self, SUPER, Znodes, as_super, assert_same, served_by, unhex};
@@ -188,19 +187,6 @@ fn a_refusal_after_a_downgrade_names_a_remedy_that_works() {
     files.run("rm", "downgraded/data/zk-agent/extent downgraded/data/zk-agent/generation");
     let server = files.start("downgraded", CLIENT_PORT);
     RawSession::open(server.address).stat("/after-the-restore");
-}
-
-/// Moves the clock readings in a handover state, as if its server had just stopped.
-fn as_of_now(stored: &[u8]) -> Vec<u8> {
-    let mut state = HandoverState::decode(stored).unwrap();
-    let uptime = fs::read_to_string("/proc/uptime").unwrap();
-    let now_ms = (uptime.split(' ').next().unwrap().parse::<f64>().unwrap() * 1000.0) as i64;
-    // The head ends with the times of the last contact with a quorum and of the stop.
-    for reading in state.head.rchunks_mut(8).take(2) {
-        reading.copy_from_slice(&now_ms.to_be_bytes());
-    }
-    state.conns[0].due_ms = now_ms + 60_000;
-    state.encode()
 }
 
 /// Method: a new connection replaces the recorded connection, and continues without a handshake.
