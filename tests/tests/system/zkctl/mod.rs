@@ -34,7 +34,7 @@ mod screens;
 mod secure_job;
 mod setup;
 mod shell;
-mod ssh_hosts;
+pub mod ssh_hosts;
 mod status_job;
 mod terminal;
 mod tls;

@@ -6,7 +6,7 @@
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use zk_tests::ports::free_ports;
@@ -120,11 +120,18 @@ impl SshHosts {
         let names = hosts.each(|n| format!("@{n}")).join(" ");
         hosts.ok(&format!("zkctl tls init {names} && zkctl tls client admin && zkctl tls revoke"));
         hosts.ok("rm zk-tls/client.pem && echo secret > zk-tls/admin.pw");
-        for n in 1..=count {
-            hosts.ok(&format!("cd zk-tls && cp ca.pem revoked.crl @{n}.pem ../@{n}/etc"));
-            hosts.ok(&format!("./ssh @{n} 'zkctl user add --super admin' < zk-tls/admin.pw"));
-        }
-        hosts.start("--ca zk-tls/ca.pem --cert zk-tls/admin.pem");
+        hosts.start_secured();
+        hosts
+    }
+
+    /// Like [`Self::secured`], with a copy of a CA directory that `ensemble create` has written.
+    pub fn secured_by(count: u8, ca_dir: &Path) -> SshHosts {
+        let hosts = SshHosts::new(count, SETTINGS);
+        let copied = Command::new("cp").arg("-rp").arg(ca_dir).arg(hosts.path("zk-tls")).status();
+        assert!(copied.unwrap().success());
+        let names = hosts.each(|n| format!("@{n}")).join(" ");
+        hosts.ok(&format!("zkctl tls host {names}"));
+        hosts.start_secured();
         hosts
     }
 
@@ -162,6 +169,15 @@ impl SshHosts {
             fs::write(home.join("data/myid"), format!("{n}\n")).unwrap();
         }
         hosts
+    }
+
+    /// Gives each host its files from `zk-tls` and the administrator's user, and starts it.
+    fn start_secured(&self) {
+        for n in 1..=self.count {
+            self.ok(&format!("cd zk-tls && cp ca.pem revoked.crl @{n}.pem ../@{n}/etc"));
+            self.ok(&format!("./ssh @{n} 'zkctl user add --super admin' < zk-tls/admin.pw"));
+        }
+        self.start("--ca zk-tls/ca.pem --cert zk-tls/admin.pem");
     }
 
     fn start(&self, credentials: &str) {
