@@ -189,9 +189,9 @@ metrics! {
             "Read latency, measured from the moment the server notices a request until the end of \
              the event loop iteration that handles it.";
         zk_agent_backpressure_seconds: Histogram()
-            "How long the server held back a bulk write, a large read, or a request behind too \
-             many unanswered ones, so that other clients would not have to wait. Requests that \
-             were not held back are not counted.";
+            "How long the server paused a client for the sake of others, because of a bulk write, \
+             a large read or too many unanswered requests. A pause is counted in full if any \
+             request was waiting at its end.";
         zk_agent_requests_total: Counter(op) "Client requests to this server, by operation.";
         zk_agent_slow_requests_total: Counter()
             "Requests that took agent.slowRequestMs or longer.";
