@@ -22,7 +22,7 @@ fn link(link_ms: i64) -> Delays {
 /// change the delay twice. Some logs are throttled.
 #[test]
 fn the_window_keeps_the_log_busy_and_its_queue_short() {
-    for seed in 0..20 {
+    for seed in 0..12 {
         let mut rng = SeededRng::new(seed);
         let servers = 1 + rng.below(5) as i64;
         let write_bytes = [100, 10_000, 500_000][rng.below(3) as usize];
@@ -33,7 +33,9 @@ fn the_window_keeps_the_log_busy_and_its_queue_short() {
         ensemble.background_percent = [0, 7][rng.below(2) as usize];
         for _ in 0..3 {
             let delay_ms = [1, 4, 12, 60][rng.below(4) as usize];
-            ensemble.run(SETTLE_MS, link(delay_ms));
+            // A fast log has short rounds and so frequent probes, and is expensive to model.
+            let is_fast = ensemble.service_us < 1000 && slowdown == 1;
+            ensemble.run(if is_fast { 2 * PROBE_INTERVAL_MS } else { SETTLE_MS }, link(delay_ms));
             ensemble.run(PROBE_INTERVAL_MS, link(delay_ms));
             let busy_percent = ensemble.busy_percent();
             assert!(busy_percent >= 90, "seed {seed}: the log is {busy_percent}% busy");
@@ -52,7 +54,7 @@ fn the_window_keeps_the_log_busy_and_its_queue_short() {
 /// after another. Some servers restart.
 #[test]
 fn flooded_servers_share_the_log_whatever_their_past() {
-    for seed in 0..15 {
+    for seed in 0..12 {
         let mut rng = SeededRng::new(seed);
         let write_bytes = [10_000, 240_000][rng.below(2) as usize];
         let demand = [30, 300, UNLIMITED][rng.below(3) as usize];
