@@ -441,4 +441,12 @@ mod tests {
             );
         }
     }
+
+    #[test]
+    fn a_null_id_is_malformed_only_in_an_enabled_scheme() {
+        for (scheme, code) in [("digest", Code::MARSHALLING_ERROR), ("sasl", Code::INVALID_ACL)] {
+            let acl = Acl { perms: 1, id: Id { scheme: Some(scheme.to_owned()), id: None } };
+            assert_eq!(expand_acl(&config(), &[acl], &[], 999), Err(code), "{scheme}");
+        }
+    }
 }

@@ -549,4 +549,18 @@ mod tests {
         links.on_closed(accepted(3));
         assert!(links.is_down(3));
     }
+
+    #[test]
+    fn the_servers_that_are_down_are_forgotten_at_the_limit() {
+        let mut links = links();
+        let first = ME + 1;
+        for sid in first..=first + DOWN_MAX as Sid {
+            assert_eq!(links.is_down(first), sid > first);
+            let peer = accepted(sid as u64);
+            links.on_accepted(peer);
+            links.on_bytes(peer, &hello_of(sid), &mut Vec::new());
+            links.on_closed(peer);
+        }
+        assert!(!links.is_down(first));
+    }
 }

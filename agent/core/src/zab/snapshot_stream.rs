@@ -176,3 +176,35 @@ impl From<DecodeError> for SnapshotStreamError {
         SnapshotStreamError::Decode(error)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::Writer;
+
+    use super::*;
+    use crate::config::Config;
+
+    /// Returns a receiver that has read a snapshot without sessions and ACLs up to its first znode.
+    fn before_znodes() -> SnapshotReceiver {
+        let mut receiver = SnapshotReceiver::new(StateLoader::new(&Config::default()));
+        assert_eq!(receiver.feed(&[0; 8]).unwrap(), TransferProgress::More);
+        receiver
+    }
+
+    #[test]
+    fn an_incomplete_record_is_not_buffered_beyond_the_limit() {
+        let mut record = vec![0; RECORD_BYTES_MAX + 1];
+        record[..4].copy_from_slice(&i32::MAX.to_be_bytes());
+        let result = before_znodes().feed(&record);
+        assert!(matches!(result, Err(SnapshotStreamError::RecordTooLarge)), "{result:?}");
+    }
+
+    #[test]
+    fn a_snapshot_must_end_with_the_signature() {
+        let mut end = Vec::new();
+        end.put_string("/");
+        end.put_string("another signature");
+        let result = before_znodes().feed(&end);
+        assert!(matches!(result, Err(SnapshotStreamError::BadSignature)), "{result:?}");
+    }
+}

@@ -111,3 +111,25 @@ impl ForwardedWrites {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::header::RequestHeader;
+
+    use super::*;
+    use crate::time::Now;
+
+    #[test]
+    fn a_queue_that_never_empties_reuses_its_buffer() {
+        let mut writes = ForwardedWrites::default();
+        for xid in 0..1_000 {
+            let header = RequestHeader { xid, op: Op::SET_DATA };
+            let request = UnappliedWrite::new(None, header, Now { mono_ms: 0, wall_ms: 0 });
+            writes.push(1, request, 0, &[xid as u8; 1_000]);
+            if xid > 0 {
+                assert_eq!(writes.pop().unwrap().1, [(xid - 1) as u8; 1_000]);
+            }
+        }
+        assert!(writes.bytes.len() < 2 * ANSWERED_BYTES_MIN, "{} bytes", writes.bytes.len());
+    }
+}

@@ -166,3 +166,60 @@ impl AddressProbes {
         self.answers.get(&sid).is_some_and(is_match) || bugs::on(PlantedBug::CopyTrusted)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::Zxid;
+
+    use super::*;
+    use crate::zab::election::Vote;
+
+    const MEMBER: Sid = 2;
+    const ORIGINAL: u64 = 10;
+    const COPY: u64 = 11;
+
+    fn answer_from_original(probes: &mut AddressProbes, now_ms: i64) {
+        let mut payload = Vec::new();
+        let vote = Vote { leader: MEMBER, zxid: Zxid::ZERO, round: 1, epoch: 1 };
+        notification::put(ElectionState::Looking, vote, "", &mut payload);
+        let mut trailer = NotificationTrailer { sid: MEMBER, ..NotificationTrailer::default() };
+        trailer.process.id = ORIGINAL;
+        trailer.encode(&mut payload);
+        probes.on_answer(MEMBER, &payload, EnsembleId::default(), now_ms);
+    }
+
+    #[test]
+    fn a_probe_is_repeated_early_only_for_a_new_process() {
+        let mut probes = AddressProbes::default();
+        assert!(probes.begin(MEMBER, false, 0));
+        assert!(!probes.begin(MEMBER, false, PAUSE_MS - 1));
+        assert!(!probes.begin(MEMBER, true, TIMEOUT_MS - 1));
+        assert!(!probes.on_claim(MEMBER, 0, 1), "an earlier release has no process ID");
+        assert!(probes.on_claim(MEMBER, ORIGINAL, 1));
+        assert!(probes.begin(MEMBER, true, 1));
+    }
+
+    #[test]
+    fn a_copy_is_a_duplicate_until_the_original_has_been_gone_for_long() {
+        let mut probes = AddressProbes::default();
+        probes.on_claim(MEMBER, ORIGINAL, 0);
+        probes.on_claim(MEMBER, COPY, 0);
+        probes.begin(MEMBER, false, 0);
+        answer_from_original(&mut probes, 0);
+        assert_eq!([ORIGINAL, COPY].map(|id| probes.on_claim(MEMBER, id, 1)), [false, true]);
+        assert_eq!([(); 2].map(|()| probes.begin_report(MEMBER, COPY)), [true, false]);
+
+        probes.begin(MEMBER, false, PAUSE_MS);
+        assert!(probes.is_duplicate(MEMBER, COPY, PAUSE_MS + TAKEOVER_MS - 1));
+        assert!(!probes.is_duplicate(MEMBER, COPY, PAUSE_MS + TAKEOVER_MS));
+    }
+
+    #[test]
+    fn the_oldest_process_is_forgotten_at_the_limit() {
+        let mut probes = AddressProbes::default();
+        for process_id in 1..=CLAIMANTS_MAX as u64 + 1 {
+            probes.on_claim(MEMBER, process_id, 0);
+        }
+        assert_eq!([1, 2].map(|id| probes.is_newcomer(MEMBER, id, 0)), [false, true]);
+    }
+}

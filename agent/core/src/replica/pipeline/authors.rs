@@ -148,4 +148,14 @@ mod tests {
             assert!(encoded.ends_with(" ::1") && (200..=204).contains(&encoded.len()), "{encoded}");
         }
     }
+
+    #[test]
+    fn the_cache_of_user_names_is_bounded() {
+        let mut encoder = AuthorEncoder::default();
+        let config = Config::default();
+        for number in 0..=KNOWN_MAX {
+            encoder.user(&config, &format!("user:{number}"));
+        }
+        assert!(encoder.name_lengths.len() <= KNOWN_MAX);
+    }
 }

@@ -239,6 +239,7 @@ fn a_confirmed_limit_bounds_requests_and_transactions() {
         assert!(bed.answer(2, xid).is_some(), "{path}");
         assert_eq!(bed.has(3, path), is_created, "{path}");
     }
+    assert_eq!(lines_with(&bed, 3, "the transaction would be too large"), 1, "{}", bed.logs());
 }
 
 #[test]

@@ -636,3 +636,21 @@ fn a_silent_waiting_learner_does_not_keep_the_leader_serving() {
     write_snapshot_slowly(&mut bed, 3);
     assert_eq!(bed.leader(), None, "{}", bed.logs());
 }
+
+/// Goal: the progress of a transfer keeps both its receiver and a waiting learner connected.
+///
+/// Method: like a ZooKeeper server, the receiver sends no pings during the transfer.
+#[test]
+fn a_serving_leader_keeps_two_learners_during_a_slow_transfer() {
+    let mut bed = two_need_snapshots();
+    bed.edit_sent = |sid, bytes| {
+        if sid == 1 && bytes.starts_with(&kind::PING.to_be_bytes()) {
+            bytes.clear();
+        }
+    };
+    start_both_receivers(&mut bed, 5);
+    let exits = [1, 2].map(|sid| role_exits(&bed, sid));
+    send_slices(&mut bed, 5, None, SLOW_SECONDS);
+    assert!(!bed.nodes[&1].serves, "the transfer ended too early");
+    assert_eq!([1, 2].map(|sid| role_exits(&bed, sid)), exits, "{}", bed.logs());
+}

@@ -96,3 +96,13 @@ fn a_late_write_is_refused_also_when_the_client_has_left_the_leader_again() {
     bed.release(1);
     assert!(!bed.has(3, "/late"));
 }
+
+#[test]
+fn only_the_later_of_two_concurrent_handshakes_keeps_the_session() {
+    let (mut bed, session) = open(2);
+    bed.resume_session(1, OLD, session);
+    bed.resume_session(1, NEW, session);
+    bed.deliver();
+    assert!(guest(&bed, 1, OLD).closed);
+    assert!(guest(&bed, 1, NEW).connect_response.is_some() && !guest(&bed, 1, NEW).closed);
+}

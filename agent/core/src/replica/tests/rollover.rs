@@ -264,3 +264,16 @@ fn a_leader_is_elected_after_a_spent_counter() {
     assert_eq!(lines(&bed, "nearly exhausted"), 0, "{}", bed.logs());
     assert_eq!(bed.leader(), Some(3), "{}", bed.logs());
 }
+
+#[test]
+fn a_rollover_continues_as_soon_as_the_leaders_disk_has_caught_up() {
+    let mut bed = short_epochs();
+    bed.slow.insert(3);
+    for number in 0..12 {
+        bed.create(1, &format!("/{number}"));
+    }
+    bed.advance_time(300);
+    assert_eq!(epochs(&bed), [2; 3], "{}", bed.logs());
+    bed.resume_disk(3);
+    assert_eq!(epochs(&bed), [3; 3], "{}", bed.logs());
+}

@@ -67,6 +67,8 @@ pub(super) struct TestServer {
     pub extra_clients: BTreeMap<ConnId, ExtraClient>,
     /// The connections from which the server has asked not to read.
     pub paused: BTreeSet<ConnId>,
+    /// The bytes sent on connections that lead to no server, such as to a peer that a test plays.
+    pub unlinked_output: BTreeMap<PeerId, Vec<u8>>,
     pub lines: Vec<String>,
     pub audit_log: Vec<AuditEntry>,
 }
@@ -256,6 +258,7 @@ impl TestEnsemble {
             answers: BTreeMap::new(),
             extra_clients: BTreeMap::new(),
             paused: BTreeSet::new(),
+            unlinked_output: BTreeMap::new(),
             lines: Vec::new(),
             audit_log: Vec::new(),
         };
@@ -428,6 +431,8 @@ impl TestEnsemble {
                     (self.edit_sent)(sid, &mut sent);
                     self.in_flight.push_back((to, NetworkEvent::Bytes(remote, sent)));
                     self.in_flight.push_back((sid, NetworkEvent::Drained(peer)));
+                } else {
+                    node.unlinked_output.entry(peer).or_default().extend(&bytes[range]);
                 }
             }
             Effect::ClosePeer { peer } => self.disconnect((sid, peer)),

@@ -368,3 +368,36 @@ fn elections_continue_after_the_highest_round() {
     network.advance_to(SETTLE_MS);
     assert_eq!(network.settled, BTreeMap::from([(1, 2), (2, 2)]));
 }
+
+/// Goal: voters with empty disks cannot mistake a withdrawn server that has data for an empty one.
+#[test]
+fn a_server_with_data_from_epoch_zero_does_not_withdraw() {
+    let members = members(3, 0);
+    for (epoch, zxid) in [(0, Zxid(5)), (1, Zxid::NONE)] {
+        let mut election = LeaderElection::new(1, SETTLE_MS);
+        election.withdraw();
+        election.start(0, candidate(epoch, 5), &members.electorate(), &mut Vec::new());
+        assert_eq!(election.current().zxid, zxid, "epoch {epoch}");
+    }
+}
+
+#[test]
+fn a_restarted_election_forgets_which_servers_had_a_leader() {
+    let members = members(5, 0);
+    let electorate = members.electorate();
+    let mut election = LeaderElection::new(1, SETTLE_MS);
+    let hear_from = |election: &mut LeaderElection, from: Sid| {
+        let state = if from == 5 { ElectionState::Leading } else { ElectionState::Following };
+        let vote = Vote { leader: 5, zxid: Zxid::new(1, 1), round: 9, epoch: 2 };
+        let notification = VoteNotification { from, state, vote, version: 2 };
+        election.on_notification(0, notification, &electorate, &mut Vec::new());
+        election.state()
+    };
+
+    election.start(0, candidate(1, 1), &electorate, &mut Vec::new());
+    hear_from(&mut election, 4);
+    hear_from(&mut election, 5);
+    election.start(0, candidate(1, 1), &electorate, &mut Vec::new());
+    let states = [3, 4, 5].map(|from| hear_from(&mut election, from));
+    assert_eq!(states, [ElectionState::Looking, ElectionState::Looking, ElectionState::Following]);
+}

@@ -500,3 +500,6 @@ pub fn parse(data: &[u8]) -> Result<EnsembleMembership, String> {
     let text = std::str::from_utf8(data).map_err(|_| "the membership is not valid UTF-8")?;
     EnsembleMembership::parse(text).map_err(|error| error.to_string())
 }
+
+#[cfg(test)]
+mod tests;

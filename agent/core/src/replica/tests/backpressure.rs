@@ -1,0 +1,71 @@
+//! A server pauses a connection when a queue is full, and resumes it when the queue has drained.
+//!
+//! Method: the disk of a single voter is stalled, so all requests wait.
+
+use zk_wire::Op;
+use zk_wire::header::xid;
+
+use super::testbed::{NEW_SESSION, TestEnsemble};
+use crate::config::Config;
+use crate::conn::WAITING_MAX;
+use crate::ids::ConnId;
+
+const CLIENT: ConnId = ConnId(1);
+
+/// Checks that the client is paused by the last of `count` requests, and resumed by the disk.
+fn check_paused_after(bed: &mut TestEnsemble, count: usize, send: fn(&mut TestEnsemble)) {
+    for sent in 0..count {
+        assert!(bed.nodes[&1].paused.is_empty(), "paused after {sent} of {count} requests");
+        send(bed);
+    }
+    assert!(bed.nodes[&1].paused.contains(&CLIENT), "not paused after {count} requests");
+    bed.resume_disk(1);
+    assert!(bed.nodes[&1].paused.is_empty());
+    assert!(bed.client(1, CLIENT).replies.len() >= count);
+}
+
+fn create(bed: &mut TestEnsemble) {
+    bed.send_create(1, CLIENT, "/missing/child", 0);
+}
+
+fn ping(bed: &mut TestEnsemble) {
+    bed.send(1, CLIENT, xid::PING, Op::PING, &[]);
+}
+
+fn stalled(change: fn(&mut Config)) -> TestEnsemble {
+    let mut bed = TestEnsemble::with(&[1], change);
+    bed.open_session(1, CLIENT, 20_000);
+    bed.slow.insert(1);
+    bed
+}
+
+#[test]
+fn too_many_pending_transactions_pause_their_client() {
+    check_paused_after(&mut stalled(|config| config.outstanding_max = 2), 3, create);
+    // An error transaction has 36 bytes.
+    check_paused_after(&mut stalled(|config| config.pending_bytes_max = 150), 5, create);
+}
+
+#[test]
+fn too_many_throttled_requests_pause_their_client() {
+    let mut bed = stalled(|config| {
+        config.outstanding_max = 2;
+        config.throttle_requests_max = 1;
+    });
+    check_paused_after(&mut bed, 4, create);
+}
+
+#[test]
+fn too_many_requests_after_a_write_pause_their_client() {
+    let mut bed = stalled(|_| {});
+    create(&mut bed);
+    check_paused_after(&mut bed, WAITING_MAX, ping);
+}
+
+#[test]
+fn too_many_requests_during_the_handshake_pause_their_client() {
+    let mut bed = TestEnsemble::of(&[1]);
+    bed.slow.insert(1);
+    bed.connect_client(1, CLIENT, &NEW_SESSION);
+    check_paused_after(&mut bed, WAITING_MAX + 1, ping);
+}

@@ -1,0 +1,100 @@
+//! A held client is disconnected as soon as it cannot be served, and the log explains why.
+//!
+//! Method: the client is connected to server 1, and server 3 leads.
+
+use zk_wire::request::encode_create;
+use zk_wire::{Acl, Code, Op};
+
+use super::testbed::TestEnsemble;
+use crate::config::Config;
+use crate::effect::{Effect, Effects};
+use crate::event::Event;
+use crate::ids::ConnId;
+use crate::log_events::{CLIENTS_HELD, CLIENTS_RELEASED};
+
+const CLIENT: ConnId = ConnId(1);
+
+fn connected(change: fn(&mut Config)) -> TestEnsemble {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], change);
+    bed.open_session(1, CLIENT, 20_000);
+    bed
+}
+
+/// Leaves server 1 without a quorum, and checks that `end_hold` then disconnects its client.
+fn check_hold_ends(change: fn(&mut Config), end_hold: fn(&mut TestEnsemble), reason: &str) {
+    let mut bed = connected(change);
+    bed.crash(2);
+    bed.crash(3);
+    bed.deliver();
+    assert_eq!(bed.count_lines(1, &format!("{CLIENTS_HELD} count=1")), 1, "{}", bed.logs());
+    assert!(!bed.client(1, CLIENT).closed);
+
+    end_hold(&mut bed);
+    assert!(bed.client(1, CLIENT).closed, "{}", bed.logs());
+    let report = bed.nodes[&1].lines.iter().find(|line| line.starts_with(CLIENTS_RELEASED));
+    let report = report.expect("the end of a hold is logged");
+    assert!(report.contains("count=0 closed=1") && report.contains(reason), "{report}");
+}
+
+#[test]
+fn a_hold_ends_when_the_server_stops() {
+    check_hold_ends(|_| {}, |bed| bed.step(1, Event::Stopped), "this server is stopping");
+}
+
+#[test]
+fn a_hold_ends_when_no_leader_is_found_in_time() {
+    check_hold_ends(|_| {}, |bed| bed.advance_time(3_100), "agent.holdMs");
+}
+
+#[test]
+fn a_hold_ends_when_read_only_mode_begins() {
+    let change = |config: &mut Config| config.read_only_after_ms = Some(500);
+    check_hold_ends(change, |bed| bed.advance_time(1_100), "read-only mode");
+}
+
+#[test]
+fn a_hold_ends_when_too_many_requests_are_waiting() {
+    let send_large_write = |bed: &mut TestEnsemble| {
+        let mut body = Vec::new();
+        encode_create(&mut body, "/a", Some(&[0; 2_000]), &Acl::open(), 0, None);
+        bed.send(1, CLIENT, 1, Op::CREATE, &body);
+    };
+    let change = |config: &mut Config| config.pending_bytes_max = 1_000;
+    check_hold_ends(change, send_large_write, "too many requests");
+}
+
+/// Goal: held clients can move to another server at once, because a reload may take long.
+#[test]
+fn a_hold_ends_before_the_tree_is_reloaded() {
+    let mut bed = connected(|_| {});
+    bed.create(2, "/opens-the-session");
+    bed.slow.insert(1);
+    bed.create(2, "/applied-ahead");
+    bed.step(1, Event::DiskSpace { available: false });
+    bed.step(1, Event::LogStuck);
+    assert!(!bed.client(1, CLIENT).closed, "{}", bed.logs());
+
+    let now = bed.now;
+    let mut effects = Effects::new();
+    bed.replica(1).step(now, Event::LogStuck, &mut effects);
+    assert!(effects.list.contains(&Effect::ReloadState { cut: None }), "{:?}", effects.list);
+    assert!(effects.list.contains(&Effect::Close { conn: CLIENT }), "{:?}", effects.list);
+}
+
+/// Goal: a write that the old leader never received is answered, or its client is disconnected.
+#[test]
+fn a_held_write_is_resent_unless_the_disk_is_full() {
+    for has_space in [true, false] {
+        let mut bed = connected(|_| {});
+        bed.delayed.insert(3);
+        bed.send_create(1, CLIENT, "/a", 0);
+        bed.step(1, Event::DiskSpace { available: has_space });
+        bed.crash(3);
+        bed.advance_time(500);
+        assert!(bed.nodes[&1].serves, "{}", bed.logs());
+
+        let client = bed.client(1, CLIENT);
+        let code = client.replies.first().map(|reply| reply.code);
+        assert_eq!((code, client.closed), (has_space.then_some(Code::OK), !has_space));
+    }
+}

@@ -1,0 +1,78 @@
+//! Shortcuts for playing a client, a peer or an operator of a test ensemble, and for inspecting the
+//! result.
+
+use zk_wire::connect::{ConnectRequest, session_password};
+use zk_wire::request::encode_create;
+use zk_wire::{Acl, Op, Zxid};
+
+use super::extra_client::ExtraClient;
+use super::testbed::{NEW_SESSION, TestEnsemble};
+use crate::event::Event;
+use crate::ids::{ConnId, PeerId};
+use crate::leader_command::{LeaderCommand, LeaderCommandResult};
+use crate::members::Sid;
+use crate::txn::TxnHeader;
+use crate::zab::packet;
+
+/// Encodes a transaction without a digest.
+pub(super) fn encode_txn(session: i64, zxid: Zxid, op: Op, body: &[u8]) -> Vec<u8> {
+    let mut txn = Vec::new();
+    TxnHeader { session, cxid: 0, zxid, time_ms: 0, op }.encode(&mut txn);
+    txn.extend_from_slice(body);
+    txn
+}
+
+impl TestEnsemble {
+    /// Returns how many of a server's log messages contain `text`.
+    pub fn count_lines(&self, sid: Sid, text: &str) -> usize {
+        self.nodes[&sid].lines.iter().filter(|line| line.contains(text)).count()
+    }
+
+    pub fn client(&self, sid: Sid, conn: ConnId) -> &ExtraClient {
+        &self.nodes[&sid].extra_clients[&conn]
+    }
+
+    /// Connects an additional client with a new session, and returns the session ID.
+    pub fn open_session(&mut self, sid: Sid, conn: ConnId, timeout_ms: i32) -> i64 {
+        self.connect_client(sid, conn, &ConnectRequest { timeout_ms, ..NEW_SESSION });
+        self.deliver();
+        self.client(sid, conn).connect_response.as_ref().expect("the server is serving").session_id
+    }
+
+    /// Sends the handshake that resumes a session, without delivering the resulting packets.
+    pub fn resume_session(&mut self, sid: Sid, conn: ConnId, session_id: i64) {
+        let password = session_password(session_id);
+        let request = ConnectRequest { session_id, password: Some(&password), ..NEW_SESSION };
+        self.connect_client(sid, conn, &request);
+    }
+
+    /// Sends a create from an additional client, and delivers the resulting packets.
+    pub fn send_create(&mut self, sid: Sid, conn: ConnId, path: &str, flags: i32) {
+        let mut body = Vec::new();
+        encode_create(&mut body, path, None, &Acl::open(), flags, None);
+        self.send(sid, conn, 1, Op::CREATE, &body);
+        self.deliver();
+    }
+
+    /// Returns a learner's connection to its leader, or a leader's oldest connection to a learner.
+    pub fn quorum_link(&mut self, sid: Sid) -> PeerId {
+        *self.peers(sid).inbox.keys().next().expect("the server has a quorum connection")
+    }
+
+    /// Passes a packet to a server as if it had arrived on [`TestEnsemble::quorum_link`].
+    pub fn inject_packet(&mut self, sid: Sid, kind: i32, zxid: Zxid, data: Option<&[u8]>) {
+        let peer = self.quorum_link(sid);
+        let mut bytes = Vec::new();
+        packet::put(kind, zxid, data, &mut bytes);
+        self.step(sid, Event::PeerBytes { peer, bytes: &bytes });
+    }
+
+    /// Sends an operator's command through a server, and returns the answer.
+    pub fn command(&mut self, sid: Sid, order: &LeaderCommand) -> LeaderCommandResult {
+        let newest = self.peers(sid).command_results.keys().next_back().copied();
+        let number = newest.map_or(0, |newest| newest + 1);
+        self.step(sid, Event::LeaderCommand { number, order });
+        self.deliver();
+        self.replica(sid).command_result(number).expect("the leader answers").clone()
+    }
+}

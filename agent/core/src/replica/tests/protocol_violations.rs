@@ -1,0 +1,189 @@
+//! A server closes the connection of a peer that violates the quorum protocol, but accepts the
+//! unusual packet orders of a ZooKeeper leader.
+//!
+//! Method: server 3 leads, and the test injects packets into its connection with server 1.
+
+use zk_wire::{Code, Op, Writer, Zxid};
+
+use super::inspection::encode_txn;
+use super::testbed::TestEnsemble;
+use crate::event::Event;
+use crate::ids::{PeerId, PeerPort};
+use crate::members::Sid;
+use crate::replica::ZabPhase;
+use crate::zab::epoch::first_zxid;
+use crate::zab::message::ExtensionMessage;
+use crate::zab::packet::{self, PROTOCOL, QuorumPacket, kind};
+
+const FOLLOWER: Sid = 1;
+const LEADER: Sid = 3;
+/// The last transaction of [`serving`], and the two zxids after it.
+const LAST: Zxid = Zxid(0x1_0000_0002);
+const NEXT: Zxid = Zxid(0x1_0000_0003);
+const AFTER_NEXT: Zxid = Zxid(0x1_0000_0004);
+
+fn serving() -> TestEnsemble {
+    let mut bed = TestEnsemble::of(&[FOLLOWER, 2, LEADER]);
+    bed.create(2, "/a");
+    assert_eq!(bed.replica(FOLLOWER).status().logged, LAST);
+    bed
+}
+
+/// Returns an ensemble whose follower has received a DIFF, but not the NEWLEADER after it.
+fn synchronizing() -> TestEnsemble {
+    let mut bed = serving();
+    bed.crash(FOLLOWER);
+    bed.edit_sent = |_, bytes| {
+        let mut offset = 0;
+        while let Ok(Some((packet, length))) = QuorumPacket::decode_prefix(&bytes[offset..]) {
+            if packet.kind == kind::NEWLEADER {
+                bytes.truncate(offset);
+                break;
+            }
+            offset += length;
+        }
+    };
+    bed.start(FOLLOWER);
+    bed.advance_time(500);
+    bed.edit_sent = |_, _| ();
+    assert_eq!(bed.replica(FOLLOWER).phase(), ZabPhase::Synchronization);
+    bed
+}
+
+fn delete_txn(zxid: Zxid) -> Vec<u8> {
+    let mut path = Vec::new();
+    path.put_string("/a");
+    encode_txn(1, zxid, Op::DELETE, &path)
+}
+
+/// Checks that server `sid` has closed a connection for `reason`, and that the ensemble recovers.
+fn check_closed(bed: &mut TestEnsemble, sid: Sid, reason: &str) {
+    let is_report = |line: &String| line.contains("closed peer") && line.contains(reason);
+    assert!(bed.nodes[&sid].lines.iter().any(is_report), "{reason}: {}", bed.logs());
+    bed.advance_time(3_000);
+    let xid = bed.create(FOLLOWER, "/a/b");
+    assert_eq!(bed.answer(FOLLOWER, xid), Some(Code::OK), "{reason}: {}", bed.logs());
+}
+
+#[test]
+fn a_serving_follower_refuses_invalid_packets() {
+    let next_epoch = Zxid::new(2, 1);
+    let report = ExtensionMessage::Active(0, Vec::new()).encode();
+    for (kind, zxid, data, reason) in [
+        (kind::COMMIT, NEXT, None, "received a COMMIT of"),
+        (kind::PROPOSAL, NEXT, None, "without a transaction"),
+        (kind::PROPOSAL, NEXT, Some(vec![0; 3]), "cannot be decoded"),
+        (kind::PROPOSAL, NEXT, Some(delete_txn(AFTER_NEXT)), "mismatched zxids"),
+        (kind::PROPOSAL, LAST, Some(delete_txn(LAST)), "is proposed again"),
+        (kind::PROPOSAL, AFTER_NEXT, Some(delete_txn(AFTER_NEXT)), "out of sequence"),
+        (kind::PROPOSAL, next_epoch, Some(delete_txn(next_epoch)), "newer than the leader's"),
+        (kind::DIFF, LAST, None, "unexpected packet"),
+        (kind::MESSAGE, Zxid::NONE, Some(report), "only a learner may send"),
+    ] {
+        let mut bed = serving();
+        bed.inject_packet(FOLLOWER, kind, zxid, data.as_deref());
+        check_closed(&mut bed, FOLLOWER, reason);
+    }
+}
+
+#[test]
+fn a_synchronizing_follower_refuses_invalid_packets() {
+    for (kind, zxid, data, reason) in [
+        (kind::COMMIT, NEXT, None, "the next proposal is"),
+        (kind::PROPOSAL, AFTER_NEXT, Some(delete_txn(AFTER_NEXT)), "out of sequence"),
+        (kind::NEWLEADER, first_zxid(2), None, "expected epoch 1"),
+        (kind::UPTODATE, Zxid::NONE, None, "unexpected packet"),
+    ] {
+        let mut bed = synchronizing();
+        bed.inject_packet(FOLLOWER, kind, zxid, data.as_deref());
+        check_closed(&mut bed, FOLLOWER, reason);
+    }
+}
+
+#[test]
+fn a_leader_refuses_invalid_packets() {
+    for (kind, data, reason) in [
+        (kind::REQUEST, None, "without a body"),
+        (kind::REVALIDATE, None, "without a session ID"),
+        (kind::FOLLOWERINFO, None, "unexpected packet"),
+        (kind::MESSAGE, Some(ExtensionMessage::Repair.encode()), "only a leader may send"),
+    ] {
+        let mut bed = serving();
+        bed.inject_packet(LEADER, kind, Zxid::NONE, data.as_deref());
+        check_closed(&mut bed, LEADER, reason);
+    }
+}
+
+#[test]
+fn a_leader_refuses_invalid_introductions() {
+    for (sid, protocol, membership_version, reason) in [
+        (4, PROTOCOL + 1, 0, "speaks protocol 0x10001"),
+        (4, PROTOCOL, i64::MAX, "has a newer membership"),
+        (LEADER, PROTOCOL, 0, "this server already uses this id"),
+    ] {
+        let mut info = Vec::new();
+        info.put_long(sid);
+        info.put_int(protocol);
+        info.put_long(membership_version);
+        let mut bytes = Vec::new();
+        packet::put(kind::FOLLOWERINFO, Zxid::ZERO, Some(&info), &mut bytes);
+
+        let mut bed = serving();
+        let peer = PeerId(PeerId::ACCEPTED + 1_000);
+        bed.step(LEADER, Event::PeerAccepted { peer, port: PeerPort::Quorum });
+        bed.step(LEADER, Event::PeerBytes { peer, bytes: &bytes });
+        check_closed(&mut bed, LEADER, reason);
+    }
+}
+
+#[test]
+fn a_looking_server_limits_the_learners_that_wait_for_it() {
+    let mut bed = serving();
+    bed.crash(2);
+    bed.crash(LEADER);
+    bed.deliver();
+    for number in 1_000..1_100 {
+        let peer = PeerId(PeerId::ACCEPTED + number);
+        bed.step(FOLLOWER, Event::PeerAccepted { peer, port: PeerPort::Quorum });
+    }
+    assert_eq!(bed.peers(FOLLOWER).inbox.len(), 64);
+
+    let peer = bed.quorum_link(FOLLOWER);
+    for (bytes, waiting) in [(&vec![0; 64 << 10], 64), (&vec![0], 63)] {
+        bed.step(FOLLOWER, Event::PeerBytes { peer, bytes });
+        assert_eq!(bed.peers(FOLLOWER).inbox.len(), waiting);
+    }
+}
+
+/// Goal: an uncommitted proposal that precedes NEWLEADER is logged once the epoch is entered. The
+/// leader may need this follower's acknowledgment to commit it.
+#[test]
+fn a_proposal_before_newleader_is_logged_after_it() {
+    let mut bed = synchronizing();
+    bed.inject_packet(FOLLOWER, kind::PROPOSAL, NEXT, Some(&delete_txn(NEXT)));
+    assert_eq!(bed.replica(FOLLOWER).status().logged, LAST);
+    bed.inject_packet(FOLLOWER, kind::NEWLEADER, first_zxid(1), None);
+    assert_eq!(bed.replica(FOLLOWER).status().logged, NEXT, "{}", bed.logs());
+    assert!(bed.has(FOLLOWER, "/a"), "the proposal is not committed yet");
+}
+
+/// Goal: a follower ignores the proposal and the commit of a transaction that its snapshot has.
+#[test]
+fn a_transaction_may_arrive_again_after_the_snapshot() {
+    let mut bed = serving();
+    let (_, txn) = bed.nodes[&LEADER].log.last().unwrap().clone();
+    bed.crash(FOLLOWER);
+    bed.slow_snapshots.insert(FOLLOWER);
+    bed.start(FOLLOWER);
+    bed.peers(FOLLOWER).attempts.needs_snapshot = true;
+    bed.advance_time(500);
+    assert!(bed.replica(FOLLOWER).has_snapshot_slices(), "{}", bed.logs());
+
+    bed.inject_packet(FOLLOWER, kind::PROPOSAL, LAST, Some(&txn));
+    bed.inject_packet(FOLLOWER, kind::COMMIT, LAST, None);
+    bed.slow_snapshots.clear();
+    bed.step(FOLLOWER, Event::SnapshotSlice { bytes_max: usize::MAX });
+    bed.deliver();
+    assert!(bed.nodes[&FOLLOWER].serves && bed.has(FOLLOWER, "/a"), "{}", bed.logs());
+    assert_eq!(bed.count_lines(FOLLOWER, "closed peer"), 0, "{}", bed.logs());
+}

@@ -1,0 +1,88 @@
+//! The end of a session deletes and audits its ephemeral znodes, in several transactions if needed.
+
+use zk_wire::request::flags;
+
+use super::testbed::TestEnsemble;
+use crate::audit::AuditEntry;
+use crate::event::Event;
+use crate::ids::ConnId;
+use crate::leader_command::LeaderCommand;
+
+/// Returns an ensemble that deletes one ephemeral per transaction until five are left.
+fn ensemble() -> TestEnsemble {
+    TestEnsemble::with(&[1, 2, 3], |config| {
+        config.ephemerals_per_txn_max = 5;
+        config.audit = true;
+    })
+}
+
+/// Opens a session on server 1 that owns the ephemerals `/0` to `/{count - 1}`.
+fn session_with_ephemerals(bed: &mut TestEnsemble, conn: ConnId, count: usize) -> i64 {
+    let session = bed.open_session(1, conn, 20_000);
+    for number in 0..count {
+        bed.send_create(1, conn, &format!("/{number}"), flags::EPHEMERAL);
+    }
+    session
+}
+
+#[test]
+fn every_server_audits_each_deleted_ephemeral_once() {
+    for count in [2, 9] {
+        let mut bed = ensemble();
+        let session = session_with_ephemerals(&mut bed, ConnId(1), count);
+        bed.nodes.values_mut().for_each(|node| node.audit_log.clear());
+        bed.step(2, Event::EndSession { session });
+        bed.advance_time(100);
+
+        let entry = |number: usize| AuditEntry::ephemeral(session, &format!("/{number}"));
+        let expected = Vec::from_iter((0..count).map(entry));
+        for node in bed.nodes.values_mut() {
+            node.audit_log.sort_by_key(|entry| entry.path.clone());
+            assert_eq!(node.audit_log, expected);
+        }
+        assert!(bed.client(1, ConnId(1)).closed);
+    }
+}
+
+/// Goal: other writes never queue behind more than one transaction of a large session.
+#[test]
+fn each_transaction_of_a_close_waits_for_the_previous_one() {
+    let mut bed = ensemble();
+    let session = session_with_ephemerals(&mut bed, ConnId(1), 20);
+    bed.step(3, Event::EndSession { session });
+    bed.deliver();
+    bed.slow.extend([1, 2, 3]);
+    bed.advance_time(100);
+    let now = bed.now;
+    assert_eq!(bed.replica(3).status().outstanding, 1);
+    assert!(bed.replica(3).deadline(now) > now.mono_ms, "the event loop would spin");
+
+    (1..=3).for_each(|sid| bed.resume_disk(sid));
+    bed.advance_time(200);
+    assert!(!bed.replica(3).knows_session(session));
+}
+
+/// Goal: a leader does not continue with the znodes that it had listed in an earlier epoch. Their
+/// numbers may not even exist in its current tree.
+#[test]
+fn an_interrupted_close_does_not_delay_a_later_one() {
+    let mut bed = ensemble();
+    let interrupted = session_with_ephemerals(&mut bed, ConnId(1), 100);
+    bed.step(3, Event::EndSession { session: interrupted });
+    bed.advance_time(20);
+    for leader in [2, 3] {
+        bed.command(1, &LeaderCommand::TransferLeadership(leader)).unwrap();
+        bed.advance_time(1_500);
+        assert_eq!(bed.leader(), Some(leader), "{}", bed.logs());
+    }
+    assert!(!bed.replica(3).knows_session(interrupted));
+
+    // The new ephemerals must not reuse the numbers of the old ones.
+    for number in 0..100 {
+        bed.create(2, &format!("/persistent{number}"));
+    }
+    let session = session_with_ephemerals(&mut bed, ConnId(2), 10);
+    bed.step(3, Event::EndSession { session });
+    bed.advance_time(100);
+    assert!(!bed.replica(3).knows_session(session));
+}

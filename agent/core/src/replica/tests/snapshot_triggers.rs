@@ -1,0 +1,75 @@
+//! A snapshot begins when one is needed, and no export is running.
+
+use zk_wire::request::encode_create;
+use zk_wire::{Acl, Op};
+
+use super::standalone::StandaloneDriver;
+use crate::config::Config;
+use crate::event::Event;
+use crate::replica::Replica;
+
+fn check_snapshot_follows(end_export: fn(&mut Replica)) {
+    let mut driver = StandaloneDriver::new(Config::default());
+    driver.connect(0);
+    driver.create(0, 1, "/a", 0);
+    let mut out = Vec::new();
+    assert!(driver.replica.begin_export(&mut out).is_some());
+    assert_eq!(driver.replica.begin_export(&mut out), None, "only one export can run");
+    driver.step(Event::SnapshotRequested);
+    assert_eq!(driver.snapshot, None);
+
+    end_export(&mut driver.replica);
+    assert!(!driver.replica.is_exporting());
+    assert_eq!(driver.replica.export_slice(1_000, &mut out), None);
+    driver.step(Event::Tick);
+    assert_eq!(driver.snapshot, Some(driver.replica.status().zxid));
+}
+
+#[test]
+fn a_postponed_snapshot_begins_when_the_export_is_complete() {
+    check_snapshot_follows(|replica| {
+        assert_eq!(replica.export_slice(1 << 20, &mut Vec::new()), Some(true));
+    });
+}
+
+#[test]
+fn a_postponed_snapshot_begins_when_the_export_is_canceled() {
+    check_snapshot_follows(Replica::end_export);
+}
+
+/// Completes the snapshot that has begun. Returns false if there is none.
+fn finish_snapshot(driver: &mut StandaloneDriver) -> bool {
+    let Some(zxid) = driver.snapshot.take() else { return false };
+    while driver.replica.has_snapshot_slices() {
+        driver.step(Event::SnapshotSlice { bytes_max: usize::MAX });
+    }
+    driver.step(Event::SnapshotTaken { zxid });
+    true
+}
+
+#[test]
+fn the_size_of_the_log_triggers_a_snapshot() {
+    let config = Config { snapshot_log_bytes: 4_000, ..Config::default() };
+    let mut driver = StandaloneDriver::new(config);
+    driver.connect(0);
+    for (xid, data_bytes, is_due) in [(1, 1_000, false), (2, 3_000, true), (3, 1_000, false)] {
+        driver.request(0, xid, Op::CREATE, |out| {
+            let data = vec![0; data_bytes];
+            encode_create(out, &format!("/{xid}"), Some(&data), &Acl::open(), 0, None);
+        });
+        assert_eq!(finish_snapshot(&mut driver), is_due, "write {xid}");
+    }
+}
+
+#[test]
+fn an_unchanged_tree_is_saved_again_only_if_its_snapshot_is_lost() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    driver.connect(0);
+    for (is_lost, is_saved) in [(false, true), (false, false), (true, true)] {
+        if is_lost {
+            driver.step(Event::SnapshotLost);
+        }
+        driver.step(Event::SnapshotRequested);
+        assert_eq!(finish_snapshot(&mut driver), is_saved);
+    }
+}

@@ -1,0 +1,99 @@
+//! The numbers that operators see match what has happened.
+
+use zk_wire::header::RequestHeader;
+use zk_wire::request::encode_path_watch;
+use zk_wire::{Code, Op, Zxid};
+
+use super::inspection::encode_txn;
+use super::standalone::StandaloneDriver;
+use super::testbed::{TestEnsemble, line};
+use crate::config::Config;
+use crate::effect::Effects;
+use crate::event::Event;
+use crate::ids::ConnId;
+use crate::members::Sid;
+use crate::pending::UnappliedWrite;
+use crate::replica::Replica;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::TxnRole;
+use crate::txn::Txn;
+
+#[test]
+fn the_statistics_count_frames_and_latencies_until_they_are_reset() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    driver.connect(0);
+    driver.replica.reset_stats();
+    driver.replica.reset_conn_stats();
+    driver.is_disk_stalled = true;
+    for (xid, latency_ms) in [(1, 7), (2, 3), (3, 5)] {
+        driver.create(0, xid, &format!("/{xid}"), 0);
+        driver.now.mono_ms += latency_ms;
+        driver.step(Event::Durable { zxid: driver.log.last().unwrap().0 });
+    }
+
+    let server = driver.replica.status().stats;
+    assert_eq!([server.received, server.sent, server.count], [3; 3]);
+    assert_eq!([server.min_latency_ms, server.max_latency_ms, server.total_latency_ms], [3, 7, 15]);
+    let conn = driver.replica.conn_status(ConnId(0)).unwrap().stats;
+    assert_eq!([conn.received, conn.sent, conn.count], [3; 3]);
+    assert_eq!([conn.min_latency_ms, conn.max_latency_ms, conn.total_latency_ms], [3, 7, 15]);
+
+    driver.replica.reset_stats();
+    let server = driver.replica.status().stats;
+    assert_eq!((server.received, server.count, server.total_latency_ms), (0, 0, 0));
+}
+
+#[test]
+fn the_watcher_histograms_count_only_changes_that_are_watched() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    for conn in 0..2 {
+        driver.connect(conn);
+        driver.request(conn, 1, Op::EXISTS, |out| encode_path_watch(out, "/watched", true));
+    }
+    driver.create(0, 2, "/other", 0);
+    driver.create(0, 3, "/watched", 0);
+    let histograms = driver.replica.metrics().watchers.each_ref().map(|watchers| {
+        let distribution = watchers.distribution();
+        (distribution.count, distribution.sum)
+    });
+    assert_eq!(histograms, [(1, 2), (0, 0), (0, 0), (0, 0)]);
+}
+
+/// Goal: the `hash` command shows the digests at the latest 1,024 multiples of 128.
+/// Method: apply every 64th zxid directly, because a complete history would take too long.
+#[test]
+fn only_the_latest_digests_are_kept() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    let now = driver.now;
+    let Replica { config, pipeline, clients, metrics, .. } = &mut driver.replica;
+    let mut effects = Effects::new();
+    let cx = &mut StepContext { now, config, effects: &mut effects, metrics };
+    let request = UnappliedWrite::new(None, RequestHeader { xid: 0, op: Op::ERROR }, now);
+    for zxid in (64..=1_100 * 128).step_by(64) {
+        let bytes = encode_txn(1, Zxid(zxid), Op::ERROR, &Code::NO_NODE.0.to_be_bytes());
+        let txn = Txn::decode(&bytes).unwrap();
+        pipeline.apply(cx, TxnRole::Standalone, &txn, &request, clients, &mut Vec::new());
+    }
+    let zxids = Vec::from_iter(driver.replica.digests().map(|(zxid, _)| zxid.0));
+    assert_eq!(zxids, Vec::from_iter((77..=1_100).map(|multiple: i64| multiple * 128)));
+}
+
+#[test]
+fn a_leader_counts_the_traffic_of_its_learners_and_resets_it_only_for_observers() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.reconfigure(3, &[line(1, "observer")], "");
+    bed.advance_time(1_000);
+    bed.create(1, "/a");
+    bed.create(2, "/b");
+    let traffic = |bed: &mut TestEnsemble, sid: Sid| {
+        let learners = bed.replica(3).overview().unwrap().learners;
+        let learner = learners.iter().find(|learner| learner.sid == sid).unwrap();
+        assert!(learner.since_ms > 0, "{learner:?}");
+        (learner.requests, learner.packets > 0)
+    };
+
+    // Each learner has forwarded a createSession and a create.
+    assert_eq!([1, 2].map(|sid| traffic(&mut bed, sid)), [(2, true); 2]);
+    bed.replica(3).reset_observer_counts();
+    assert_eq!([1, 2].map(|sid| traffic(&mut bed, sid)), [(0, false), (2, true)]);
+}
