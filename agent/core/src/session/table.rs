@@ -588,4 +588,12 @@ mod tests {
         let mut table = many(3, |table| table.touch_reported(vec![(2, 150), (9, 150), (0, 150)]));
         assert_eq!(table.take_expired(), [1]);
     }
+
+    #[test]
+    fn a_touch_with_a_shorter_timeout_moves_the_expiry_forward() {
+        let mut table = SessionTable::new(1_000, 1, Now { mono_ms: 0, wall_ms: 0 });
+        let slot = table.add(1, 20_000);
+        table.touch(slot, 1, 2_000);
+        assert_eq!(table.next_due_ms(), Some(3_000));
+    }
 }

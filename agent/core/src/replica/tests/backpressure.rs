@@ -2,12 +2,14 @@
 //!
 //! Method: the disk of a single voter is stalled, so all requests wait.
 
-use zk_wire::Op;
-use zk_wire::header::xid;
+use zk_wire::header::{RequestHeader, xid};
+use zk_wire::request::{encode_create, encode_path_watch};
+use zk_wire::{Acl, Op};
 
 use super::testbed::{NEW_SESSION, TestEnsemble};
 use crate::config::Config;
 use crate::conn::WAITING_MAX;
+use crate::event::Event;
 use crate::ids::ConnId;
 
 const CLIENT: ConnId = ConnId(1);
@@ -68,4 +70,29 @@ fn too_many_requests_during_the_handshake_pause_their_client() {
     bed.slow.insert(1);
     bed.connect_client(1, CLIENT, &NEW_SESSION);
     check_paused_after(&mut bed, WAITING_MAX + 1, ping);
+}
+
+/// Goal: the replies that one commit can release are limited to 8 MiB for all connections.
+#[test]
+fn large_reads_stay_unread_once_their_replies_reach_the_limit() {
+    let mut bed = TestEnsemble::of(&[1]);
+    bed.request(1, Op::CREATE, |out| {
+        encode_create(out, "/large", Some(&vec![0; 1_000_000]), &Acl::open(), 0, None);
+    });
+    let conns = [CLIENT, ConnId(2)];
+    for conn in conns {
+        bed.open_session(1, conn, 20_000);
+    }
+    bed.slow.insert(1);
+    for conn in conns {
+        bed.send_create(1, conn, "/missing/child", 0);
+    }
+
+    let mut frame = Vec::new();
+    RequestHeader { xid: 2, op: Op::GET_DATA }.encode(&mut frame);
+    encode_path_watch(&mut frame, "/large", false);
+    for (queued, conn) in conns.into_iter().cycle().take(10).enumerate() {
+        assert_eq!(bed.replica(1).admit_read(conn, &frame), queued < 9, "{queued} are queued");
+        bed.step(1, Event::ClientRequest { conn, frame: &frame });
+    }
 }

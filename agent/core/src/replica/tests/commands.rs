@@ -1,5 +1,8 @@
 //! The leader carries out an operator's command, or explains why it refuses.
 
+use zk_wire::request::ReconfigRequest;
+use zk_wire::{Code, Op};
+
 use super::testbed::{TestEnsemble, voters};
 use crate::audit::AuditEntry;
 use crate::event::Event;
@@ -55,4 +58,13 @@ fn only_the_latest_answers_are_kept() {
     }
     let kept = (0..200).filter(|number| bed.replica(1).command_result(*number).is_some());
     assert_eq!(Vec::from_iter(kept), Vec::from_iter(72..200));
+}
+
+#[test]
+fn a_reconfig_of_another_version_is_refused() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    let request =
+        ReconfigRequest { joining: None, leaving: Some("2".into()), members: None, config_id: 7 };
+    let xid = bed.request(1, Op::RECONFIG, |out| request.encode(out));
+    assert_eq!(bed.answer(1, xid), Some(Code::BAD_VERSION));
 }

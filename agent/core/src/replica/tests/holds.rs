@@ -2,7 +2,7 @@
 //!
 //! Method: the client is connected to server 1, and server 3 leads.
 
-use zk_wire::request::encode_create;
+use zk_wire::request::{encode_create, encode_path_watch};
 use zk_wire::{Acl, Code, Op};
 
 use super::testbed::TestEnsemble;
@@ -11,6 +11,7 @@ use crate::effect::{Effect, Effects};
 use crate::event::Event;
 use crate::ids::ConnId;
 use crate::log_events::{CLIENTS_HELD, CLIENTS_RELEASED};
+use crate::members::Sid;
 
 const CLIENT: ConnId = ConnId(1);
 
@@ -18,6 +19,20 @@ fn connected(change: fn(&mut Config)) -> TestEnsemble {
     let mut bed = TestEnsemble::with(&[1, 2, 3], change);
     bed.open_session(1, CLIENT, 20_000);
     bed
+}
+
+fn send_large_write(bed: &mut TestEnsemble) {
+    let mut body = Vec::new();
+    encode_create(&mut body, "/a", Some(&[0; 2_000]), &Acl::open(), 0, None);
+    bed.send(1, CLIENT, 1, Op::CREATE, &body);
+}
+
+/// Checks that the hold on server `sid` has ended by disconnecting the client for `reason`.
+fn check_disconnected(bed: &TestEnsemble, sid: Sid, reason: &str) {
+    assert!(bed.client(sid, CLIENT).closed, "{}", bed.logs());
+    let report = bed.nodes[&sid].lines.iter().find(|line| line.starts_with(CLIENTS_RELEASED));
+    let report = report.expect("the end of a hold is logged");
+    assert!(report.contains("count=0 closed=1") && report.contains(reason), "{report}");
 }
 
 /// Leaves server 1 without a quorum, and checks that `end_hold` then disconnects its client.
@@ -30,10 +45,7 @@ fn check_hold_ends(change: fn(&mut Config), end_hold: fn(&mut TestEnsemble), rea
     assert!(!bed.client(1, CLIENT).closed);
 
     end_hold(&mut bed);
-    assert!(bed.client(1, CLIENT).closed, "{}", bed.logs());
-    let report = bed.nodes[&1].lines.iter().find(|line| line.starts_with(CLIENTS_RELEASED));
-    let report = report.expect("the end of a hold is logged");
-    assert!(report.contains("count=0 closed=1") && report.contains(reason), "{report}");
+    check_disconnected(&bed, 1, reason);
 }
 
 #[test]
@@ -54,11 +66,6 @@ fn a_hold_ends_when_read_only_mode_begins() {
 
 #[test]
 fn a_hold_ends_when_too_many_requests_are_waiting() {
-    let send_large_write = |bed: &mut TestEnsemble| {
-        let mut body = Vec::new();
-        encode_create(&mut body, "/a", Some(&[0; 2_000]), &Acl::open(), 0, None);
-        bed.send(1, CLIENT, 1, Op::CREATE, &body);
-    };
     let change = |config: &mut Config| config.pending_bytes_max = 1_000;
     check_hold_ends(change, send_large_write, "too many requests");
 }
@@ -97,4 +104,78 @@ fn a_held_write_is_resent_unless_the_disk_is_full() {
         let code = client.replies.first().map(|reply| reply.code);
         assert_eq!((code, client.closed), (has_space.then_some(Code::OK), !has_space));
     }
+}
+
+#[test]
+fn a_hold_ends_under_a_leader_that_does_not_log_resumes() {
+    let mut bed = connected(|_| {});
+    bed.step(2, Event::SettingsReloaded { hold_ms: 0, logs_authors: true, enforce_quota: false });
+    bed.crash(3);
+    bed.advance_time(500);
+    check_disconnected(&bed, 1, "has agent.holdMs=0");
+}
+
+#[test]
+fn a_hold_ends_when_too_many_writes_would_have_to_be_resent() {
+    let mut bed = connected(|config| config.pending_bytes_max = 1_000);
+    bed.delayed.insert(3);
+    send_large_write(&mut bed);
+    bed.crash(3);
+    bed.deliver();
+    check_disconnected(&bed, 1, "too many requests");
+}
+
+/// Method: 70 reads of 1 MB wait for a write that server 1 only receives from the next leader.
+#[test]
+fn a_hold_ends_when_too_much_output_is_buffered() {
+    let mut bed = connected(|_| {});
+    bed.request(2, Op::CREATE, |out| {
+        encode_create(out, "/large", Some(&vec![0; 1_000_000]), &Acl::open(), 0, None);
+    });
+    bed.delayed.insert(1);
+    bed.send_create(1, CLIENT, "/a", 0);
+    let mut read = Vec::new();
+    encode_path_watch(&mut read, "/large", false);
+    (2..72).for_each(|xid| bed.send(1, CLIENT, xid, Op::GET_DATA, &read));
+
+    bed.crash(3);
+    bed.drop_delayed();
+    bed.delayed.clear();
+    bed.advance_time(500);
+    check_disconnected(&bed, 1, "too much output");
+}
+
+/// Method: the write waits for a rollover, which a follower delays until the leader steps down.
+#[test]
+fn a_hold_ends_when_the_leader_has_discarded_a_write() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.epoch_txns_max = 10);
+    bed.open_session(3, CLIENT, 20_000);
+    bed.slow.insert(1);
+    for number in 0..12 {
+        bed.create(2, &format!("/{number}"));
+    }
+    bed.advance_time(300);
+    bed.send_create(3, CLIENT, "/discarded", 0);
+    bed.crash(1);
+    bed.crash(2);
+    bed.advance_time(1_100);
+
+    bed.slow.clear();
+    bed.start(1);
+    bed.start(2);
+    bed.advance_time(1_000);
+    check_disconnected(&bed, 3, "a write was lost");
+}
+
+#[test]
+fn a_long_listing_is_repeated_after_a_hold() {
+    let mut bed = connected(|config| config.listed_at_once_max = 1);
+    bed.create(2, "/a");
+    let mut read = Vec::new();
+    encode_path_watch(&mut read, "/", false);
+    bed.send(1, CLIENT, 1, Op::GET_CHILDREN, &read);
+    assert!(bed.client(1, CLIENT).replies.is_empty());
+    bed.crash(3);
+    bed.advance_time(500);
+    assert_eq!(bed.client(1, CLIENT).replies.len(), 1, "{}", bed.logs());
 }

@@ -15,6 +15,7 @@ mod diverged_trees;
 mod ensemble_id;
 mod failed_creates;
 mod failover;
+mod handover;
 mod holds;
 mod leases;
 mod linearizable_reads;

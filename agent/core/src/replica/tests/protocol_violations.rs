@@ -10,7 +10,7 @@ use super::testbed::TestEnsemble;
 use crate::event::Event;
 use crate::ids::{PeerId, PeerPort};
 use crate::members::Sid;
-use crate::replica::ZabPhase;
+use crate::replica::{ServerRole, ZabPhase};
 use crate::zab::epoch::first_zxid;
 use crate::zab::message::ExtensionMessage;
 use crate::zab::packet::{self, PROTOCOL, QuorumPacket, kind};
@@ -186,4 +186,40 @@ fn a_transaction_may_arrive_again_after_the_snapshot() {
     bed.deliver();
     assert!(bed.nodes[&FOLLOWER].serves && bed.has(FOLLOWER, "/a"), "{}", bed.logs());
     assert_eq!(bed.count_lines(FOLLOWER, "closed peer"), 0, "{}", bed.logs());
+}
+
+#[test]
+fn a_proposal_between_newleader_and_uptodate_is_logged_at_once() {
+    let mut bed = synchronizing();
+    bed.inject_packet(FOLLOWER, kind::NEWLEADER, first_zxid(1), None);
+    bed.inject_packet(FOLLOWER, kind::PROPOSAL, NEXT, Some(&delete_txn(NEXT)));
+    assert_eq!(bed.replica(FOLLOWER).status().logged, NEXT, "{}", bed.logs());
+}
+
+/// Goal: during synchronization, an error that repeats a zxid is skipped, and INFORM commits.
+#[test]
+fn the_history_may_contain_a_repeated_zxid_and_an_inform() {
+    let mut bed = synchronizing();
+    let error = encode_txn(1, LAST, Op::ERROR, &Code::MARSHALLING_ERROR.0.to_be_bytes());
+    bed.inject_packet(FOLLOWER, kind::PROPOSAL, LAST, Some(&error));
+    bed.inject_packet(FOLLOWER, kind::INFORM, NEXT, Some(&delete_txn(NEXT)));
+    assert_eq!(bed.replica(FOLLOWER).status().zxid, NEXT, "{}", bed.logs());
+}
+
+/// Goal: a certificate is checked on the quorum port too, even if it is valid for another member.
+/// Method: a certificate changes after the election connections have been established.
+#[test]
+fn neither_end_of_a_quorum_connection_accepts_the_certificate_of_another_member() {
+    for impostor in [FOLLOWER, LEADER] {
+        let mut bed = serving();
+        for sid in [FOLLOWER, 2, LEADER] {
+            let host = if sid == impostor { 2 } else { sid };
+            bed.certificates.insert(sid, vec![format!("h{host}")]);
+        }
+        bed.inject_packet(FOLLOWER, kind::DIFF, LAST, None);
+        bed.advance_time(1_000);
+        assert!(!bed.nodes[&FOLLOWER].serves, "{}", bed.logs());
+        let role = bed.replica(LEADER).role();
+        assert!(matches!(role, ServerRole::Leading(status) if status.learners == 1), "{role:?}");
+    }
 }

@@ -7,6 +7,7 @@ use super::testbed::{NEW_SESSION, TestEnsemble};
 use crate::event::Event;
 use crate::ids::ConnId;
 use crate::members::Sid;
+use crate::zab::packet::kind;
 
 /// Creates three servers that are led by server 3 and allow only a few transactions per epoch.
 fn short_epochs() -> TestEnsemble {
@@ -266,14 +267,40 @@ fn a_leader_is_elected_after_a_spent_counter() {
 }
 
 #[test]
-fn a_rollover_continues_as_soon_as_the_leaders_disk_has_caught_up() {
-    let mut bed = short_epochs();
-    bed.slow.insert(3);
-    for number in 0..12 {
-        bed.create(1, &format!("/{number}"));
+fn a_rollover_continues_as_soon_as_the_last_disk_has_caught_up() {
+    for slow in [1, 3] {
+        let mut bed = short_epochs();
+        bed.slow.insert(slow);
+        for number in 0..12 {
+            bed.create(2, &format!("/{number}"));
+        }
+        bed.advance_time(300);
+        assert_eq!(epochs(&bed), [2; 3], "{}", bed.logs());
+        bed.resume_disk(slow);
+        assert_eq!(epochs(&bed), [3; 3], "{}", bed.logs());
     }
-    bed.advance_time(300);
-    assert_eq!(epochs(&bed), [2; 3], "{}", bed.logs());
-    bed.resume_disk(3);
-    assert_eq!(epochs(&bed), [3; 3], "{}", bed.logs());
+}
+
+#[test]
+fn a_leader_steps_down_if_no_quorum_completes_a_step_of_the_rollover() {
+    let stall_disks: fn(&mut TestEnsemble) = |bed| bed.slow.extend([1, 2]);
+    let drop_promises: fn(&mut TestEnsemble) = |bed| {
+        bed.edit_sent = |_, bytes| {
+            if bytes.starts_with(&kind::ACKEPOCH.to_be_bytes()) {
+                bytes.clear();
+            }
+        };
+    };
+    for (fault, reason) in
+        [(stall_disks, "were not committed in time"), (drop_promises, "timed out in step Promised")]
+    {
+        let mut bed = short_epochs();
+        bed.create(3, "/opens-the-session");
+        fault(&mut bed);
+        for number in 0..12 {
+            bed.create(3, &format!("/{number}"));
+        }
+        bed.advance_time(3_500);
+        assert_eq!(lines(&bed, reason), 1, "{}", bed.logs());
+    }
 }

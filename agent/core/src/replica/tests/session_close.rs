@@ -1,9 +1,12 @@
 //! The end of a session deletes and audits its ephemeral znodes, in several transactions if needed.
 
 use zk_wire::request::flags;
+use zk_wire::{Code, Op};
 
+use super::inspection::encode_txn;
 use super::testbed::TestEnsemble;
 use crate::audit::AuditEntry;
+use crate::config::LocalSessionMode;
 use crate::event::Event;
 use crate::ids::ConnId;
 use crate::leader_command::LeaderCommand;
@@ -85,4 +88,29 @@ fn an_interrupted_close_does_not_delay_a_later_one() {
     bed.step(3, Event::EndSession { session });
     bed.advance_time(100);
     assert!(!bed.replica(3).knows_session(session));
+}
+
+#[test]
+fn an_operator_can_end_a_local_session() {
+    let mut bed = TestEnsemble::with(&[1], |config| config.local_sessions = LocalSessionMode::On);
+    let session = bed.open_session(1, ConnId(1), 20_000);
+    bed.step(1, Event::EndSession { session });
+    assert!(bed.client(1, ConnId(1)).closed);
+    assert_eq!(bed.replica(1).status().local_sessions, 0);
+}
+
+/// Goal: an ephemeral znode is deleted even if the recovered data lacks its session, as a ZooKeeper
+/// snapshot may.
+#[test]
+fn an_ephemeral_without_a_session_expires() {
+    let mut bed = TestEnsemble::of(&[1]);
+    session_with_ephemerals(&mut bed, ConnId(1), 1);
+    bed.crash(1);
+    let log = &mut bed.nodes.get_mut(&1).unwrap().log;
+    let (zxid, _) = log[0];
+    log[0].1 = encode_txn(0, zxid, Op::ERROR, &Code::NO_NODE.0.to_be_bytes());
+    bed.start(1);
+    assert!(bed.has(1, "/0"));
+    bed.advance_time(8_000);
+    assert!(!bed.has(1, "/0"), "{}", bed.logs());
 }

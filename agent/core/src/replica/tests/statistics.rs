@@ -50,6 +50,9 @@ fn the_watcher_histograms_count_only_changes_that_are_watched() {
         driver.connect(conn);
         driver.request(conn, 1, Op::EXISTS, |out| encode_path_watch(out, "/watched", true));
     }
+    let sessions = Vec::from_iter(driver.replica.sessions().map(|(session, _)| session));
+    assert_eq!(driver.replica.watched_paths(), [("/watched".to_owned(), sessions)]);
+
     driver.create(0, 2, "/other", 0);
     driver.create(0, 3, "/watched", 0);
     let histograms = driver.replica.metrics().watchers.each_ref().map(|watchers| {

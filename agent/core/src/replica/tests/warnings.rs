@@ -30,6 +30,8 @@ fn empty_disks_cause_a_warning_once_they_form_a_quorum() {
         bed.advance_time(3_000);
         assert!(bed.has(sid, "/a"), "{}", bed.logs());
         assert_eq!(bed.count_lines(3, QUORUM_WAS_EMPTY), warnings, "{}", bed.logs());
+        let now = bed.now;
+        assert_eq!(bed.replica(3).warnings(now).len(), warnings);
     }
 }
 

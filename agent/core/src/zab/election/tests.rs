@@ -401,3 +401,15 @@ fn a_restarted_election_forgets_which_servers_had_a_leader() {
     let states = [3, 4, 5].map(|from| hear_from(&mut election, from));
     assert_eq!(states, [ElectionState::Looking, ElectionState::Looking, ElectionState::Following]);
 }
+
+#[test]
+fn the_answers_to_non_voters_are_remembered_up_to_a_limit() {
+    let members = members(3, 0);
+    let mut election = LeaderElection::new(1, SETTLE_MS);
+    for from in 10..10 + 2 * NON_VOTERS_MAX as Sid {
+        let state = ElectionState::Looking;
+        let notification = VoteNotification { from, state, vote: Vote::NONE, version: 2 };
+        election.on_notification(0, notification, &members.electorate(), &mut Vec::new());
+        assert!((1..=NON_VOTERS_MAX).contains(&election.answered.len()));
+    }
+}
