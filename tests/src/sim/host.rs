@@ -107,7 +107,10 @@ impl SimWorld {
     /// Gives a replica one event and carries out its effects.
     pub fn step(&mut self, server: usize, event: Event<'_>) {
         let now = self.now_of(server);
-        let Some(replica) = &mut self.servers[server].replica else { return };
+        let SimServer { replica: Some(replica), traffic, .. } = &mut self.servers[server] else {
+            return;
+        };
+        traffic.on_event(&event);
         let mut effects = std::mem::take(&mut self.effects);
         replica.step(now, event, &mut effects);
         self.servers[server].due_ms = replica.deadline(now);
@@ -136,6 +139,11 @@ impl SimWorld {
         if grew {
             self.check_durability();
         }
+
+        let SimServer { replica, traffic, serving, .. } = &mut self.servers[server];
+        let Some(replica) = replica else { return };
+        let result = traffic.check(server, replica, *serving);
+        self.require(result);
     }
 
     /// Checks that every transaction ever served is on the disks of a quorum.
@@ -180,6 +188,7 @@ impl SimWorld {
                 }
                 *remaining -= 1;
             }
+            self.servers[server].traffic.on_effect(effect, &effects.bytes);
             match effect {
                 Effect::Append { .. }
                 | Effect::SaveEpochs { .. }

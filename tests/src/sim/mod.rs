@@ -17,6 +17,7 @@ pub mod disk;
 mod net;
 pub mod invariants;
 mod planted;
+mod connections;
 mod holds;
 mod leases;
 mod restarts;
@@ -32,6 +33,7 @@ mod tls;
 mod operator;
 pub mod client_history;
 mod reaping;
+mod at_rest;
 mod run;
 pub mod script;
 mod session_moves;
@@ -97,6 +99,7 @@ struct SimServer {
     serving: bool,
     conns: BTreeMap<u32, usize>,
     next_conn: u32,
+    traffic: connections::ConnectionObserver,
     /// The time until which the process is suspended.
     paused_until_ms: i64,
     /// Packets that arrived during the pause.
@@ -301,6 +304,7 @@ impl SimWorld {
             serving: false,
             conns: BTreeMap::new(),
             next_conn: 0,
+            traffic: Default::default(),
             paused_until_ms: 0,
             queued_packets: VecDeque::new(),
             withheld: Vec::new(),

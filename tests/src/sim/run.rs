@@ -46,7 +46,14 @@ impl SimWorld {
         self.run_until(HANG_MS_MAX, |world| {
             world.servers.iter().all(|server| server.restart.is_none())
         });
-        self.finish()
+        let summary = self.finish();
+
+        // An operator's files and restores may leave differences between the members on purpose.
+        if self.plan.operator_activity == OperatorActivity::None {
+            let result = self.i57_the_ensemble_comes_to_rest();
+            self.require(result);
+        }
+        summary
     }
 
     /// Ends all faults, waits for the ensemble to recover and runs the final checks.

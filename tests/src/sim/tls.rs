@@ -60,7 +60,7 @@ impl SimWorld {
         to: SimEndpoint,
         bytes: &[u8],
     ) {
-        if self.plan.uses_quorum_tls && bytes.starts_with(&i64::MAX.to_be_bytes()) {
+        if bytes.starts_with(&i64::MAX.to_be_bytes()) {
             self.probed_ends.insert(to);
         }
         let is_of_server =
