@@ -1,6 +1,6 @@
 //! A server pauses a connection when a queue is full, and resumes it when the queue has drained.
 //!
-//! Method: the disk of a single voter is stalled, so all requests wait.
+//! Method: requests wait because the disk or the network of server 1 is stalled.
 
 use zk_wire::header::{RequestHeader, xid};
 use zk_wire::request::{encode_create, encode_path_watch};
@@ -32,6 +32,12 @@ fn create(bed: &mut TestEnsemble) {
 
 fn ping(bed: &mut TestEnsemble) {
     bed.send(1, CLIENT, xid::PING, Op::PING, &[]);
+}
+
+fn read_large(bed: &mut TestEnsemble) {
+    let mut body = Vec::new();
+    encode_path_watch(&mut body, "/large", false);
+    bed.send(1, CLIENT, 2, Op::GET_DATA, &body);
 }
 
 fn stalled(change: fn(&mut Config)) -> TestEnsemble {
@@ -95,4 +101,32 @@ fn large_reads_stay_unread_once_their_replies_reach_the_limit() {
         assert_eq!(bed.replica(1).admit_read(conn, &frame), queued < 9, "{queued} are queued");
         bed.step(1, Event::ClientRequest { conn, frame: &frame });
     }
+}
+
+/// Goal: a read is expected to return as much as an earlier write that has not been executed yet.
+#[test]
+fn reads_after_a_large_write_during_the_handshake_pause_their_client() {
+    let mut bed = TestEnsemble::of(&[1]);
+    bed.slow.insert(1);
+    bed.connect_client(1, CLIENT, &NEW_SESSION);
+    let mut write = Vec::new();
+    encode_create(&mut write, "/large", Some(&vec![0; 1_000_000]), &Acl::open(), 0, None);
+    bed.send(1, CLIENT, 1, Op::CREATE, &write);
+    check_paused_after(&mut bed, 4, read_large);
+}
+
+/// Goal: queued reads cannot exhaust the memory when their znode has grown in the meantime.
+#[test]
+fn unexpectedly_large_replies_close_their_connection() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.open_session(1, CLIENT, 20_000);
+    bed.delayed.insert(1);
+    bed.request(2, Op::CREATE, |out| {
+        encode_create(out, "/large", Some(&vec![0; 1_000_000]), &Acl::open(), 0, None);
+    });
+    create(&mut bed);
+    (0..50).for_each(|_| read_large(&mut bed));
+    bed.release(1);
+    let client = bed.client(1, CLIENT);
+    assert!(client.closed && client.replies.len() < 40, "{} replies", client.replies.len());
 }

@@ -639,12 +639,12 @@ fn a_silent_waiting_learner_does_not_keep_the_leader_serving() {
 
 /// Goal: the progress of a transfer keeps both its receiver and a waiting learner connected.
 ///
-/// Method: like a ZooKeeper server, the receiver sends no pings during the transfer.
+/// Method: like earlier releases, neither learner sends pings before it is serving.
 #[test]
 fn a_serving_leader_keeps_two_learners_during_a_slow_transfer() {
     let mut bed = two_need_snapshots();
     bed.edit_sent = |sid, bytes| {
-        if sid == 1 && bytes.starts_with(&kind::PING.to_be_bytes()) {
+        if sid <= 2 && bytes.starts_with(&kind::PING.to_be_bytes()) {
             bytes.clear();
         }
     };
@@ -653,4 +653,75 @@ fn a_serving_leader_keeps_two_learners_during_a_slow_transfer() {
     send_slices(&mut bed, 5, None, SLOW_SECONDS);
     assert!(!bed.nodes[&1].serves, "the transfer ended too early");
     assert_eq!([1, 2].map(|sid| role_exits(&bed, sid)), exits, "{}", bed.logs());
+}
+
+#[test]
+fn a_new_leader_gives_a_stalled_transfer_all_of_init_limit() {
+    let mut bed = two_need_snapshots();
+    bed.crash(5);
+    bed.stuck.insert(4);
+    bed.deliver();
+    bed.start(1);
+    for _ in 0..100 {
+        if bed.replica(4).pipeline.snapshot_receiver().is_none() {
+            bed.advance_time(20);
+        }
+    }
+    let receiver = bed.replica(4).pipeline.snapshot_receiver().expect("the transfer has begun");
+    bed.advance_time(INIT_SECONDS * 1_000 - 600);
+    assert_eq!(bed.replica(4).pipeline.snapshot_receiver(), Some(receiver), "{}", bed.logs());
+}
+
+#[test]
+fn a_serving_leader_gives_a_silent_follower_all_of_sync_limit() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.ensemble.as_mut().unwrap().sync_ticks = 10;
+    });
+    bed.nodes.get_mut(&1).unwrap().replica = None;
+    for (elapsed_ms, drops) in [(9_000, 0), (3_000, 1)] {
+        bed.advance_time(elapsed_ms);
+        assert_eq!(bed.count_lines(3, "lagging or not responding"), drops, "{}", bed.logs());
+    }
+}
+
+#[test]
+fn a_learner_starts_over_at_once_if_the_rest_of_the_log_is_damaged() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.cache_txns_min = 2;
+        config.cache_bytes_max = 0;
+        config.log_sync_permille = Some(0);
+    });
+    bed.create(2, "/a");
+    bed.crash(1);
+    for number in 0..10 {
+        bed.create(2, &format!("/b{number}"));
+    }
+    bed.nodes.get_mut(&3).unwrap().log_damaged_after = Zxid::new(1, 5);
+    bed.start(1);
+    bed.advance_time(1_000);
+    assert!(bed.nodes[&1].serves && bed.has(1, "/b9"), "{}", bed.logs());
+}
+
+/// Goal: a crash cannot leave a received snapshot together with branches of the old lineage that
+/// the snapshot may not contain.
+/// Method: server 1 has entered epoch 2, but has no transaction from it.
+#[test]
+fn a_received_snapshot_first_drops_the_branches_beyond_the_log() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3, 4, 5]);
+    bed.create(3, "/a");
+    bed.crash(5);
+    bed.advance_time(1_000);
+    let stored_epoch = |bed: &TestEnsemble| {
+        let lineage = &bed.nodes[&1].config.ensemble.as_ref().unwrap().provenance.lineage;
+        lineage.branch_of(Zxid::new(2, 1)).map(|branch| branch.first.epoch())
+    };
+    assert_eq!(stored_epoch(&bed), Some(2));
+
+    bed.crash(1);
+    bed.slow_snapshots.insert(1);
+    bed.start(1);
+    wants_database(&mut bed, 1);
+    bed.advance_time(1_000);
+    assert!(bed.replica(1).has_snapshot_slices(), "{}", bed.logs());
+    assert_ne!(stored_epoch(&bed), Some(2));
 }

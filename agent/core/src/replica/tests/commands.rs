@@ -68,3 +68,10 @@ fn a_reconfig_of_another_version_is_refused() {
     let xid = bed.request(1, Op::RECONFIG, |out| request.encode(out));
     assert_eq!(bed.answer(1, xid), Some(Code::BAD_VERSION));
 }
+
+#[test]
+fn a_leader_answers_the_reconfig_that_removes_it_before_it_disconnects_its_clients() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.hold_ms = 0);
+    let xid = bed.reconfigure(3, &[], "3");
+    assert_eq!(bed.answer(3, xid), Some(Code::OK), "{}", bed.logs());
+}

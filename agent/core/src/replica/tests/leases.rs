@@ -61,3 +61,32 @@ fn delayed_replies_are_limited_until_they_are_sent() {
         assert_eq!((client.replies.len(), client.closed), (replies_total, is_closed));
     }
 }
+
+#[test]
+fn a_connection_is_resumed_although_a_request_ended_during_the_delay() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.open_session(1, CLIENT, TIMEOUT_MS);
+    bed.advance_time(3_000);
+    // The follower refuses these malformed requests itself.
+    bed.send(1, CLIENT, 1, Op::CREATE, &[]);
+    bed.send(1, CLIENT, 2, Op::CREATE, &[]);
+    assert!(bed.nodes[&1].paused.contains(&CLIENT));
+    bed.deliver();
+    assert_eq!(bed.client(1, CLIENT).replies.len(), 2);
+    assert!(bed.nodes[&1].paused.is_empty());
+}
+
+/// Goal: the client has time to find the next leader, even if the old one keeps its role for long.
+#[test]
+fn a_client_is_disconnected_if_its_lease_is_not_renewed() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.ensemble.as_mut().unwrap().sync_ticks = 20;
+    });
+    bed.open_session(3, CLIENT, TIMEOUT_MS);
+    bed.delayed.insert(3);
+    bed.advance_time(2_500);
+    bed.send(3, CLIENT, 1, Op::PING, &[]);
+    bed.advance_time(TRUST_MS + 100 - 2_500);
+    let client = bed.client(3, CLIENT);
+    assert!(client.closed && client.replies.is_empty(), "{client:?}");
+}

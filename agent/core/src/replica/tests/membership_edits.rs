@@ -1,7 +1,8 @@
 //! A server acts at once on an edit of its configuration file, or on a change of its role.
 
-use super::testbed::{TestEnsemble, line, voters};
+use super::testbed::{NEW_SESSION, TestEnsemble, line, voters};
 use crate::event::Event;
+use crate::ids::ConnId;
 use crate::log_events::FOLLOWING;
 use crate::members::{EnsembleMembership, Sid};
 use crate::replica::{DataProblem, ServerRole};
@@ -65,6 +66,8 @@ fn the_file_of_another_ensemble_disconnects_clients_only_after_a_restart() {
     bed.advance_time(1_000);
     let problem = bed.replica(1).data_problem().map(|(problem, _)| problem);
     assert_eq!(problem, Some(DataProblem::ForeignList), "{}", bed.logs());
+    bed.connect_client(1, ConnId(1), &NEW_SESSION);
+    assert!(bed.client(1, ConnId(1)).closed);
 }
 
 /// Goal: the new membership can count on the observer's acknowledgments when it is proposed.

@@ -23,9 +23,8 @@ fn in_every_ensemble(test: fn(&mut TestEnsemble, Sid, i64)) {
         |config| config.local_sessions = LocalSessionMode::Upgraded,
         |config| config.throttle_requests_max = 1,
     ];
-    for (number, change) in settings.into_iter().enumerate() {
+    for change in settings {
         for (voters, sid) in [(1, 1), (3, 1), (3, 3), (5, 1), (5, 5)] {
-            println!("settings {number}, server {sid} of {voters}");
             let mut bed = TestEnsemble::with(&Vec::from_iter(1..=voters), change);
             let session = bed.open_session(sid, CLIENT, 20_000);
             test(&mut bed, sid, session);
@@ -76,7 +75,7 @@ fn single_requests_are_answered_at_once() {
         ] {
             send(bed, sid, op);
             expected.push(code);
-            assert_eq!(codes(bed, sid), expected, "{op:?}");
+            assert_eq!(codes(bed, sid), expected, "{op:?} on {sid}: {}", bed.logs());
         }
         assert!(bed.client(sid, CLIENT).closed);
     });
@@ -95,7 +94,7 @@ fn queued_requests_are_answered_as_soon_as_the_disks_have_synced() {
             bed.resume_disk(slow);
         }
         end_turns(bed);
-        assert_eq!(codes(bed, sid), [Code::OK; 4]);
+        assert_eq!(codes(bed, sid), [Code::OK; 4], "server {sid}: {}", bed.logs());
     });
 }
 

@@ -2,8 +2,9 @@
 
 use zk_wire::connect::ConnectRequest;
 use zk_wire::header::{RequestHeader, xid};
-use zk_wire::request::encode_auth;
-use zk_wire::{Code, Op, Writer};
+use zk_wire::keeper::FEATURE_FLAGS_PATH;
+use zk_wire::request::{encode_auth, encode_path_watch, encode_set_data};
+use zk_wire::{Code, Op, Writer, multi};
 
 use super::standalone::StandaloneDriver;
 use super::testbed::{NEW_SESSION, TestEnsemble};
@@ -11,6 +12,7 @@ use crate::config::{Config, SaslConfig};
 use crate::conn::ID_BYTES_MAX;
 use crate::event::{Event, SaslStep};
 use crate::ids::ConnId;
+use crate::refusal::RefusalCause;
 
 const CLIENT: ConnId = ConnId(0);
 
@@ -146,4 +148,34 @@ fn a_handshake_is_refused_if_it_is_malformed_or_there_is_no_quorum() {
         assert!(bed.client(1, conn).closed);
         bed.advance_time(4_000);
     }
+}
+
+#[test]
+fn only_a_read_that_exceeds_a_limit_is_reported_as_a_refusal() {
+    let config = Config { multi_read_ops_max: Some(1), ..Config::default() };
+    let mut driver = StandaloneDriver::new(config);
+    driver.connect(0);
+    driver.request(0, 1, Op::EXISTS, |out| encode_path_watch(out, "/missing", false));
+    assert_eq!(outcome(&mut driver), (Some(Code::NO_NODE), false));
+    assert!(driver.refusals.is_empty());
+
+    driver.request(0, 2, Op::MULTI_READ, |out| {
+        for _ in 0..2 {
+            multi::encode_header(out, Op::GET_DATA.0, false, -1);
+            encode_path_watch(out, "/", false);
+        }
+        multi::encode_end(out);
+    });
+    assert_eq!(driver.refusals, [RefusalCause::TooLarge]);
+}
+
+#[test]
+fn a_keeper_connection_cannot_write_a_larger_znode_than_other_clients() {
+    let config = Config { keeper_features: true, request_bytes_max: 1_000, ..Config::default() };
+    let mut driver = StandaloneDriver::new(config);
+    driver.connect(0);
+    driver.request(0, 1, Op::GET_DATA, |out| encode_path_watch(out, FEATURE_FLAGS_PATH, false));
+    driver.request(0, 2, Op::SET_DATA, |out| encode_set_data(out, "/", Some(&[0; 1_000]), -1));
+    assert_eq!(outcome(&mut driver), (Some(Code::CONNECTION_LOSS), false));
+    assert_eq!(driver.refusals, [RefusalCause::TooLarge]);
 }

@@ -114,3 +114,13 @@ fn an_ephemeral_without_a_session_expires() {
     bed.advance_time(8_000);
     assert!(!bed.has(1, "/0"), "{}", bed.logs());
 }
+
+#[test]
+fn no_transaction_ends_a_session_that_is_unknown_or_whose_server_has_a_full_disk() {
+    let mut bed = TestEnsemble::of(&[1]);
+    let session = bed.open_session(1, ConnId(1), 20_000);
+    bed.step(1, Event::EndSession { session: session + 1 });
+    bed.step(1, Event::DiskSpace { available: false });
+    bed.step(1, Event::EndSession { session });
+    assert_eq!(bed.nodes[&1].log.len(), 1);
+}

@@ -4,6 +4,7 @@ use zk_wire::request::encode_create;
 use zk_wire::{Acl, Op};
 
 use super::standalone::StandaloneDriver;
+use super::testbed::TestEnsemble;
 use crate::config::Config;
 use crate::event::Event;
 use crate::replica::Replica;
@@ -72,4 +73,16 @@ fn an_unchanged_tree_is_saved_again_only_if_its_snapshot_is_lost() {
         driver.step(Event::SnapshotRequested);
         assert_eq!(finish_snapshot(&mut driver), is_saved);
     }
+}
+
+#[test]
+fn a_snapshot_stops_waiting_for_the_log_when_the_role_ends() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.slow.insert(1);
+    bed.create(2, "/applied-ahead");
+    bed.step(1, Event::SnapshotRequested);
+    assert!(bed.replica(1).is_writing_snapshot());
+    bed.crash(3);
+    bed.deliver();
+    assert!(!bed.replica(1).is_writing_snapshot());
 }

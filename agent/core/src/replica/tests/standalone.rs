@@ -13,6 +13,7 @@ use crate::effect::{Effect, Effects};
 use crate::event::Event;
 use crate::ids::ConnId;
 use crate::load::StateLoader;
+use crate::refusal::RefusalCause;
 use crate::replica::Replica;
 use crate::session::table::EXPIRING_MAX;
 use crate::time::Now;
@@ -23,6 +24,7 @@ pub(super) struct StandaloneDriver {
     pub(super) now: Now,
     pub(super) sent: Vec<(ConnId, Vec<u8>)>,
     pub(super) closed: Vec<ConnId>,
+    pub(super) refusals: Vec<RefusalCause>,
     pub(super) tokens: Vec<Vec<u8>>,
     pub(super) log: Vec<(Zxid, Vec<u8>)>,
     pub(super) pieces: Vec<Vec<u8>>,
@@ -39,6 +41,7 @@ impl StandaloneDriver {
             now,
             sent: Vec::new(),
             closed: Vec::new(),
+            refusals: Vec::new(),
             tokens: Vec::new(),
             log: Vec::new(),
             pieces: Vec::new(),
@@ -66,6 +69,7 @@ impl StandaloneDriver {
                     assert!(rest.is_empty());
                 }
                 Effect::Close { conn } => self.closed.push(*conn),
+                Effect::ClientRefused { cause, .. } => self.refusals.push(*cause),
                 Effect::Authenticate { token, .. } => {
                     self.tokens.push(effects.bytes[token.clone()].to_vec());
                 }
@@ -76,7 +80,6 @@ impl StandaloneDriver {
                 Effect::Pause { .. }
                 | Effect::Resume { .. }
                 | Effect::Log { .. }
-                | Effect::ClientRefused { .. }
                 | Effect::Audit(_) => {}
                 other => panic!("a standalone server produced the unexpected effect {other:?}"),
             }

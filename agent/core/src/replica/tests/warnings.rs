@@ -1,5 +1,7 @@
 //! The log names the actual cause of a problem, and does not repeat it needlessly.
 
+use zk_wire::Zxid;
+
 use super::testbed::{TestEnsemble, voters};
 use crate::ids::EnsembleId;
 use crate::log_events::{ELECTED, QUORUM_WAS_EMPTY};
@@ -56,4 +58,19 @@ fn a_server_with_foreign_data_is_turned_away_in_the_election() {
     assert_eq!(problem, Some(DataProblem::Diverged));
     // The server repeats its vote every 2 s, but is ignored for 10 s after each warning.
     assert_eq!(bed.count_lines(2, "has data from ensemble"), 3, "{}", bed.logs());
+}
+
+#[test]
+fn a_serving_member_warns_about_a_recovered_server_of_another_ensemble() {
+    let id = |origin: u128| EnsembleId { id: origin << 64, agreed: true };
+    let mut bed = TestEnsemble::with(&[1, 2, 3], move |config| {
+        config.ensemble.as_mut().unwrap().ensemble_id = id(1);
+    });
+    bed.crash(1);
+    bed.nodes.get_mut(&1).unwrap().config.ensemble.as_mut().unwrap().ensemble_id = id(2);
+    bed.start(1);
+    bed.peers(1).voting.trailer.recovery = Zxid::new(50, 0);
+    bed.advance_time(5_000);
+    assert!(bed.nodes[&3].serves, "{}", bed.logs());
+    assert_eq!(bed.count_lines(3, "recovery_ignored"), 1, "{}", bed.logs());
 }

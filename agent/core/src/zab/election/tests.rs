@@ -413,3 +413,17 @@ fn the_answers_to_non_voters_are_remembered_up_to_a_limit() {
         assert!((1..=NON_VOTERS_MAX).contains(&election.answered.len()));
     }
 }
+
+#[test]
+fn each_further_vote_restarts_the_wait_for_a_better_one() {
+    let members = members(5, 0);
+    let mut election = LeaderElection::new(5, SETTLE_MS);
+    election.start(0, candidate(1, 1), &members.electorate(), &mut Vec::new());
+    let vote = election.current();
+    for (from, now_ms) in [(1, 0), (2, 0), (3, 20)] {
+        let notification =
+            VoteNotification { from, state: ElectionState::Looking, vote, version: 2 };
+        election.on_notification(now_ms, notification, &members.electorate(), &mut Vec::new());
+    }
+    assert_eq!(election.deadline_ms(), 20 + SETTLE_MS);
+}
