@@ -26,7 +26,7 @@ const AMPLIFICATION_MAX: u64 = 8;
 const SMALL_HISTORY_PART: u64 = SEGMENTS_MIN / 2;
 /// No space is rationed if that would take more than `1 / RATIONED_PART_MAX` of the log's volume,
 /// because ordinary writes would then be refused on a volume that has space for them.
-const RATIONED_PART_MAX: u64 = 16;
+const RATIONED_PART_MAX: u64 = 8;
 
 #[derive(Clone, Copy, Debug)]
 pub struct VolumeSpace {
@@ -276,7 +276,7 @@ mod tests {
 
     #[test]
     fn rationed_space_is_a_small_part_of_the_volume_and_of_the_reserve() {
-        for (required, rationed_mib) in [(None, 0), (Some(3), 6), (Some(8), 16), (Some(100), 0)] {
+        for (required, rationed_mib) in [(None, 0), (Some(3), 6), (Some(16), 32), (Some(100), 0)] {
             let budget = SpaceBudget {
                 data_volume: Some(VolumeSpace { free_bytes: 1 << 40, size_bytes: 1 << 40 }),
                 snapshots_required: required,
