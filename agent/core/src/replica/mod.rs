@@ -142,6 +142,10 @@ impl Replica {
                 let Some(member) = ensemble else { panic!("a standalone server got {other:?}") };
                 member.step(cx, pipeline, clients, other);
                 with_server(cx, pipeline, ensemble, |server| clients.release_throttled(server));
+                // A catch-up with a full log has no further tick or sync until it times out.
+                if !clients.are_served() {
+                    begin_snapshot_if_due(cx, pipeline, clients, ensemble);
+                }
             }
         }
 
@@ -184,9 +188,7 @@ impl Replica {
         }
 
         with_server(cx, pipeline, ensemble, |server| clients.release_throttled(server));
-        if pipeline.is_snapshot_due() && may_snapshot(pipeline, clients, ensemble) {
-            pipeline.begin_snapshot_if_idle(cx);
-        }
+        begin_snapshot_if_due(cx, pipeline, clients, ensemble);
     }
 
     fn on_snapshot_slice(&mut self, now: Now, bytes_max: usize, effects: &mut Effects) {
@@ -223,9 +225,7 @@ impl Replica {
         }
 
         pipeline.end_snapshot_pause(now);
-        if pipeline.is_snapshot_due() && may_snapshot(pipeline, clients, ensemble) {
-            pipeline.begin_snapshot_if_idle(cx);
-        }
+        begin_snapshot_if_due(cx, pipeline, clients, ensemble);
         pipeline.sweep_acls();
     }
 
@@ -292,6 +292,18 @@ impl Replica {
             Some(ensemble) => ensemble.is_idle(&self.pipeline),
             None => self.pipeline.pending().is_empty(),
         }
+    }
+}
+
+#[inline]
+fn begin_snapshot_if_due(
+    cx: &mut StepContext,
+    pipeline: &mut CommitPipeline,
+    clients: &ClientManager,
+    ensemble: &Option<Box<EnsembleMember>>,
+) {
+    if pipeline.is_snapshot_due() && may_snapshot(pipeline, clients, ensemble) {
+        pipeline.begin_snapshot_if_idle(cx);
     }
 }
 

@@ -86,3 +86,34 @@ fn a_snapshot_stops_waiting_for_the_log_when_the_role_ends() {
     bed.deliver();
     assert!(!bed.replica(1).is_writing_snapshot());
 }
+
+/// Goal: a member whose full log needs a snapshot takes it as soon as it catches up.
+/// Method: the retry of a failed snapshot falls due while the member has no leader.
+#[test]
+fn a_retry_that_was_due_without_a_leader_happens_during_the_catch_up() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.snapshot_txns = 4);
+    bed.full.insert(1);
+    for number in 0..6 {
+        bed.create(2, &format!("/seen-{number}"));
+    }
+    bed.step(1, Event::DiskSpace { available: false });
+    bed.slow.insert(1);
+    bed.delayed.insert(1);
+    bed.create(2, "/missed");
+    while bed.nodes[&1].serves {
+        bed.advance_time(100);
+    }
+    bed.drop_delayed();
+    bed.full.clear();
+    bed.advance_time(61_000);
+    let count = |bed: &TestEnsemble, text: &str| {
+        bed.nodes[&1].lines.iter().filter(|line| line.contains(text)).count()
+    };
+    assert_eq!([count(&bed, "by=DIFF"), count(&bed, "snapshot: taken")], [1, 0]);
+
+    bed.release(1);
+    while count(&bed, "by=DIFF") == 1 {
+        bed.advance_time(5);
+    }
+    assert_eq!(count(&bed, "snapshot: taken"), 1, "{}", bed.logs());
+}
