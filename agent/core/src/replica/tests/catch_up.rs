@@ -3,13 +3,13 @@
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Zxid};
 
-use super::testbed::{TestEnsemble, line};
+use super::testbed::{TestEnsemble, line, withhold_new_leader};
 use crate::event::Event;
 use crate::log_events::{LOOKING, SNAPSHOT_TAKEN};
 use crate::members::{EnsembleMembership, Sid};
 use crate::replica::ZabPhase;
 use crate::zab::extension;
-use crate::zab::packet::{self, QuorumPacket, kind};
+use crate::zab::packet::{self, kind};
 
 /// Returns the newest zxid on a server's disk, in its log or in a received snapshot.
 fn on_disk(bed: &TestEnsemble, sid: Sid) -> Zxid {
@@ -248,16 +248,7 @@ fn the_last_transactions_may_arrive_slowly() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(2, "/a");
     bed.crash(1);
-    bed.edit_sent = |_, bytes| {
-        let mut offset = 0;
-        while let Ok(Some((packet, length))) = QuorumPacket::decode_prefix(&bytes[offset..]) {
-            if packet.kind == kind::NEWLEADER {
-                bytes.truncate(offset);
-                break;
-            }
-            offset += length;
-        }
-    };
+    bed.edit_sent = withhold_new_leader;
     bed.start(1);
     bed.advance_time(1_000);
     assert_eq!(bed.replica(1).phase(), ZabPhase::Synchronization);

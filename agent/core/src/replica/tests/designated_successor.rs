@@ -35,10 +35,7 @@ fn a_successor_that_discards_transactions_holds_an_election() {
 fn a_successor_that_is_repairing_itself_does_not_lead() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(2, "/a");
-    bed.crash(1);
-    let member = bed.nodes.get_mut(&1).unwrap().config.ensemble.as_mut().unwrap();
-    member.provenance.repair = Some(RepairPhase::Fetching);
-    bed.start(1);
+    bed.restart_for_repair(1);
     bed.deliver();
     assert_eq!(bed.peers(1).provenance.repair(), Some(RepairPhase::CatchingUp));
 

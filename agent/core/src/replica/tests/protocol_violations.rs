@@ -6,14 +6,14 @@
 use zk_wire::{Code, Op, Writer, Zxid};
 
 use super::inspection::encode_txn;
-use super::testbed::TestEnsemble;
+use super::testbed::{TestEnsemble, withhold_new_leader};
 use crate::event::Event;
 use crate::ids::{PeerId, PeerPort};
 use crate::members::Sid;
 use crate::replica::{ServerRole, ZabPhase};
 use crate::zab::epoch::first_zxid;
 use crate::zab::message::ExtensionMessage;
-use crate::zab::packet::{self, PROTOCOL, QuorumPacket, kind};
+use crate::zab::packet::{self, PROTOCOL, kind};
 
 const FOLLOWER: Sid = 1;
 const LEADER: Sid = 3;
@@ -33,16 +33,7 @@ fn serving() -> TestEnsemble {
 fn synchronizing() -> TestEnsemble {
     let mut bed = serving();
     bed.crash(FOLLOWER);
-    bed.edit_sent = |_, bytes| {
-        let mut offset = 0;
-        while let Ok(Some((packet, length))) = QuorumPacket::decode_prefix(&bytes[offset..]) {
-            if packet.kind == kind::NEWLEADER {
-                bytes.truncate(offset);
-                break;
-            }
-            offset += length;
-        }
-    };
+    bed.edit_sent = withhold_new_leader;
     bed.start(FOLLOWER);
     bed.advance_time(500);
     bed.edit_sent = |_, _| ();

@@ -38,10 +38,7 @@ fn two_of_three_confirm_a_sync_and_two_of_more_do_not() {
 fn a_member_has_ended_its_repair_when_it_answers_a_sync() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
     bed.create(2, "/a");
-    bed.crash(1);
-    let member = bed.nodes.get_mut(&1).unwrap().config.ensemble.as_mut().unwrap();
-    member.provenance.repair = Some(RepairPhase::Fetching);
-    bed.start(1);
+    bed.restart_for_repair(1);
     while !bed.nodes[&1].serves {
         bed.advance_time(1);
     }

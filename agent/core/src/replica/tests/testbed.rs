@@ -18,8 +18,10 @@ use crate::event::Event;
 use crate::ids::{ConnId, PeerId, PeerPort, StoredEpochs};
 use crate::load::{LoadedState, StateLoader};
 use crate::members::{EnsembleMembership, Sid};
+use crate::provenance::RepairPhase;
 use crate::replica::ensemble::peers::PeerState;
 use crate::txn_cache::LogChunk;
+use crate::zab::packet::{QuorumPacket, kind};
 use crate::{Now, Replica};
 
 pub const CONN: ConnId = ConnId(0);
@@ -306,6 +308,14 @@ impl TestEnsemble {
         for end in self.links.keys().filter(is_own_end).copied().collect::<Vec<_>>() {
             self.disconnect(end);
         }
+    }
+
+    /// Restarts a server as if it had begun to repair itself.
+    pub fn restart_for_repair(&mut self, sid: Sid) {
+        self.crash(sid);
+        let member = self.nodes.get_mut(&sid).unwrap().config.ensemble.as_mut().unwrap();
+        member.provenance.repair = Some(RepairPhase::Fetching);
+        self.start(sid);
     }
 
     fn disconnect(&mut self, end: (Sid, PeerId)) {
@@ -644,5 +654,17 @@ impl TestEnsemble {
         let format_log =
             |(sid, node): (&Sid, &TestServer)| format!("{sid}:\n  {}", node.lines.join("\n  "));
         self.nodes.iter().map(format_log).collect::<Vec<_>>().join("\n")
+    }
+}
+
+/// Drops NEWLEADER and the packets after it. Use this as [`TestEnsemble::edit_sent`].
+pub(super) fn withhold_new_leader(_: Sid, bytes: &mut Vec<u8>) {
+    let mut offset = 0;
+    while let Ok(Some((packet, length))) = QuorumPacket::decode_prefix(&bytes[offset..]) {
+        if packet.kind == kind::NEWLEADER {
+            bytes.truncate(offset);
+            break;
+        }
+        offset += length;
     }
 }
