@@ -550,8 +550,8 @@ impl SegmentAllocatorTask {
     }
 }
 
-/// Removes the spares that are smaller than `size`, and those that have another hard link, which
-/// may belong to a backup.
+/// Removes each spare that is smaller than `size` or has another hard link, which may belong to a
+/// backup.
 fn discard_unusable(spares: &mut Vec<PathBuf>, size: u64) {
     spares.retain(|spare| {
         let is_usable =

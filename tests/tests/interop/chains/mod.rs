@@ -1,4 +1,4 @@
-//! Compares our verdicts on random certificate chains with those of ZooKeeper's trust manager and
+//! Verifies random certificate chains, and compares the results with ZooKeeper's trust manager and
 //! `openssl verify`.
 
 mod keys;

@@ -1,4 +1,4 @@
-//! Compares the names that random `security.auth_to_local` rules produce with those of ZooKeeper's
+//! Applies random `security.auth_to_local` rules, and compares the results with ZooKeeper's
 //! `KerberosName`.
 
 use zk_secure::sasl::principal::AuthToLocalRules;

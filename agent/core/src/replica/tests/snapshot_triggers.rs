@@ -38,7 +38,7 @@ fn a_postponed_snapshot_begins_when_the_export_is_canceled() {
     check_snapshot_follows(Replica::end_export);
 }
 
-/// Completes the snapshot that has begun. Returns false if there is none.
+/// Completes the running snapshot. Returns false if no snapshot is running.
 fn finish_snapshot(driver: &mut StandaloneDriver) -> bool {
     let Some(zxid) = driver.snapshot.take() else { return false };
     while driver.replica.has_snapshot_slices() {

@@ -224,8 +224,8 @@ impl Leader {
 
     /// Returns the time at which to begin a round of pings for the syncs that still need one.
     ///
-    /// Overlapping rounds begin a millisecond apart. With a round in every turn, the pings would
-    /// take a third of the CPU time from a flood of syncs.
+    /// Overlapping rounds begin a millisecond apart. With a round in every turn, a flood of syncs
+    /// on a fast network would lose about a third of its throughput.
     pub(super) fn round_due_ms(&self, peers: &PeerState) -> i64 {
         let round = self.clock.round();
         if self.syncs.needed_round <= round {
