@@ -145,6 +145,7 @@ impl MembershipState {
 mod tests {
     use zk_wire::Zxid;
 
+    use super::super::tests::config;
     use super::*;
     use crate::config::EnsembleConfig;
     use crate::ids::{PeerPort, StoredEpochs};
@@ -177,19 +178,7 @@ mod tests {
     }
 
     fn resumed(list: StoredMembership, file: &str, is_dynamic: bool) -> MembershipState {
-        let config = EnsembleConfig {
-            me: 1,
-            members: on_hosts(file),
-            proposed: None,
-            stored_membership: Some(list),
-            provenance: Default::default(),
-            init_ticks: 1,
-            sync_ticks: 1,
-            settle_ms: 1,
-            ensemble_id: Default::default(),
-            startup_nonce: 1,
-            empty_disk: Default::default(),
-        };
+        let config = EnsembleConfig { stored_membership: Some(list), ..config(1, on_hosts(file)) };
         MembershipState::new(&config, is_dynamic, StoredEpochs::default())
     }
 

@@ -20,14 +20,11 @@ fn voters(count: Sid) -> EnsembleMembership {
     EnsembleMembership::parse(&String::from_iter(lines)).unwrap()
 }
 
-/// Runs `test` on the empty server `me`, whose file lists four voters.
-fn with_empty_server(
-    me: Sid,
-    test: impl FnOnce(&mut MembershipState, &mut StepContext, &mut ElectionDriver),
-) {
-    let member = EnsembleConfig {
+/// Returns the configuration of server `me`, which has stored nothing.
+pub(super) fn config(me: Sid, members: EnsembleMembership) -> EnsembleConfig {
+    EnsembleConfig {
         me,
-        members: voters(4),
+        members,
         proposed: None,
         stored_membership: None,
         provenance: Default::default(),
@@ -37,7 +34,15 @@ fn with_empty_server(
         ensemble_id: Default::default(),
         startup_nonce: 1,
         empty_disk: Default::default(),
-    };
+    }
+}
+
+/// Runs `test` on the empty server `me`, whose file lists four voters.
+fn with_empty_server(
+    me: Sid,
+    test: impl FnOnce(&mut MembershipState, &mut StepContext, &mut ElectionDriver),
+) {
+    let member = config(me, voters(4));
     let mut cx = StepContext {
         now: Now { mono_ms: 1, wall_ms: 1 },
         config: &Config::default(),
