@@ -34,10 +34,9 @@ impl RunningServer {
                     meters.commits.on_logged(zxid, meters.turn_started_us);
                     self.appended = true;
                 }
-                Effect::Send { conn, frames } => match wide.get_mut(conn.0) {
-                    None => clients.send(conn.0, &bytes[frames]),
-                    Some(aliases) => clients.send(conn.0, &aliases.widen(&bytes[frames])),
-                },
+                Effect::Send { conn, frames } => {
+                    clients.send(conn.0, &wide.for_client(conn.0, &bytes[frames]))
+                }
                 Effect::Close { conn } => clients.close(conn.0, self.now.mono_ms),
                 Effect::Pause { conn, is_backpressure } => {
                     clients.set_paused(conn.0, true);
@@ -108,11 +107,7 @@ impl RunningServer {
             && let [Effect::Send { conn, frames }] = &list[..]
         {
             let ClientFrontend { table, wide, .. } = &mut self.clients;
-            let frames = &bytes[frames.clone()];
-            match wide.get_mut(conn.0) {
-                None => table.send_now(conn.0, frames),
-                Some(aliases) => table.send_now(conn.0, &aliases.widen(frames)),
-            }
+            table.send_now(conn.0, &wide.for_client(conn.0, &bytes[frames.clone()]));
             list.clear();
         }
     }

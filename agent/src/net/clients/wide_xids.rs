@@ -11,6 +11,7 @@
 //! until it is answered, so the core, the log and the other servers never see a wide xid. The
 //! special xids need no alias, because they have the same values in both widths.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use zk_wire::frame;
@@ -44,6 +45,15 @@ impl WideConnections {
     #[inline]
     pub fn get_mut(&mut self, slot: u32) -> Option<&mut XidAliases> {
         self.slots.get_mut(slot as usize)?.as_deref_mut()
+    }
+
+    /// Converts complete frames from the core to the format of the client in `slot`.
+    #[inline]
+    pub fn for_client<'a>(&mut self, slot: u32, frames: &'a [u8]) -> Cow<'a, [u8]> {
+        match self.get_mut(slot) {
+            None => Cow::Borrowed(frames),
+            Some(aliases) => Cow::Owned(aliases.widen(frames)),
+        }
     }
 
     pub fn insert(&mut self, slot: u32, aliases: XidAliases) {
