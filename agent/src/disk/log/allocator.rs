@@ -206,22 +206,24 @@ enum SegmentAllocatorCommand {
     InUse(SegmentInfo),
     SetBase(Zxid),
     Release(LogSpaceAllowance),
-    ResumeRationing {
-        bytes: u64,
-        newest_snapshot: Zxid,
-    },
     Close,
 }
 
 impl SegmentAllocator {
     /// Starts the allocator thread. `segments` lists the existing segments and ends with the
-    /// current one.
+    /// current one. `allowed` applies until the first [`Self::release`].
     pub fn start(
         segment_dir: SegmentDir,
         segments: Vec<SegmentInfo>,
         spares: Vec<PathBuf>,
+        allowed: LogSpaceAllowance,
         wake: &WakeFn,
     ) -> io::Result<SegmentAllocator> {
+        // A restart must not take another ration without a snapshot.
+        let last_ration = segments
+            .last()
+            .filter(|current| current.after >= Some(allowed.newest_snapshot))
+            .map(|current| (allowed.newest_snapshot, current.serial));
         let flags = Arc::<SegmentAllocatorFlags>::default();
         let task = SegmentAllocatorTask {
             segment_dir,
@@ -229,9 +231,9 @@ impl SegmentAllocator {
             spares,
             flags: flags.clone(),
             retry: None,
-            allowed: LogSpaceAllowance::default(),
+            allowed,
             expects_snapshot: false,
-            last_ration: None,
+            last_ration,
             closing: false,
         };
         Ok(SegmentAllocator { worker: WorkerThread::start("zk-log-next", task, wake)?, flags })
@@ -328,12 +330,6 @@ impl SegmentAllocator {
         self.worker.submit(SegmentAllocatorCommand::Release(allowance));
     }
 
-    /// Applies the rationing until the first [`Self::release`]. Otherwise, each restart would take
-    /// rationed space without a snapshot.
-    pub fn resume_rationing(&self, bytes: u64, newest_snapshot: Zxid) {
-        self.worker.submit(SegmentAllocatorCommand::ResumeRationing { bytes, newest_snapshot });
-    }
-
     /// Stops [`SegmentAllocator::take`] from waiting for free space, so that the log can close.
     pub fn close(&self) {
         self.log_activity().close();
@@ -376,14 +372,6 @@ impl WorkerTask for SegmentAllocatorTask {
                 self.release(allowance);
                 // The release may have freed enough space for a pending request.
                 return self.on_deadline();
-            }
-            SegmentAllocatorCommand::ResumeRationing { bytes, newest_snapshot } => {
-                self.allowed.rationed_bytes = bytes;
-                self.allowed.newest_snapshot = newest_snapshot;
-                let current = self.segments.last()?;
-                if current.after >= Some(newest_snapshot) {
-                    self.last_ration = Some((newest_snapshot, current.serial));
-                }
             }
             SegmentAllocatorCommand::Close => {
                 self.closing = true;
@@ -597,6 +585,15 @@ mod tests {
         SegmentDir { dir: dir.path().to_owned(), directory_id: 5, force_sync: true }
     }
 
+    fn start(
+        dir: SegmentDir,
+        segments: Vec<SegmentInfo>,
+        spares: Vec<PathBuf>,
+    ) -> SegmentAllocator {
+        SegmentAllocator::start(dir, segments, spares, LogSpaceAllowance::default(), &no_wake())
+            .unwrap()
+    }
+
     #[test]
     fn a_segment_that_cannot_be_removed_leaves_no_hole() {
         let dir = tempfile::tempdir().unwrap();
@@ -611,13 +608,7 @@ mod tests {
             size: 0,
             path: path(serial),
         };
-        let allocator = SegmentAllocator::start(
-            segment_dir(&dir),
-            (1..=6).map(info).collect(),
-            Vec::new(),
-            &no_wake(),
-        )
-        .unwrap();
+        let allocator = start(segment_dir(&dir), (1..=6).map(info).collect(), Vec::new());
         for through in [Zxid(3), Zxid(5)] {
             allocator.release(LogSpaceAllowance { through, ..LogSpaceAllowance::default() });
         }
@@ -633,9 +624,7 @@ mod tests {
         let first = segment_dir.create(1, 1 << 20, &LogActivity::default()).unwrap();
         assert_eq!(SegmentFile::open(&first.path).unwrap().unwrap().header, first.header);
         let info = SegmentInfo { serial: 1, after: Some(Zxid(0)), size: 1 << 20, path: first.path };
-        let allocator =
-            SegmentAllocator::start(segment_dir.clone(), vec![info], Vec::new(), &no_wake())
-                .unwrap();
+        let allocator = start(segment_dir.clone(), vec![info], Vec::new());
         allocator.request(2, 1 << 20);
         let second = allocator.take(2, 3 << 20).unwrap();
         assert_eq!(second.header.size, 3 << 20);
@@ -660,15 +649,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let segment_dir = segment_dir(&dir);
         let created = segment_dir.create(2, 1 << 20, &LogActivity::default()).unwrap();
-        let allocator =
-            SegmentAllocator::start(segment_dir.clone(), Vec::new(), Vec::new(), &no_wake())
-                .unwrap();
+        let allocator = start(segment_dir.clone(), Vec::new(), Vec::new());
         allocator.request(2, 1 << 20);
         assert_eq!(allocator.take(2, 1 << 20).unwrap().header, created.header);
         drop(allocator);
-        let larger =
-            SegmentAllocator::start(segment_dir.clone(), Vec::new(), Vec::new(), &no_wake())
-                .unwrap();
+        let larger = start(segment_dir.clone(), Vec::new(), Vec::new());
         larger.request(2, 2 << 20);
         assert_eq!(larger.take(2, 2 << 20).unwrap().header.size, 2 << 20);
         drop(larger);
@@ -713,13 +698,7 @@ mod tests {
                     .path;
                 SegmentInfo { serial, after: Some(Zxid(serial as i64 - 1)), size: 1 << 16, path }
             });
-            let allocator = SegmentAllocator::start(
-                segment_dir(&dir),
-                segments.collect(),
-                Vec::new(),
-                &no_wake(),
-            )
-            .unwrap();
+            let allocator = start(segment_dir(&dir), segments.collect(), Vec::new());
             allocator.release(LogSpaceAllowance {
                 through: Zxid(5),
                 spare_bytes,
@@ -747,8 +726,7 @@ mod tests {
 
         let full = Err(io::Error::from_raw_os_error(libc::ENOSPC));
         assert!(is_full(&segment_dir.recycle_if_full(full, 2, &mut linked_spares()).unwrap_err()));
-        let allocator =
-            SegmentAllocator::start(segment_dir, Vec::new(), linked_spares(), &no_wake()).unwrap();
+        let allocator = start(segment_dir, Vec::new(), linked_spares());
         allocator.request(2, 1 << 20);
         allocator.take(2, 1 << 20).unwrap();
         assert_eq!(SegmentFile::open(&backup).unwrap().unwrap().header, used.header);
@@ -758,8 +736,7 @@ mod tests {
     #[test]
     fn rationed_space_gives_one_small_segment_for_each_snapshot() {
         let dir = tempfile::tempdir().unwrap();
-        let allocator =
-            SegmentAllocator::start(segment_dir(&dir), Vec::new(), Vec::new(), &no_wake()).unwrap();
+        let allocator = start(segment_dir(&dir), Vec::new(), Vec::new());
         let ration = |zxid| {
             allocator.release(LogSpaceAllowance {
                 rationed_bytes: u64::MAX / 2,

@@ -144,9 +144,10 @@ impl LogWriter {
             None => None,
         };
         let has_records = segments.last().is_some_and(|segment| segment.after.is_some());
-        let allocator = SegmentAllocator::start(segment_dir, segments, spares, &wake);
+        let allowed =
+            LogSpaceAllowance { rationed_bytes, newest_snapshot: base, ..Default::default() };
+        let allocator = SegmentAllocator::start(segment_dir, segments, spares, allowed, &wake);
         let allocator = Arc::new(allocator.context("start a thread for", &dir)?);
-        allocator.resume_rationing(rationed_bytes, base);
         allocator.request(segment.header.serial + 1, next_size(segment.header.size));
 
         let shared = Arc::new(SharedLogState::new(last, &segment));
