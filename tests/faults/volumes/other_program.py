@@ -20,6 +20,8 @@ from scenario import Scenario, wait_for_writes
 
 # The longest delay before a failed snapshot is retried, and some time to catch up.
 RECOVERY_S = 80
+# A server measures its volumes once per second. Its log may still fill up before it has noticed the free space.
+NOTICE_S = 1.5
 WRITE_BYTES = 500_000
 WRITE_TIMEOUT_S = 4
 FAILURES_MAX = 3
@@ -134,8 +136,8 @@ class Outage:
         freed_before = self.random.choice(["stop", "stop", "start", "end"])
         if freed_before == "stop":
             self.free()
-            # The server can save its small files now, but may not have retried its snapshot yet.
-            time.sleep(1.5)
+            # The server may have saved its small files, but not yet retried its snapshot.
+            time.sleep(self.random.uniform(0, NOTICE_S))
         self.stop(self.victims[0])
         self.flood(self.random.choice([5 * MIB, MISSED_BYTES, MISSED_BYTES]))
         if freed_before == "start":
@@ -163,5 +165,6 @@ def fill_and_free(scenario: Scenario) -> None:
         outage.free()
     scenario.provide_space()
     end = time.monotonic() + RECOVERY_S
+    time.sleep(NOTICE_S)
     for host in scenario.hosts:
         wait_for_writes(host, max(1, round(end - time.monotonic())))

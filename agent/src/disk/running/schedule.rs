@@ -18,6 +18,10 @@ const WAIT_MS: i64 = 60_000;
 const SNAPSHOT_BYTES_PER_WAIT: u64 = 256 << 20;
 /// The time within which the core retries a failed snapshot, after a purge has freed space.
 const RETRY_MS: i64 = 3_000;
+/// A failed snapshot is worth another attempt once the free space has grown by this much and by
+/// `1 / FREED_PART_MIN`. Smaller changes are the noise of other programs.
+const FREED_BYTES_MIN: u64 = 1 << 20;
+const FREED_PART_MIN: u64 = 8;
 /// The minimum time between snapshots that replace removed files, in case another program keeps
 /// removing them.
 const REPLACEMENT_PAUSE_MS: i64 = 1_000;
@@ -52,6 +56,8 @@ pub struct SnapshotSchedule {
     began_ms: i64,
     /// The time of the first failure since the last successful snapshot.
     fails_since_ms: Option<i64>,
+    /// The least free space on the snapshot volume since just before that failed snapshot began.
+    least_free_bytes: u64,
     /// The time at which the log began to wait for a postponed snapshot.
     log_waits_since_ms: Option<i64>,
     /// The time at which the log ran out of space, or was last reported as stuck.
@@ -71,6 +77,7 @@ impl SnapshotSchedule {
             waits_since_ms: None,
             began_ms: i64::MIN,
             fails_since_ms: None,
+            least_free_bytes: 0,
             log_waits_since_ms: None,
             log_full_since_ms: None,
             rng,
@@ -114,7 +121,19 @@ impl SnapshotSchedule {
         }
     }
 
-    /// Returns whether the last snapshot failed.
+    /// Forgets a failure once space has been freed, because the log could fill up during the rest of
+    /// the core's backoff.
+    fn observe_free_space(&mut self, free_bytes: u64) {
+        let least_bytes = self.least_free_bytes;
+        if free_bytes.saturating_sub(least_bytes) >= FREED_BYTES_MIN + least_bytes / FREED_PART_MIN
+        {
+            self.fails_since_ms = None;
+        }
+        self.least_free_bytes =
+            if self.is_failing() { least_bytes.min(free_bytes) } else { free_bytes };
+    }
+
+    /// Returns whether the last snapshot failed, and no space has been freed since.
     fn is_failing(&self) -> bool {
         self.fails_since_ms.is_some()
     }
@@ -145,10 +164,11 @@ impl SnapshotSchedule {
     /// Returns the reason for taking a snapshot now, if any. Do not call this while a snapshot is
     /// in progress.
     ///
-    /// After a failure, the core retries with a backoff, and only further growth of the log makes
-    /// a snapshot due here. The log could otherwise use up newly freed space before the retry.
+    /// After a failure, the core retries with a backoff. Until then, only freed space or further
+    /// growth of the log makes a snapshot due here.
     #[inline]
     pub fn due(&mut self, last_purge: &PurgeOutcome, now_ms: i64) -> Option<SnapshotReason> {
+        self.observe_free_space(last_purge.snapshot_free_bytes);
         if last_purge.is_incomplete
             && !self.is_failing()
             && now_ms >= self.began_ms + REPLACEMENT_PAUSE_MS
@@ -206,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failure_only_further_log_growth_makes_a_snapshot_due() {
+    fn after_a_failure_further_log_growth_makes_a_snapshot_due() {
         let last_purge = PurgeOutcome {
             snapshot_interval_bytes: Some(10 << 20),
             releasable_bytes: 50 << 20,
@@ -220,6 +240,35 @@ mod tests {
 
         schedule.on_logged(20, 10 << 20);
         assert_eq!(schedule.due(&last_purge, 10_000), Some(SnapshotReason::LogLength));
+    }
+
+    #[test]
+    fn after_a_failure_freed_space_makes_a_snapshot_due() {
+        let with_free_kib = |free_kib: u64| PurgeOutcome {
+            snapshot_interval_bytes: Some(10 << 20),
+            releasable_bytes: 50 << 20,
+            snapshot_free_bytes: free_kib << 10,
+            ..PurgeOutcome::default()
+        };
+        for (before_kib, failed_kib, later_kib, is_due) in [
+            (0, 0, 500, false),
+            (0, 0, 50_000, true),
+            (50_000, 0, 50_000, true),
+            (0, 50_000, 50_000, true),
+            (50_000, 50_000, 52_000, false),
+        ] {
+            let mut schedule = SnapshotSchedule::new(None, 1);
+            assert!(schedule.due(&with_free_kib(before_kib), 0).is_some());
+            schedule.on_begun(0, 0);
+            schedule.on_ended(false, 0);
+            schedule.due(&with_free_kib(failed_kib), 0);
+            let later = with_free_kib(later_kib);
+            assert_eq!(schedule.due(&later, 1000).is_some(), is_due, "{before_kib} {failed_kib}");
+
+            schedule.on_begun(1000, 0);
+            schedule.on_ended(false, 1000);
+            assert_eq!(schedule.due(&later, 2000), None, "the same space counts only once");
+        }
     }
 
     #[test]

@@ -84,6 +84,8 @@ pub struct PurgeOutcome {
     pub newest: Zxid,
     /// The size of the newest snapshot.
     pub snapshot_bytes: u64,
+    /// The free space that the snapshot volume reports.
+    pub snapshot_free_bytes: u64,
     /// The amount of log growth after which a snapshot is needed to free space, or `None` if
     /// purging is disabled.
     pub snapshot_interval_bytes: Option<u64>,
@@ -153,6 +155,8 @@ impl RetentionPolicy {
             outcome.log.stops_at_reserve = true;
             outcome.log.snapshot_reserve_bytes = reported.snapshot_reserve_bytes();
         }
+        outcome.snapshot_free_bytes =
+            reported.data_volume.unwrap_or(reported.log_volume).free_bytes;
         outcome.log.rationed_bytes = reported.rationed_bytes();
         outcome.needs_ration = reported.is_rationing() && self.has_segment_after(outcome.newest);
         Ok(outcome)
@@ -226,6 +230,7 @@ impl RetentionPolicy {
             is_shortened: first > 0,
             newest,
             snapshot_bytes: budget.snapshot_bytes,
+            snapshot_free_bytes: 0,
             snapshot_interval_bytes: purges.then(|| budget.snapshot_interval_bytes()),
             releasable_bytes: current.releasable_bytes(newest),
             needs_ration: false,
