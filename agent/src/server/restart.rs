@@ -17,8 +17,8 @@ use crate::settings::PortTlsMode;
 use crate::sys::clock;
 use crate::sys::random::random_seed;
 
-/// Certificates are verified for at least this long, even if most holds are about to expire.
-const VERIFICATION_MS_MIN: i64 = 100;
+/// A shorter hold is likely to expire before the server serves, so it does not limit verification.
+const USEFUL_HOLD_MS_MIN: i64 = 150;
 
 impl RunningServer {
     /// Returns whether stopping now would hand any connections over to the service manager.
@@ -137,10 +137,13 @@ impl RunningServer {
         };
 
         if let Ok(readmission) = &mut readmission {
-            let conns = inherited.conns.iter().map(|(conn, _)| conn);
+            // If time runs out, the clients that must reconnect are those with the most time to do so.
+            let mut conns = Vec::from_iter(inherited.conns.iter().map(|(conn, _)| conn));
+            conns.sort_by_key(|conn| conn.due_ms);
             let now_ms = clock::now().mono_ms;
-            let time = verification_time(conns.clone().map(|conn| conn.due_ms - now_ms));
-            let certificates = conns.filter_map(|conn| conn.tls.as_ref()?.certificate.as_deref());
+            let time = verification_time(conns.iter().map(|conn| conn.due_ms - now_ms));
+            let certificates =
+                conns.iter().filter_map(|conn| conn.tls.as_ref()?.certificate.as_deref());
             readmission.verify_chains(certificates, Instant::now() + time);
         }
 
@@ -198,13 +201,12 @@ impl RunningServer {
 
 /// Returns how long certificates may be verified, given the time that is left of each hold.
 ///
-/// A third of the median hold remains for adopting the connections and finding the leader. With the
-/// shortest hold instead, one client with a short session timeout could disconnect all the others.
+/// A third of the shortest hold remains for adopting the connections and finding the leader, so
+/// slow certificates close only their own connections.
 fn verification_time(holds_left_ms: impl Iterator<Item = i64>) -> Duration {
-    let mut holds_ms = Vec::from_iter(holds_left_ms);
-    holds_ms.sort_unstable();
-    let median_ms = holds_ms.get(holds_ms.len().saturating_sub(1) / 2).copied().unwrap_or(0);
-    Duration::from_millis((median_ms - median_ms / 3).max(VERIFICATION_MS_MIN) as u64)
+    let useful_holds_ms = holds_left_ms.filter(|hold_ms| *hold_ms >= USEFUL_HOLD_MS_MIN);
+    let shortest_ms = useful_holds_ms.min().unwrap_or(USEFUL_HOLD_MS_MIN);
+    Duration::from_millis((shortest_ms - shortest_ms / 3) as u64)
 }
 
 fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
@@ -228,11 +230,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn verification_ends_well_before_most_holds() {
+    fn verification_ends_well_before_the_shortest_hold() {
         let time_ms = |holds_ms: &[i64]| verification_time(holds_ms.iter().copied()).as_millis();
-        assert_eq!(time_ms(&[3000, 900]), 600);
+        assert_eq!(time_ms(&[3000, 900, 3000]), 600);
         assert_eq!(time_ms(&[3000, 130, 1800]), 1200);
-        assert_eq!(time_ms(&[3000, -5]), 100);
+        assert_eq!(time_ms(&[3000, -5]), 2000);
         assert_eq!(time_ms(&[]), 100);
     }
 }
