@@ -44,6 +44,9 @@ const TRANSFER_COST_PER_MS: usize = 400 << 10;
 /// and slow disks also need large batches.
 const TARGET_FACTOR: usize = 4;
 const TARGET_MS_MIN: usize = 12;
+/// No window that agrees on the base latency causes this multiple of the target latency, so the
+/// disks or links have probably become slower.
+const OUTDATED_FACTOR: usize = 3;
 /// A window grows whatever the latency while its writes are less than one in this many parts of the
 /// ensemble's work. This evens out the windows, and keeps writes that no window limits, such as
 /// writes through a ZooKeeper member, from crowding out this server's writes.
@@ -76,9 +79,11 @@ struct WindowRound {
     total_latency_ms: usize,
     /// The lowest latency, less the time for that write's data.
     least_latency_ms: usize,
-    /// The number of applied transactions from the clients of all servers.
-    applied: usize,
+    /// The cost of the applied transactions from the clients of all servers.
     applied_cost: usize,
+    /// The same, with at most `SIZE_MIN` for each. Even the smallest window admits one write of any
+    /// size, so a large write is not a queue.
+    applied_load: usize,
 }
 
 /// A measurement of the base latency, during which the window is limited to `SIZE_MIN`.
@@ -162,8 +167,9 @@ impl WriteWindow {
             self.begin_shared_probe_if_due(probe_number);
         }
         if let Some(round) = &mut self.round {
-            round.applied += 1;
-            round.applied_cost += write_cost(op, bytes);
+            let cost = write_cost(op, bytes);
+            round.applied_cost += cost;
+            round.applied_load += cost.min(SIZE_MIN);
         }
     }
 
@@ -212,11 +218,19 @@ impl WriteWindow {
         }
     }
 
+    fn target_ms(&self) -> usize {
+        TARGET_MS_MIN.max(TARGET_FACTOR * self.base_latency_ms)
+    }
+
+    fn is_base_outdated(&self, latency_ms: usize) -> bool {
+        self.base_latency_ms == 0 || latency_ms > OUTDATED_FACTOR * self.target_ms()
+    }
+
     fn resize(&mut self, round: &WindowRound) {
         let latency_ms = (round.total_latency_ms / round.answered).max(1);
         self.latency_ms = latency_ms;
         self.base_latency_ms = self.base_latency_ms.min(latency_ms);
-        let target_ms = TARGET_MS_MIN.max(TARGET_FACTOR * self.base_latency_ms);
+        let target_ms = self.target_ms();
 
         // The ideal size meets the target at this round's rate. Scaling the current size instead
         // would overshoot, because the latency lags behind it.
@@ -237,7 +251,7 @@ impl WriteWindow {
         self.size = size.max(SIZE_MIN);
         // A queue does not lower the rate, so the disks or links have probably become slower.
         let is_slower = 3 * self.size <= 2 * self.peak_used && 3 * rate <= 2 * self.peak_rate;
-        if is_slower || self.size == SIZE_MIN {
+        if is_slower || self.size == SIZE_MIN || self.is_base_outdated(latency_ms) {
             self.probe = Some(Probe { is_shared: false, first_latency_ms: None });
         }
     }
@@ -245,9 +259,7 @@ impl WriteWindow {
     fn continue_probe(&mut self, probe: Probe, round: &WindowRound) {
         let old_ms = self.base_latency_ms;
         let latency_ms = round.least_latency_ms.min(probe.first_latency_ms.unwrap_or(usize::MAX));
-        // Even the smallest window admits one write of any size, so a large write is not a queue.
-        let load = self.used + round.applied_cost.min(round.applied * SIZE_MIN);
-        let excess_load = load.saturating_sub(UNLOADED_COST_MAX);
+        let excess_load = (self.used + round.applied_load).saturating_sub(UNLOADED_COST_MAX);
 
         // The first write of a probe may still wait behind the queues of other servers, and one
         // slow sync is common.
@@ -257,6 +269,7 @@ impl WriteWindow {
             return;
         }
 
+        let old_target_ms = self.target_ms();
         if excess_load == 0 {
             self.base_latency_ms = latency_ms.max(1);
         } else if probe.is_shared {
@@ -264,9 +277,14 @@ impl WriteWindow {
             // server's writes may still add a third to it.
             let queue_ms = excess_load / ASSUMED_COST_PER_MS;
             self.base_latency_ms = latency_ms.saturating_sub(queue_ms).max(latency_ms / 3).max(1);
-        } else if old_ms == 0 {
-            // The queue may belong to other windows, so aim no higher than they do.
-            self.base_latency_ms = (latency_ms / TARGET_FACTOR).max(1);
+        } else if self.is_base_outdated(latency_ms) {
+            // The queue may belong to other windows. Doubling it leaves room for group commit until
+            // the next shared probe, and is too little to outdate their bases in turn.
+            self.base_latency_ms = (2 * latency_ms / TARGET_FACTOR).max(1);
+        }
+        if self.target_ms() < old_target_ms {
+            // A window that shrank gradually would outdate the new bases of the other servers.
+            self.size = SIZE_MIN.max(self.size * self.target_ms() / old_target_ms);
         }
         (self.peak_used, self.peak_rate) = (0, 0);
     }

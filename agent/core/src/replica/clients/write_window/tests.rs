@@ -4,6 +4,7 @@ use zk_wire::header::RequestHeader;
 use super::model::{Delays, FloodedEnsemble, FloodedServer};
 use super::{IDLE_AFTER_MS, PROBE_INTERVAL_MS, PROBE_INTERVALS_MAX, WriteWindow};
 use crate::hash::SeededRng;
+use crate::ids::{ClientHandle, ConnId};
 use crate::pending::UnappliedWrite;
 use crate::time::Now;
 
@@ -108,6 +109,36 @@ fn a_window_follows_slower_commits_within_a_few_rounds() {
             );
         }
     }
+}
+
+/// Goal: a server does not wait for a shared probe if another has noticed slower commits first.
+#[test]
+fn a_window_follows_slower_commits_beside_another_flood() {
+    let slow = Delays { link_ms: 25, sync_ms: 25 };
+    let mut ensemble = FloodedEnsemble::new(&[64, 64], 20_000, 1);
+    ensemble.run(PROBE_INTERVAL_MS + 500, FAST);
+    ensemble.servers[0].demand = 0;
+    ensemble.run(1500, slow);
+    ensemble.servers[0].demand = 64;
+    ensemble.run(1000, slow);
+    ensemble.run(1500, slow);
+    let [late, first] = [0, 1].map(|index| ensemble.servers[index].latencies_ms.len());
+    assert!(4 * late >= 3 * first, "{late} writes beside {first}");
+}
+
+#[test]
+fn a_probe_takes_a_large_write_among_small_ones_for_no_queue() {
+    let header = RequestHeader { xid: 1, op: Op::SET_DATA };
+    let client = Some(ClientHandle { conn: ConnId(0), serial: 1 });
+    let write = UnappliedWrite::new(client, header, Now::default());
+    let mut window = WriteWindow::new();
+    window.on_submitted(0, 0);
+    for bytes in [100; 15].into_iter().chain([600_000; 3]) {
+        window.on_applied(Op::SET_DATA, bytes, 0);
+    }
+    window.on_answered(&write, 40);
+    window.adjust();
+    assert_eq!(window.base_latency_ms, 40);
 }
 
 /// Goal: floods on several servers of a slow ensemble do not keep raising each other's target.
