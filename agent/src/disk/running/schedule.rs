@@ -22,6 +22,9 @@ const RETRY_MS: i64 = 3_000;
 /// `1 / FREED_PART_MIN`. Smaller changes are the noise of other programs.
 const FREED_BYTES_MIN: u64 = 1 << 20;
 const FREED_PART_MIN: u64 = 8;
+/// That attempt waits for this multiple of the time that the failed one took. Some filesystems free
+/// the partial file with a delay, which looks the same as space that an operator has freed.
+const FREED_PAUSE_FACTOR: i64 = 10;
 /// The minimum time between snapshots that replace removed files, in case another program keeps
 /// removing them.
 const REPLACEMENT_PAUSE_MS: i64 = 1_000;
@@ -56,8 +59,12 @@ pub struct SnapshotSchedule {
     began_ms: i64,
     /// The time of the first failure since the last successful snapshot.
     fails_since_ms: Option<i64>,
-    /// The least free space on the snapshot volume since just before that failed snapshot began.
+    /// The free space on the snapshot volume after the last purge.
+    free_bytes: u64,
+    /// The least free space on the snapshot volume since just before the last snapshot began.
     least_free_bytes: u64,
+    /// The earliest time at which freed space may cut the backoff short.
+    early_retry_at_ms: i64,
     /// The time at which the log began to wait for a postponed snapshot.
     log_waits_since_ms: Option<i64>,
     /// The time at which the log ran out of space, or was last reported as stuck.
@@ -77,7 +84,9 @@ impl SnapshotSchedule {
             waits_since_ms: None,
             began_ms: i64::MIN,
             fails_since_ms: None,
+            free_bytes: 0,
             least_free_bytes: 0,
+            early_retry_at_ms: i64::MIN,
             log_waits_since_ms: None,
             log_full_since_ms: None,
             rng,
@@ -109,6 +118,7 @@ impl SnapshotSchedule {
         self.waits_since_ms = None;
         self.log_waits_since_ms = None;
         self.began_ms = now_ms;
+        self.least_free_bytes = self.free_bytes;
     }
 
     pub fn on_ended(&mut self, is_taken: bool, now_ms: i64) {
@@ -116,26 +126,18 @@ impl SnapshotSchedule {
             self.fails_since_ms = None;
         } else {
             self.fails_since_ms.get_or_insert(now_ms);
+            self.early_retry_at_ms = now_ms + FREED_PAUSE_FACTOR * (now_ms - self.began_ms.max(0));
             // Bytes that stay queued for a full disk must not trigger one attempt after another.
             self.bytes = 0;
         }
     }
 
-    /// Forgets a failure once space has been freed, because the log could fill up during the rest of
-    /// the core's backoff.
-    fn observe_free_space(&mut self, free_bytes: u64) {
-        let least_bytes = self.least_free_bytes;
-        if free_bytes.saturating_sub(least_bytes) >= FREED_BYTES_MIN + least_bytes / FREED_PART_MIN
-        {
-            self.fails_since_ms = None;
-        }
-        self.least_free_bytes =
-            if self.is_failing() { least_bytes.min(free_bytes) } else { free_bytes };
-    }
-
-    /// Returns whether the last snapshot failed, and no space has been freed since.
-    fn is_failing(&self) -> bool {
-        self.fails_since_ms.is_some()
+    /// Returns whether the last snapshot failed, and the next one would probably fail too.
+    fn is_failing(&self, now_ms: i64) -> bool {
+        let freed_bytes = self.free_bytes - self.least_free_bytes;
+        let has_more_space =
+            freed_bytes >= FREED_BYTES_MIN + self.least_free_bytes / FREED_PART_MIN;
+        self.fails_since_ms.is_some() && !(has_more_space && now_ms >= self.early_retry_at_ms)
     }
 
     /// Returns whether the first retry after a failure is still pending.
@@ -168,16 +170,17 @@ impl SnapshotSchedule {
     /// growth of the log makes a snapshot due here.
     #[inline]
     pub fn due(&mut self, last_purge: &PurgeOutcome, now_ms: i64) -> Option<SnapshotReason> {
-        self.observe_free_space(last_purge.snapshot_free_bytes);
+        self.free_bytes = last_purge.snapshot_free_bytes;
+        self.least_free_bytes = self.least_free_bytes.min(self.free_bytes);
         if last_purge.is_incomplete
-            && !self.is_failing()
+            && !self.is_failing(now_ms)
             && now_ms >= self.began_ms + REPLACEMENT_PAUSE_MS
         {
             return Some(SnapshotReason::FilesRemoved);
         }
         let interval = last_purge.snapshot_interval_bytes;
         let needs_space = interval.is_some_and(|bytes| self.bytes >= bytes / 100 * self.percent)
-            || (last_purge.has_excess_log() && !self.is_failing());
+            || (last_purge.has_excess_log() && !self.is_failing(now_ms));
         let is_long = self.txns_max.is_some_and(|max| self.txns > max * self.percent / 100)
             && (self.bytes >= LOG_BYTES_MIN.max(last_purge.snapshot_bytes / 2)
                 || now_ms >= *self.waits_since_ms.get_or_insert(now_ms) + wait_ms_max(last_purge));
@@ -269,6 +272,22 @@ mod tests {
             schedule.on_ended(false, 1000);
             assert_eq!(schedule.due(&later, 2000), None, "the same space counts only once");
         }
+    }
+
+    #[test]
+    fn the_space_of_a_partial_file_causes_no_rapid_retries() {
+        let mut last_purge = PurgeOutcome { needs_ration: true, ..PurgeOutcome::default() };
+        let mut schedule = SnapshotSchedule::new(None, 1);
+        schedule.on_begun(0, 0);
+        schedule.on_ended(false, 2000);
+        assert_eq!(schedule.due(&last_purge, 2000), None);
+
+        last_purge.snapshot_free_bytes = 200 << 20;
+        assert_eq!(schedule.due(&last_purge, 21_000), None);
+        assert_eq!(schedule.due(&last_purge, 22_000), Some(SnapshotReason::LogLength));
+        schedule.on_begun(22_000, 0);
+        schedule.on_ended(false, 24_000);
+        assert!(!schedule.awaits_retry(24_000), "the log waits only for the first retry");
     }
 
     #[test]
