@@ -101,8 +101,8 @@ pub enum Event<'a> {
     /// started. A leader may interrupt a transfer to a learner to start it.
     SnapshotOverdue,
     /// Transactions have been waiting for disk space that only a new snapshot can free, and all
-    /// stored files are intact. A member whose tree is ahead of its log reloads the tree, because it
-    /// cannot take that snapshot otherwise. The event is repeated while the condition lasts.
+    /// stored files are intact. A member reloads its tree if it cannot take that snapshot
+    /// otherwise. The event is repeated while the condition lasts.
     LogStuck,
     /// An operator has sent a command for the leader. The result is available from
     /// [`Replica::command_result`](crate::Replica::command_result).

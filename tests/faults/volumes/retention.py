@@ -35,11 +35,7 @@ def accepts_writes(host: Host) -> bool:
         return False
 
 
-def fill_and_recover(hosts: list[Host]) -> None:
-    for host in hosts:
-        host.start()
-    for host in hosts:
-        wait_for_writes(host)
+def fill_all(hosts: list[Host]) -> None:
     fillers = [Filler(host.volume, 0, float("inf")) for host in hosts]
     try:
         zk.wait("a full log", lambda: not accepts_writes(hosts[0]))
@@ -55,19 +51,40 @@ def fill_and_recover(hosts: list[Host]) -> None:
     zk.wait("all servers to accept writes", lambda: all(map(accepts_writes, hosts)), seconds=RECOVERY_S)
 
 
+def fill_one_follower(hosts: list[Host]) -> None:
+    """The others keep committing, so the follower leaves the ensemble with many unwritten transactions."""
+    follower = next(host for host in hosts if zk.mode(host.port) == "follower")
+    other = next(host for host in hosts if host is not follower)
+
+    def has_left() -> bool:
+        accepts_writes(other)
+        return not follower.is_serving()
+
+    filler = Filler(follower.volume, 0, float("inf"))
+    try:
+        zk.wait("the follower to leave", has_left)
+    finally:
+        filler.free()
+    zk.wait("the follower to accept writes", lambda: accepts_writes(follower), seconds=RECOVERY_S)
+
+
 def main() -> None:
     enter_namespaces()
-    for voters in (1, 3):
+    for voters, scenario in ((3, fill_one_follower), (1, fill_all), (3, fill_all)):
         with (
             tempfile.TemporaryDirectory(prefix="zk-volumes-") as directory,
             create_hosts(Path(directory), voters, SUFFICIENT_MIB, SETTINGS, environment={}) as hosts,
         ):
             try:
-                fill_and_recover(hosts)
+                for host in hosts:
+                    host.start()
+                for host in hosts:
+                    wait_for_writes(host)
+                scenario(hosts)
             except (AssertionError, OSError):
                 print("\n".join(host.last_lines() for host in hosts), flush=True)
                 raise
-        print(f"voters={voters}: writes have resumed", flush=True)
+        print(f"{scenario.__name__} with {voters} voters: writes have resumed", flush=True)
 
 
 if __name__ == "__main__":

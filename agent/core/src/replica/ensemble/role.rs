@@ -96,16 +96,21 @@ impl MemberRole {
         }
     }
 
-    /// Discards the unwritten transactions if the tree contains some of them, as a restart would.
+    /// Discards the unwritten transactions if they prevent the next snapshot, as a restart would.
     /// This server has not acknowledged them, and a quorum of other servers has the applied ones.
     fn on_log_stuck(&self, replica: &mut RoleContext) -> RoleResult {
-        const REASON: &str = "the log has no space for transactions that are already applied";
+        const REASON: &str = "the log has no space for the remaining transactions";
         let RoleContext { peers, pipeline, .. } = replica;
-        if !pipeline.waits_for_space() || !pipeline.is_ahead_of_disk() || peers.stopping {
+        if !pipeline.waits_for_space() || peers.stopping {
             return Ok(());
         }
         if !matches!(self, MemberRole::Flushing) {
-            return leave(REASON);
+            return if pipeline.is_ahead_of_disk() { leave(REASON) } else { Ok(()) };
+        }
+        // Without a role, the tree does not advance, but a configured retention releases the log
+        // only after several snapshots.
+        if !pipeline.is_ahead_of_disk() && !pipeline.is_tree_saved() {
+            return Ok(());
         }
         if !peers.epochs.saving {
             // With a shorter log, this server may no longer be fit to succeed the leader.

@@ -163,6 +163,11 @@ impl CommitPipeline {
         txns.saturating_mul(TXN_BYTES).saturating_add(bytes) > bytes_max
     }
 
+    /// Returns whether the last snapshot contains every applied transaction.
+    pub fn is_tree_saved(&self) -> bool {
+        self.snapshots.last == self.applied()
+    }
+
     pub fn is_writing_snapshot(&self) -> bool {
         self.snapshots.running == ActiveSnapshot::ToDisk || self.snapshot_waits_for_log()
     }
@@ -177,8 +182,7 @@ impl CommitPipeline {
     /// the tree is ahead, it therefore stops advancing, and the snapshot waits for the disk to
     /// catch up.
     pub fn begin_snapshot_if_idle(&mut self, cx: &mut StepContext) {
-        let is_useful =
-            self.snapshots.running == ActiveSnapshot::None && self.snapshots.last != self.applied();
+        let is_useful = self.snapshots.running == ActiveSnapshot::None && !self.is_tree_saved();
         let is_ahead = self.is_ahead_of_disk() && !bugs::on(PlantedBug::Zk4882);
         self.snapshots.delay = match self.snapshots.running {
             ActiveSnapshot::Sending { disk_busy: false, .. } => Some(SnapshotDelay::Transfer),

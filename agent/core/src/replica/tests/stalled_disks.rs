@@ -100,7 +100,12 @@ fn a_member_whose_log_is_full_takes_a_snapshot_after_it_has_left() {
     bed.crash(LEADER);
     bed.advance_time(5_000);
     assert!(!bed.nodes[&1].serves);
+    bed.step(1, Event::LogStuck);
+    assert!(!bed.logs().contains("reloading"), "a snapshot may still free the log");
     assert!(takes_snapshot(&mut bed, 1), "{}", bed.logs());
+
+    bed.step(1, Event::LogStuck);
+    assert!(bed.logs().contains("reloading"), "one snapshot has not been enough");
 }
 
 /// Goal: a tree that is ahead of a full log is reloaded rather than saved, and nothing is lost.
