@@ -130,21 +130,21 @@ impl RunningServer {
 
     /// Adopts the previous process's connections, subject to the usual connection limits. A TLS
     /// connection is adopted only if it would be admitted now. Call this before the first turn.
-    pub fn adopt(&mut self, inherited: AdoptedConnections) {
+    pub fn adopt(&mut self, mut inherited: AdoptedConnections) {
+        // If time runs out, the clients that must reconnect are those with the most time to do so.
+        inherited.conns.sort_by_key(|(conn, _)| conn.due_ms);
         let mut readmission = match inherited.tls_admission.check(&self.clients.tls_admission) {
             Ok(()) => self.clients.table.tls_readmission().ok_or("TLS is turned off".to_owned()),
             Err(change) => Err(change.to_string()),
         };
 
         if let Ok(readmission) = &mut readmission {
-            // If time runs out, the clients that must reconnect are those with the most time to do so.
-            let mut conns = Vec::from_iter(inherited.conns.iter().map(|(conn, _)| conn));
-            conns.sort_by_key(|conn| conn.due_ms);
+            let conns = inherited.conns.iter().map(|(conn, _)| conn);
             let now_ms = clock::now().mono_ms;
-            let time = verification_time(conns.iter().map(|conn| conn.due_ms - now_ms));
-            let certificates =
-                conns.iter().filter_map(|conn| conn.tls.as_ref()?.certificate.as_deref());
-            readmission.verify_chains(certificates, Instant::now() + time);
+            let holds = conns.clone().map(|conn| (conn.due_ms - now_ms, conn.peer));
+            let (time, limiting_client) = verification_time(holds);
+            let certificates = conns.filter_map(|conn| conn.tls.as_ref()?.certificate.as_deref());
+            readmission.verify_chains(certificates, Instant::now() + time, limiting_client);
         }
 
         let mut states = Vec::new();
@@ -199,14 +199,16 @@ impl RunningServer {
     }
 }
 
-/// Returns how long certificates may be verified, given the time that is left of each hold.
+/// Returns how long certificates may be verified, and the client whose hold limits that time.
+/// `holds` contains the milliseconds that are left for each client.
 ///
 /// A third of the shortest hold remains for adopting the connections and finding the leader, so
 /// slow certificates close only their own connections.
-fn verification_time(holds_left_ms: impl Iterator<Item = i64>) -> Duration {
-    let useful_holds_ms = holds_left_ms.filter(|hold_ms| *hold_ms >= USEFUL_HOLD_MS_MIN);
-    let shortest_ms = useful_holds_ms.min().unwrap_or(USEFUL_HOLD_MS_MIN);
-    Duration::from_millis((shortest_ms - shortest_ms / 3) as u64)
+fn verification_time<C: Ord>(holds: impl Iterator<Item = (i64, C)>) -> (Duration, Option<C>) {
+    let useful_holds = holds.filter(|(hold_ms, _)| *hold_ms >= USEFUL_HOLD_MS_MIN);
+    let (hold_ms, client) = useful_holds.min().unzip();
+    let hold_ms = hold_ms.unwrap_or(USEFUL_HOLD_MS_MIN);
+    (Duration::from_millis((hold_ms - hold_ms / 3) as u64), client)
 }
 
 fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
@@ -231,10 +233,13 @@ mod tests {
 
     #[test]
     fn verification_ends_well_before_the_shortest_hold() {
-        let time_ms = |holds_ms: &[i64]| verification_time(holds_ms.iter().copied()).as_millis();
-        assert_eq!(time_ms(&[3000, 900, 3000]), 600);
-        assert_eq!(time_ms(&[3000, 130, 1800]), 1200);
-        assert_eq!(time_ms(&[3000, -5]), 2000);
-        assert_eq!(time_ms(&[]), 100);
+        let time_ms = |holds_ms: &[i64]| {
+            let (time, client) = verification_time(holds_ms.iter().copied().zip(0..));
+            (time.as_millis(), client)
+        };
+        assert_eq!(time_ms(&[3000, 900, 3000]), (600, Some(1)));
+        assert_eq!(time_ms(&[3000, 130, 1800]), (1200, Some(2)));
+        assert_eq!(time_ms(&[3000, -5]), (2000, Some(0)));
+        assert_eq!(time_ms(&[]), (100, None));
     }
 }

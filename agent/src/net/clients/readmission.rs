@@ -3,7 +3,7 @@
 //! Each distinct chain is verified once. Whatever cannot be verified in time is refused.
 
 use std::collections::{HashMap, HashSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -21,8 +21,6 @@ const LOOKUPS_TIMEOUT: Duration = Duration::from_millis(250);
 const THREADS_MAX: usize = 8;
 /// The number of chains for which an additional thread is worthwhile.
 const CHAINS_PER_THREAD: usize = 64;
-const NOT_VERIFIED: &str = "the client's certificate was not verified in time; to allow more \
-    time, raise agent.holdMs and any short session timeouts";
 
 /// The TLS state of a connection while it is handed over.
 #[derive(Debug, PartialEq, Eq)]
@@ -44,6 +42,8 @@ pub struct TlsReadmission {
     ids: ClientIdSource,
     /// The time left for DNS lookups, or `None` if host names are not verified.
     lookup_time_left: Option<Duration>,
+    /// The client whose hold has limited the time for verification.
+    limiting_client: Option<SocketAddr>,
     chains: HashMap<CertificateChain, Result<AdmittedClient, String>>,
     hosts: HashMap<(CertificateChain, IpAddr), Result<(), String>>,
 }
@@ -54,6 +54,7 @@ impl TlsReadmission {
             server,
             ids,
             lookup_time_left: checks_hosts.then_some(LOOKUPS_TIMEOUT),
+            limiting_client: None,
             chains: HashMap::new(),
             hosts: HashMap::new(),
         }
@@ -65,7 +66,9 @@ impl TlsReadmission {
         &mut self,
         certificates: impl Iterator<Item = &'a ClientCertificate>,
         deadline: Instant,
+        limiting_client: Option<SocketAddr>,
     ) {
+        self.limiting_client = limiting_client;
         let time = deadline.saturating_duration_since(Instant::now());
         let reserved = self.lookup_time_left.unwrap_or_default().min(time / 3);
         let chains_deadline = deadline - reserved;
@@ -132,7 +135,17 @@ impl TlsReadmission {
         let Some(certificate) = certificate else {
             return self.admit(CertificateChain::default());
         };
-        self.chains.get(&certificate.chain).cloned().unwrap_or_else(|| Err(NOT_VERIFIED.to_owned()))
+        self.chains.get(&certificate.chain).cloned().unwrap_or_else(|| Err(self.explain_timeout()))
+    }
+
+    fn explain_timeout(&self) -> String {
+        let client =
+            self.limiting_client.map(|peer| format!(" (the shortest hold was for {peer})"));
+        format!(
+            "the client's certificate was not verified in time{}; to allow more time, raise any \
+             session timeouts below three times agent.holdMs, and then that setting",
+            client.unwrap_or_default()
+        )
     }
 
     fn verify_chain(&self, certificate: &ClientCertificate) -> Result<AdmittedClient, String> {
