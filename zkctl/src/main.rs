@@ -98,6 +98,7 @@ fn run_command(cli: &Cli, out: &mut dyn Write) -> Result<()> {
     let mut ctx = CommandContext::new(target, limit, printer, base::interrupt::flag());
     ctx.admin = cli.globals.admin.clone();
     ctx.default_admin = cli.globals.default_admin.clone();
+    ctx.has_default_servers = cli.globals.has_default_servers;
     ctx.context_name = cli.globals.context.clone();
     ctx.certificate = cli.globals.secure.cert.clone();
 

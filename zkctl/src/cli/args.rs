@@ -72,6 +72,9 @@ pub struct GlobalOptions {
     /// Use the servers and credentials saved in this context (see zkctl help context)
     #[arg(long, value_name = "NAME", env = "ZKCTL_CONTEXT")]
     pub context: Option<String>,
+    /// Whether neither an option, a variable nor a context has selected the servers.
+    #[arg(skip)]
+    pub has_default_servers: bool,
     /// The default admin address, from the saved context or from `ZKCTL_ADMIN`.
     #[arg(skip)]
     pub default_admin: Option<String>,

@@ -51,6 +51,8 @@ pub fn parse_process_args(words: Vec<String>) -> Result<ParseOutcome<Cli>> {
     }
     let Some((name, mut options)) = select_context(&cli, &matches)? else {
         cli.globals.context = None;
+        cli.globals.has_default_servers =
+            matches.value_source("servers") == Some(ValueSource::DefaultValue);
         cli.globals.default_admin = std::env::var("ZKCTL_ADMIN").ok();
         return Ok(ParseOutcome::Run(cli));
     };

@@ -18,6 +18,8 @@ use crate::session::client_session::{ClientSession, ConnectOptions};
 pub struct CommandContext<'a> {
     /// The servers to connect to, and the credentials to use.
     pub target: ConnectOptions,
+    /// Whether the command was started without a choice of servers.
+    pub has_default_servers: bool,
     /// The value of `--admin` on the command line.
     pub admin: Option<String>,
     /// The default admin address, from the saved context or from `ZKCTL_ADMIN`.
@@ -49,6 +51,7 @@ impl<'a> CommandContext<'a> {
         let started = Instant::now();
         CommandContext {
             target,
+            has_default_servers: false,
             admin: None,
             default_admin: None,
             context_name: None,

@@ -103,7 +103,8 @@ pub fn targets_secured_member(ctx: &CommandContext<'_>) -> bool {
 /// Returns whether a command without options can only mean this host's server, whose admin socket
 /// is closed to the user.
 pub fn needs_sudo(ctx: &CommandContext<'_>) -> bool {
-    ctx.target.servers == DEFAULT_SERVERS
+    ctx.has_default_servers
+        && ctx.target.servers == DEFAULT_SERVERS
         && is_admin_socket_denied()
         && connect(DEFAULT_SERVERS, request_timeout(ctx)).is_err()
 }
