@@ -305,14 +305,21 @@ impl ContextsFile {
     /// Returns whether a line belongs to a context that has been commented out. Its job options
     /// already looked like comments, and must not join the context above.
     fn is_in_disabled_context(&self, line_index: usize) -> bool {
-        let is_disabled_heading = |line: &String| {
-            let heading = line.trim().trim_start_matches(['#', ';']).trim_start();
-            heading.starts_with('[') && heading.ends_with(']')
+        let uncommented =
+            |index: usize| self.lines[index].trim().trim_start_matches(['#', ';']).trim_start();
+        let is_heading =
+            |index| uncommented(index).starts_with('[') && uncommented(index).ends_with(']');
+        let is_servers_entry = |index| {
+            uncommented(index).split_once('=').is_some_and(|(key, _)| key.trim() == "servers")
+        };
+        // Without servers of its own, a bracketed comment is only a title.
+        let is_disabled_heading = |index| {
+            let below = index + 1..self.lines.len();
+            is_heading(index) && below.take_while(|next| !is_heading(*next)).any(is_servers_entry)
         };
         // A context without servers is still incomplete, so the comment is only an earlier name.
         self.sections.last().is_some_and(|section| {
-            section.get("servers").is_some()
-                && self.lines[section.end()..line_index].iter().any(is_disabled_heading)
+            section.get("servers").is_some() && (section.end()..line_index).any(is_disabled_heading)
         })
     }
 
@@ -500,6 +507,12 @@ mod tests {
         let values = Vec::from_iter(section.entries.iter().map(|entry| &entry.value));
         assert_eq!(values, ["true", "h", "a"]);
         assert!(section.mistyped_lines.is_empty());
+    }
+
+    #[test]
+    fn a_bracketed_title_keeps_the_job_options_below_it() {
+        let text = "[a]\nservers = h\n# [jobs]\n#: sudo = true\n[b]\nservers = i";
+        assert!(parse(text.as_bytes()).unwrap().sections[0].get("sudo").is_some());
     }
 
     #[test]
