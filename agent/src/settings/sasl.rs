@@ -41,7 +41,7 @@ const REQUIRED: &str = names::REQUIRE_SASL;
 const ENFORCED: &str = names::ENFORCE_AUTH;
 const SCHEMES: &str = "enforce.auth.schemes";
 /// The key that enables FIPS mode, which forbids DIGEST-MD5.
-pub const FIPS: &str = "fips-mode";
+pub const FIPS: &str = names::FIPS_MODE;
 
 /// The key that enables SASL between members. When it is set, the JAAS file does not need a section
 /// for clients.

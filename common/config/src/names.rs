@@ -15,6 +15,7 @@ pub const SECURE_CLIENT_PORT_ADDRESS: &str = declared("secureClientPortAddress")
 pub const CLIENT_PORT_UNIFICATION: &str = declared("client.portUnification");
 pub const REQUIRE_SASL: &str = declared("sessionRequireClientSASLAuth");
 pub const ENFORCE_AUTH: &str = declared("enforce.auth.enabled");
+pub const FIPS_MODE: &str = declared("fips-mode");
 pub const JAAS_FILE: &str = declared("java.security.auth.login.config");
 pub const KRB5_CONF: &str = declared("java.security.krb5.conf");
 pub const QUORUM_MEMBERS: &str = declared("ssl.quorum.members");

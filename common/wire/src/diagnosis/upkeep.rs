@@ -64,7 +64,7 @@ fn open_access(facts: &EnsembleFacts) -> Vec<Finding> {
     let open = Vec::from_iter(open.map(|(member, _)| *member));
     let plaintext =
         format!("{} clients without TLS on a plaintext port", subject(&open, "accepts", "accept"));
-    let close = "remove clientPort from the configuration, and restart";
+    let close = "remove clientPort and any plaintext port in the server.N lines, and restart";
     let is_between_phases =
         facts.hosts().next().is_some() && !reports.iter().any(|(_, report)| report.requires_login);
     if is_between_phases && !open.is_empty() {

@@ -112,6 +112,7 @@ fn a_running_ensemble_is_secured_in_two_phases() {
 fn an_ensemble_that_the_job_would_weaken_is_refused() {
     let hosts = SshHosts::unsecured(2);
     hosts.ok("cp @2/etc/zoo.cfg unchanged.cfg && echo admin:secret > users");
+    hosts.ok("echo 'Server { com.sun.security.auth.module.Krb5LoginModule required; };' > jaas");
     for (setting, reason) in [
         ("ssl.clientAuth=need", "would change to want"),
         ("secureClientPort=1", "uses ssl.clientAuth=need"),
@@ -120,13 +121,18 @@ fn an_ensemble_that_the_job_would_weaken_is_refused() {
         ("skipACL=yes", "--unset skipACL"),
         ("ssl.quorum.keyStore.location=$TOP/users", "not from the CA in"),
         ("sasl.users=$TOP/users", "already has a user named admin"),
+        ("java.security.auth.login.config=$TOP/jaas", "uses Kerberos or fips-mode"),
+        ("fips-mode=true", "uses Kerberos or fips-mode"),
     ] {
         hosts.ok(&format!("printf '%s\\n' {setting} | cat unchanged.cfg - > @2/etc/zoo.cfg"));
         let output = hosts.job(10, START);
         has(&output, reason);
         has(&output, "Nothing was changed");
     }
-    hosts.ok("cp unchanged.cfg @2/etc/zoo.cfg && echo foreign > @2/etc/ca.pem");
+    hosts.ok("cp unchanged.cfg @2/etc/zoo.cfg");
+    hosts.ok("echo SERVER_JVMFLAGS=-Dzookeeper.skipACL=yes > @2/etc/zoo.env");
+    has(&hosts.job(10, START), "sets skipACL in /etc/zk-agent/zoo.env");
+    hosts.ok("rm @2/etc/zoo.env && echo foreign > @2/etc/ca.pem");
     has(&hosts.job(4, START), "belongs to another CA");
     // Without its process ID, the server appears to belong to another unit.
     hosts.ok("rm @2/etc/ca.pem && mv @2/pid other-unit");

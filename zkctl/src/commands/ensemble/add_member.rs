@@ -19,7 +19,7 @@ use super::args::AddMemberArgs;
 use super::credentials::host_subject;
 use super::issued_record::IssuedRecord;
 use super::job::{EnsembleJob, refuse};
-use super::members::{self, ListedMember, ManagedMember, command_line, zkctl};
+use super::members::{self, ENVIRONMENT_FILE, ListedMember, ManagedMember, command_line, zkctl};
 use super::stores::{self, CRL_FILE, KEY_STORE, TRUST_STORE};
 use super::{checks, new_host, revocation, saved_applications, saved_context, users};
 use crate::base::failure::Result;
@@ -34,8 +34,6 @@ use crate::ensemble::remote_config::RemoteConfig;
 /// The endings of the keys whose files are the same on all members.
 const SHARED_FILES: [&str; 5] =
     [TRUST_STORE, CRL_FILE, SASL_USERS, "passwordPath", "java.security.auth.login.config"];
-/// The packaged unit's environment file, which can contain settings.
-const ENVIRONMENT_FILE: &str = "/etc/zk-agent/zoo.env";
 const MANUAL_REMEDY: &str = "prepare the host yourself, and run zkctl cluster join there";
 
 /// Adds the host, and writes the new membership to every member's configuration file.

@@ -26,6 +26,9 @@ use crate::output::printer::print_notice;
 use crate::session::client_session::{DEFAULT_SERVERS, addresses};
 use crate::session::four_letter::host;
 
+/// The packaged unit's environment file, which can contain settings.
+pub const ENVIRONMENT_FILE: &str = "/etc/zk-agent/zoo.env";
+
 /// The port that `-s` implies. It also selects a server that accepts only TLS.
 const DEFAULT_PORT: u16 = 2181;
 /// Exits with an explanation unless the script runs as root.

@@ -21,32 +21,37 @@ const RECONFIG_ENABLED: &str = "reconfigEnabled";
 
 /// Removes the addresses, but keeps each member's plaintext port open with `clientPort`.
 ///
-/// The members must restart afterward. `dir` holds the administrator's certificate, and `servers`
-/// lists the members' TLS addresses.
+/// Returns whether there were any, in which case the members must restart afterward. `dir` holds the
+/// administrator's certificate, and `servers` lists the members' TLS addresses.
 pub fn withdraw(
     job: &mut EnsembleJob<'_, '_>,
     members: &[ManagedMember],
     dir: &Path,
     servers: &[String],
-) -> Result<()> {
+) -> Result<bool> {
     let mut is_advertised = false;
     for member in members {
         let membership = members::configured_membership(&member.conf)?;
         is_advertised |= membership.servers.values().any(|server| server.client.is_some());
     }
     if !is_advertised {
-        return Ok(());
+        return Ok(false);
     }
-    job.step("ensemble", "move the plaintext ports from the server.N lines to clientPort", |job| {
-        members.iter().try_for_each(update_files)?;
-        if !members.iter().all(|member| member.conf.document.is_on(RECONFIG_ENABLED)) {
-            return Ok(());
-        }
-        reconfigure(&secured_setup::as_administrator(job, dir, &servers.join(","))?)?;
-        checks::confirm_in_sync(job, members)?;
-        // A server that saves a membership with its own address removes `clientPort` again.
-        members.iter().try_for_each(update_files)
-    })
+    job.step(
+        "ensemble",
+        "move the plaintext ports from the server.N lines to clientPort",
+        |job| {
+            members.iter().try_for_each(update_files)?;
+            if !members.iter().all(|member| member.conf.document.is_on(RECONFIG_ENABLED)) {
+                return Ok(());
+            }
+            reconfigure(&secured_setup::as_administrator(job, dir, &servers.join(","))?)?;
+            checks::confirm_in_sync(job, members)?;
+            // A server that saves a membership with its own address removes `clientPort` again.
+            members.iter().try_for_each(update_files)
+        },
+    )?;
+    Ok(true)
 }
 
 fn update_files(member: &ManagedMember) -> Result<()> {

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use zk_config::names::{CLIENT_PORT_UNIFICATION, ENFORCE_AUTH, JAAS_FILE, REQUIRE_SASL};
+use zk_config::names::{CLIENT_PORT_UNIFICATION, ENFORCE_AUTH, FIPS_MODE, JAAS_FILE, REQUIRE_SASL};
 
 use crate::base::failure::Result;
 use crate::commands::ensemble::certificates::X509_SUPERUSER;
 use crate::commands::ensemble::credentials::ADMINISTRATOR;
 use crate::commands::ensemble::job::{EnsembleJob, refuse};
-use crate::commands::ensemble::members::{self, ManagedMember};
+use crate::commands::ensemble::members::{self, ENVIRONMENT_FILE, ManagedMember};
 use crate::commands::ensemble::restart;
 use crate::commands::ensemble::secured_setup::{AUTH_SCHEMES, CLIENT_AUTH};
 use crate::commands::ensemble::stores::{self, KEY_STORE, TRUST_STORE};
@@ -18,12 +18,26 @@ use crate::session::secure;
 
 const MANUAL_REMEDY: &str =
     "secure this ensemble host by host, as in docs/reference/manual-security-setup.md";
+const SKIP_ACL: &str = "skipACL";
+/// The settings that the checks read, which must therefore be in the configuration file.
+const CHECKED_KEYS: [&str; 9] = [
+    SKIP_ACL,
+    REQUIRE_SASL,
+    ENFORCE_AUTH,
+    AUTH_SCHEMES.0,
+    CLIENT_AUTH,
+    CLIENT_PORT_UNIFICATION,
+    X509_SUPERUSER,
+    JAAS_FILE,
+    FIPS_MODE,
+];
 
 /// Reaches and checks all members. `dir` is the CA's directory, which may not exist yet.
 pub fn reach_checked(job: &mut EnsembleJob<'_, '_>, dir: &Path) -> Result<Vec<ManagedMember>> {
     let members = reach_by_peer_names(job)?;
     for member in &members {
         check_running(member)?;
+        check_environment(member)?;
         if let Some(obstacle) = obstacle_in_settings(member) {
             return refuse(format!("{} {obstacle}", member.name()));
         }
@@ -79,13 +93,29 @@ fn check_running(member: &ManagedMember) -> Result<()> {
     if restart::was_interrupted(member)? { Ok(()) } else { refuse(format!("{name} {problem}")) }
 }
 
+/// Fails if the unit's environment contains a setting that the other checks would not see.
+fn check_environment(member: &ManagedMember) -> Result<()> {
+    let bytes = member.remote().read_file(ENVIRONMENT_FILE)?;
+    let text = String::from_utf8_lossy(&bytes);
+    for line in text.lines().filter(|line| !line.trim_start().starts_with(['#', ';'])) {
+        if let Some(key) = CHECKED_KEYS.iter().find(|key| line.contains(&format!("{key}="))) {
+            return refuse(format!(
+                "{} sets {key} in {ENVIRONMENT_FILE}, where this job cannot check it; move that \
+                 setting to zoo.cfg",
+                member.name()
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// Describes a setting that the secured setup would loosen, replace or be undermined by.
 fn obstacle_in_settings(member: &ManagedMember) -> Option<String> {
     let settings = &member.conf.document;
     let has_other = |key, expected: &str| {
         settings.value(key).is_some_and(|value| !value.eq_ignore_ascii_case(expected))
     };
-    if settings.value("skipACL") == Some("yes") {
+    if settings.value(SKIP_ACL) == Some("yes") {
         let remedy = "first run zkctl ensemble restart --unset skipACL";
         return Some(format!("has skipACL=yes, so no ACL would protect anything; {remedy}"));
     }
@@ -128,11 +158,17 @@ fn check_stores(member: &ManagedMember, dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Fails if adding the administrator would change someone else's password or rights.
+/// Fails if the administrator cannot be added, or would get someone else's password or rights.
 fn check_administrator(member: &ManagedMember, dir: &Path) -> Result<()> {
     let name = member.name();
     let jaas_key = format!("user_{ADMINISTRATOR}");
     let jaas = member.conf.read_named_file(JAAS_FILE)?;
+    if jaas.contains("Krb5LoginModule") || member.conf.document.is_on(FIPS_MODE) {
+        return refuse(format!(
+            "{name} uses Kerberos or {FIPS_MODE}, so it cannot have this job's administrator, who \
+             logs in with a password; {MANUAL_REMEDY}"
+        ));
+    }
     if jaas.split(|c: char| c.is_whitespace() || c == '=').any(|word| word == jaas_key) {
         return refuse(format!(
             "the JAAS file of {name} has a user named {ADMINISTRATOR}, who would become this \

@@ -68,18 +68,18 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
         })?;
     }
     if let Some(restart) = restart {
+        let mut must_all_restart = false;
         for (step, description) in ROUNDS {
             let edit = |member: &_, settings: &_| with_tls(member, settings, step, args.port);
-            restart.apply(
-                job,
-                restart::members_to_advance(&members, &edit)?,
-                description,
-                &edit,
-            )?;
+            let outdated = if must_all_restart {
+                Vec::from_iter(&members)
+            } else {
+                restart::members_to_advance(&members, &edit)?
+            };
+            restart.apply(job, outdated, description, &edit)?;
             // This needs the administrator's TLS port, and takes effect in the next round.
-            if step == QuorumTlsStep::AcceptsTls {
-                advertised::withdraw(job, &members, dir, &servers)?;
-            }
+            must_all_restart = step == QuorumTlsStep::AcceptsTls
+                && advertised::withdraw(job, &members, dir, &servers)?;
         }
     }
     if !job.args.dry_run {
