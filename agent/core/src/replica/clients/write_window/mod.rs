@@ -44,8 +44,8 @@ const TRANSFER_COST_PER_MS: usize = 400 << 10;
 /// and slow disks also need large batches.
 const TARGET_FACTOR: usize = 4;
 const TARGET_MS_MIN: usize = 12;
-/// No window that agrees on the base latency causes this multiple of the target latency, so the
-/// disks or links have probably become slower.
+/// This multiple of the target latency starts a probe, because the disks or links have probably
+/// become slower.
 const OUTDATED_FACTOR: usize = 3;
 /// A window grows whatever the latency while its writes are less than one in this many parts of the
 /// ensemble's work. This evens out the windows, and keeps writes that no window limits, such as
@@ -113,6 +113,9 @@ pub(super) struct WriteWindow {
     peak_rate: usize,
     /// The base latency, or 0 until the first round is complete.
     base_latency_ms: usize,
+    /// Whether a probe has more than doubled the base latency since the last shared probe began. The
+    /// cause may have been a stall, so the next shared probe is not skipped.
+    has_base_jumped: bool,
     /// The time of the last applied transaction, divided by `PROBE_INTERVAL_MS`.
     probe_number: Option<i64>,
     probe: Option<Probe>,
@@ -131,6 +134,7 @@ impl WriteWindow {
             peak_used: 0,
             peak_rate: 0,
             base_latency_ms: 0,
+            has_base_jumped: false,
             probe_number: None,
             probe: Some(Probe { is_shared: false, first_latency_ms: None }),
             round: None,
@@ -179,7 +183,8 @@ impl WriteWindow {
         let intervals = (ROUNDS_PER_PROBE * self.latency_ms).div_ceil(PROBE_INTERVAL_MS as usize);
         let intervals = intervals.next_power_of_two().min(PROBE_INTERVALS_MAX);
         let is_flooded = self.used > 0 && self.busy_rounds >= FLOOD_ROUNDS;
-        if is_flooded && probe_number % intervals as i64 == 0 {
+        if is_flooded && (self.has_base_jumped || probe_number % intervals as i64 == 0) {
+            self.has_base_jumped = false;
             self.round = None;
             self.probe = Some(Probe { is_shared: true, first_latency_ms: None });
         }
@@ -222,10 +227,6 @@ impl WriteWindow {
         TARGET_MS_MIN.max(TARGET_FACTOR * self.base_latency_ms)
     }
 
-    fn is_base_outdated(&self, latency_ms: usize) -> bool {
-        self.base_latency_ms == 0 || latency_ms > OUTDATED_FACTOR * self.target_ms()
-    }
-
     fn resize(&mut self, round: &WindowRound) {
         let latency_ms = (round.total_latency_ms / round.answered).max(1);
         self.latency_ms = latency_ms;
@@ -251,7 +252,7 @@ impl WriteWindow {
         self.size = size.max(SIZE_MIN);
         // A queue does not lower the rate, so the disks or links have probably become slower.
         let is_slower = 3 * self.size <= 2 * self.peak_used && 3 * rate <= 2 * self.peak_rate;
-        if is_slower || self.size == SIZE_MIN || self.is_base_outdated(latency_ms) {
+        if is_slower || self.size == SIZE_MIN || latency_ms > OUTDATED_FACTOR * target_ms {
             self.probe = Some(Probe { is_shared: false, first_latency_ms: None });
         }
     }
@@ -277,13 +278,13 @@ impl WriteWindow {
             // server's writes may still add a third to it.
             let queue_ms = excess_load / ASSUMED_COST_PER_MS;
             self.base_latency_ms = latency_ms.saturating_sub(queue_ms).max(latency_ms / 3).max(1);
-        } else if self.is_base_outdated(latency_ms) {
-            // The queue may belong to other windows. Doubling it leaves room for group commit until
-            // the next shared probe, and is too little to outdate their bases in turn.
-            self.base_latency_ms = (2 * latency_ms / TARGET_FACTOR).max(1);
+        } else if old_ms == 0 {
+            // The queue may belong to other windows, so aim no higher than they do.
+            self.base_latency_ms = (latency_ms / TARGET_FACTOR).max(1);
         }
+        self.has_base_jumped |= excess_load == 0 && old_ms > 0 && self.base_latency_ms > 2 * old_ms;
         if self.target_ms() < old_target_ms {
-            // A window that shrank gradually would outdate the new bases of the other servers.
+            // Shrinking gradually would keep the old queue for several rounds.
             self.size = SIZE_MIN.max(self.size * self.target_ms() / old_target_ms);
         }
         (self.peak_used, self.peak_rate) = (0, 0);

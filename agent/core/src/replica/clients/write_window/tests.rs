@@ -111,21 +111,6 @@ fn a_window_follows_slower_commits_within_a_few_rounds() {
     }
 }
 
-/// Goal: a server does not wait for a shared probe if another has noticed slower commits first.
-#[test]
-fn a_window_follows_slower_commits_beside_another_flood() {
-    let slow = Delays { link_ms: 25, sync_ms: 25 };
-    let mut ensemble = FloodedEnsemble::new(&[64, 64], 20_000, 1);
-    ensemble.run(PROBE_INTERVAL_MS + 500, FAST);
-    ensemble.servers[0].demand = 0;
-    ensemble.run(1500, slow);
-    ensemble.servers[0].demand = 64;
-    ensemble.run(1000, slow);
-    ensemble.run(1500, slow);
-    let [late, first] = [0, 1].map(|index| ensemble.servers[index].latencies_ms.len());
-    assert!(4 * late >= 3 * first, "{late} writes beside {first}");
-}
-
 #[test]
 fn a_probe_takes_a_large_write_among_small_ones_for_no_queue() {
     let header = RequestHeader { xid: 1, op: Op::SET_DATA };
@@ -139,6 +124,34 @@ fn a_probe_takes_a_large_write_among_small_ones_for_no_queue() {
     window.on_answered(&write, 40);
     window.adjust();
     assert_eq!(window.base_latency_ms, 40);
+}
+
+/// Goal: the queue that a stall leaves behind does not postpone the probe that ends it.
+#[test]
+fn a_window_forgets_a_stall_at_the_next_probe() {
+    let mut ensemble = FloodedEnsemble::new(&[UNLIMITED], 200_000, 10);
+    ensemble.run(PROBE_INTERVAL_MS + 1000, FAST);
+    ensemble.run(2000, Delays { link_ms: 1, sync_ms: 200 });
+    ensemble.run(PROBE_INTERVAL_MS, FAST);
+    ensemble.run(PROBE_INTERVAL_MS, FAST);
+    assert!(ensemble.worst_ms() <= 100, "{} ms", ensemble.worst_ms());
+}
+
+/// Goal: windows that take part in no shared probe do not keep raising each other's target.
+#[test]
+fn batches_on_several_servers_keep_the_queue_short() {
+    let delays = Delays { link_ms: 1, sync_ms: 2 };
+    let mut ensemble = FloodedEnsemble::new(&[0; 3], 10_000, 10);
+    let mut worst_ms = 0;
+    for now_ms in (0..60_000).step_by(10) {
+        for (server, busy_ms) in ensemble.servers.iter_mut().zip([100, 137, 174]) {
+            server.demand = if now_ms % (busy_ms + 200) < busy_ms { UNLIMITED } else { 0 };
+        }
+        ensemble.run(10, delays);
+        let latencies_ms = ensemble.servers.iter().flat_map(|server| &server.latencies_ms);
+        worst_ms = latencies_ms.copied().fold(worst_ms, i64::max);
+    }
+    assert!(worst_ms <= 400, "{worst_ms} ms");
 }
 
 /// Goal: floods on several servers of a slow ensemble do not keep raising each other's target.
