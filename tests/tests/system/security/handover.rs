@@ -443,6 +443,7 @@ impl DirectClient {
         let client = TlsClient::new(&secured.client_settings(Some(certificate))).unwrap();
         let socket = TcpStream::connect(secured.address).unwrap();
         socket.set_read_timeout(Some(wait::DEADLINE)).unwrap();
+        socket.set_nodelay(true).unwrap();
         DirectClient { socket, tls: client.open("localhost").unwrap() }
     }
 
