@@ -17,6 +17,9 @@ mod of_36ea124;
 #[path = "../../../fixtures/offers/3b97b3e1/zkclient.rs"]
 mod of_3b97b3e1;
 #[allow(unused_imports)]
+#[path = "../../../fixtures/offers/4d54ebb4/zkclient.rs"]
+mod of_4d54ebb4;
+#[allow(unused_imports)]
 #[path = "../../../fixtures/offers/6a5aeec/zkclient.rs"]
 mod of_6a5aeec;
 
