@@ -44,9 +44,6 @@ const TRANSFER_COST_PER_MS: usize = 400 << 10;
 /// and slow disks also need large batches.
 const TARGET_FACTOR: usize = 4;
 const TARGET_MS_MIN: usize = 12;
-/// This multiple of the target latency starts a probe, because the disks or links have probably
-/// become slower.
-const OUTDATED_FACTOR: usize = 3;
 /// A window grows whatever the latency while its writes are less than one in this many parts of the
 /// ensemble's work. This evens out the windows, and keeps writes that no window limits, such as
 /// writes through a ZooKeeper member, from crowding out this server's writes.
@@ -113,8 +110,8 @@ pub(super) struct WriteWindow {
     peak_rate: usize,
     /// The base latency, or 0 until the first round is complete.
     base_latency_ms: usize,
-    /// Whether a probe has more than doubled the base latency since the last shared probe began. The
-    /// cause may have been a stall, so the next shared probe is not skipped.
+    /// Whether a probe has more than doubled the base latency since the last regular probe. The
+    /// cause may have been a stall, so this window does not skip the next one.
     has_base_jumped: bool,
     /// The time of the last applied transaction, divided by `PROBE_INTERVAL_MS`.
     probe_number: Option<i64>,
@@ -168,7 +165,7 @@ impl WriteWindow {
     pub fn on_applied(&mut self, op: Op, bytes: usize, time_ms: i64) {
         let probe_number = time_ms / PROBE_INTERVAL_MS;
         if self.probe_number.replace(probe_number).is_some_and(|last| last != probe_number) {
-            self.begin_shared_probe_if_due(probe_number);
+            self.begin_regular_probe_if_due(probe_number);
         }
         if let Some(round) = &mut self.round {
             let cost = write_cost(op, bytes);
@@ -178,15 +175,16 @@ impl WriteWindow {
     }
 
     #[cold]
-    fn begin_shared_probe_if_due(&mut self, probe_number: i64) {
+    fn begin_regular_probe_if_due(&mut self, probe_number: i64) {
         // All servers see about the same latency, so they skip the same probes.
         let intervals = (ROUNDS_PER_PROBE * self.latency_ms).div_ceil(PROBE_INTERVAL_MS as usize);
         let intervals = intervals.next_power_of_two().min(PROBE_INTERVALS_MAX);
         let is_flooded = self.used > 0 && self.busy_rounds >= FLOOD_ROUNDS;
-        if is_flooded && (self.has_base_jumped || probe_number % intervals as i64 == 0) {
+        let is_shared = probe_number % intervals as i64 == 0;
+        if is_flooded && (is_shared || self.has_base_jumped) {
             self.has_base_jumped = false;
             self.round = None;
-            self.probe = Some(Probe { is_shared: true, first_latency_ms: None });
+            self.probe = Some(Probe { is_shared, first_latency_ms: None });
         }
     }
 
@@ -223,15 +221,11 @@ impl WriteWindow {
         }
     }
 
-    fn target_ms(&self) -> usize {
-        TARGET_MS_MIN.max(TARGET_FACTOR * self.base_latency_ms)
-    }
-
     fn resize(&mut self, round: &WindowRound) {
         let latency_ms = (round.total_latency_ms / round.answered).max(1);
         self.latency_ms = latency_ms;
         self.base_latency_ms = self.base_latency_ms.min(latency_ms);
-        let target_ms = self.target_ms();
+        let target_ms = TARGET_MS_MIN.max(TARGET_FACTOR * self.base_latency_ms);
 
         // The ideal size meets the target at this round's rate. Scaling the current size instead
         // would overshoot, because the latency lags behind it.
@@ -252,7 +246,7 @@ impl WriteWindow {
         self.size = size.max(SIZE_MIN);
         // A queue does not lower the rate, so the disks or links have probably become slower.
         let is_slower = 3 * self.size <= 2 * self.peak_used && 3 * rate <= 2 * self.peak_rate;
-        if is_slower || self.size == SIZE_MIN || latency_ms > OUTDATED_FACTOR * target_ms {
+        if is_slower || self.size == SIZE_MIN {
             self.probe = Some(Probe { is_shared: false, first_latency_ms: None });
         }
     }
@@ -270,7 +264,6 @@ impl WriteWindow {
             return;
         }
 
-        let old_target_ms = self.target_ms();
         if excess_load == 0 {
             self.base_latency_ms = latency_ms.max(1);
         } else if probe.is_shared {
@@ -283,10 +276,6 @@ impl WriteWindow {
             self.base_latency_ms = (latency_ms / TARGET_FACTOR).max(1);
         }
         self.has_base_jumped |= excess_load == 0 && old_ms > 0 && self.base_latency_ms > 2 * old_ms;
-        if self.target_ms() < old_target_ms {
-            // Shrinking gradually would keep the old queue for several rounds.
-            self.size = SIZE_MIN.max(self.size * self.target_ms() / old_target_ms);
-        }
         (self.peak_used, self.peak_rate) = (0, 0);
     }
 }
