@@ -449,4 +449,23 @@ mod tests {
             assert_eq!(expand_acl(&config(), &[acl], &[], 999), Err(code), "{scheme}");
         }
     }
+
+    #[test]
+    fn a_null_id_is_malformed_if_it_is_compared_with_an_earlier_entry() {
+        let null = Acl { perms: 1, id: Id { scheme: Some("auth".to_owned()), id: None } };
+        let ids = [Id::new("digest", "bob:h")];
+        for (perms, error) in [(1, Some(Code::MARSHALLING_ERROR)), (2, None)] {
+            let list = [Acl::new(perms, "auth", ""), null.clone()];
+            assert_eq!(expand_acl(&config(), &list, &ids, 999).err(), error);
+        }
+    }
+
+    #[test]
+    fn the_limit_on_added_identities_covers_all_auth_entries() {
+        let list = [Acl::new(1, "auth", ""), Acl::new(2, "auth", "")];
+        // Each entry takes 23 bytes.
+        let ids = [Id::new("digest", "bob:h")];
+        assert!(expand_acl(&config(), &list, &ids, 46).is_ok());
+        assert_eq!(expand_acl(&config(), &list, &ids, 45), Err(Code::BAD_ARGUMENTS));
+    }
 }

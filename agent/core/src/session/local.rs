@@ -120,4 +120,13 @@ mod tests {
         assert_eq!(locals.end_upgrade(7), Some(ClientHandle { conn: ConnId(3), serial: 1 }));
         assert_eq!((locals.contains(7), locals.end_upgrade(7)), (false, None));
     }
+
+    #[test]
+    fn an_upgrade_ends_with_the_other_local_sessions() {
+        let mut locals = LocalSessionTable::new(100, Now::default());
+        locals.table.add(7, 1000);
+        locals.begin_upgrade(7, ClientHandle { conn: ConnId(3), serial: 1 });
+        locals.clear();
+        assert_eq!((locals.contains(7), locals.end_upgrade(7)), (false, None));
+    }
 }

@@ -596,4 +596,62 @@ mod tests {
         table.touch(slot, 1, 2_000);
         assert_eq!(table.next_due_ms(), Some(3_000));
     }
+
+    #[test]
+    fn an_empty_table_needs_no_clock_updates() {
+        let mut table = many(1, |_| {});
+        assert!(table.clock_update_due_ms().is_some());
+        table.remove(0);
+        assert_eq!(table.clock_update_due_ms(), None);
+    }
+
+    #[test]
+    fn a_session_cannot_be_touched_while_it_is_marked_as_ending() {
+        let mut table = many(1, |_| {});
+        for (timeout_ms, is_alive) in [(ENDING_TIMEOUT_MS, false), (150, true)] {
+            table.add(0, timeout_ms);
+            assert_eq!(table.touch(0, 0, 150), is_alive);
+        }
+    }
+
+    #[test]
+    fn adding_a_session_again_replaces_its_deadline() {
+        let mut table = SessionTable::new(100, 1, at(0));
+        for (timeout_ms, due_ms) in [(450, 500), (150, 200)] {
+            table.add(7, timeout_ms);
+            assert_eq!(table.next_due_ms(), Some(due_ms));
+        }
+        table.remove(7);
+        assert_eq!(table.next_due_ms(), None);
+    }
+
+    #[test]
+    fn touches_are_collected_only_for_the_current_leader() {
+        let mut table = many(2, SessionTable::collect_touches);
+        table.touch(0, 0, 150);
+        table.touch(1, 1, 150);
+        table.collect_touches();
+        table.touch(1, 1, 150);
+        assert_eq!(table.take_touches(), [(1, 150)]);
+        table.detach_all();
+        table.touch(1, 1, 150);
+        assert_eq!(table.take_touches(), []);
+    }
+
+    #[test]
+    fn a_batch_that_was_lost_with_its_leader_does_not_block_later_expiry() {
+        let mut table = many(EXPIRING_MAX as i64, |_| {});
+        assert_eq!(table.take_expired().len(), EXPIRING_MAX);
+        table.detach_all();
+        table.restart_timeouts();
+        run_clock(&mut table, 200, 400);
+        assert_eq!(table.take_expired().len(), EXPIRING_MAX);
+    }
+
+    #[test]
+    fn the_caller_can_end_a_batch_early() {
+        let mut table = many(3, |_| {});
+        assert_eq!(table.take_expired_until(|id| id == 1), [0, 1]);
+        assert_eq!(table.take_expired(), [2]);
+    }
 }

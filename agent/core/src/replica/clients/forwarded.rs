@@ -132,4 +132,15 @@ mod tests {
         }
         assert!(writes.bytes.len() < 2 * ANSWERED_BYTES_MIN, "{} bytes", writes.bytes.len());
     }
+
+    #[test]
+    fn an_empty_queue_releases_the_memory_of_a_burst() {
+        let mut writes = ForwardedWrites::default();
+        let header = RequestHeader { xid: 1, op: Op::SET_DATA };
+        let request = UnappliedWrite::new(None, header, Now::default());
+        writes.push(1, request, 0, &vec![0; 2 * BYTES_KEPT]);
+        writes.pop();
+        writes.shrink();
+        assert!(writes.bytes.capacity() <= BYTES_KEPT, "{} bytes", writes.bytes.capacity());
+    }
 }

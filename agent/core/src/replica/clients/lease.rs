@@ -208,3 +208,35 @@ impl ClientManager {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::effect::Effects;
+    use crate::load::StateLoader;
+    use crate::time::Now;
+
+    /// Goal: reports get a margin and wait for confirmation only if the leader sends confirmations,
+    /// and then only up to the limit.
+    #[test]
+    fn a_learner_keeps_a_limited_number_of_reports_and_only_for_a_lease() {
+        for (is_required, reported_ms, kept) in [(false, 6_000, 0), (true, 6_375, REPORTS_MAX)] {
+            let (config, now) = (&Config::default(), Now::default());
+            let loaded = StateLoader::new(config).finish();
+            let mut pipeline = CommitPipeline::new(config, loaded.tree, loaded.sessions, 0, now);
+            let (effects, metrics) = (&mut Effects::new(), &mut Default::default());
+            let cx = &StepContext { now, config, effects, metrics };
+            let mut clients = ClientManager::new(config, false, now);
+            clients.begin_lease(cx, is_required);
+            let slot = pipeline.sessions_mut().add(7, 6_000);
+            pipeline.sessions_mut().collect_touches();
+
+            for _ in 0..=REPORTS_MAX {
+                pipeline.sessions_mut().touch(slot, 7, 6_000);
+                assert_eq!(clients.take_active_sessions(cx, &mut pipeline), [(7, reported_ms)]);
+            }
+            assert_eq!(clients.lease.unconfirmed.len(), kept);
+        }
+    }
+}

@@ -2,7 +2,7 @@ use zk_wire::Op;
 use zk_wire::header::RequestHeader;
 
 use super::model::{Delays, FloodedEnsemble, FloodedServer};
-use super::{IDLE_AFTER_MS, PROBE_INTERVAL_MS, PROBE_INTERVALS_MAX, WriteWindow};
+use super::{IDLE_AFTER_MS, PROBE_INTERVAL_MS, PROBE_INTERVALS_MAX, SIZE_MIN, WriteWindow};
 use crate::hash::SeededRng;
 use crate::ids::{ClientHandle, ConnId};
 use crate::pending::UnappliedWrite;
@@ -227,4 +227,57 @@ fn only_an_idle_window_accepts_a_burst() {
         assert_eq!(window.is_full(), is_full, "at {now_ms} ms");
         window.on_answered(&write, now_ms);
     }
+}
+
+/// Returns a flooded window that has measured a base latency of 10 ms.
+fn settled_window() -> WriteWindow {
+    let mut window = WriteWindow { size: 8 * SIZE_MIN, ..WriteWindow::new() };
+    for _ in 0..5 {
+        complete_round(&mut window, 10, 0, 0);
+    }
+    assert_eq!(window.base_latency_ms, 10);
+    window
+}
+
+/// Submits and answers one bulk write, while `foreign` large writes of other servers are applied.
+/// All transactions have the time `time_ms`.
+fn complete_round(window: &mut WriteWindow, latency_ms: i64, foreign: usize, time_ms: i64) {
+    let header = RequestHeader { xid: 1, op: Op::SET_DATA };
+    let client = Some(ClientHandle { conn: ConnId(0), serial: 1 });
+    let mut write = UnappliedWrite::new(client, header, Now::default());
+    write.bulk_cost = 100_000;
+    window.on_submitted(write.bulk_cost, 0);
+    window.on_applied(Op::SET_DATA, 100, time_ms);
+    for _ in 0..foreign {
+        window.on_applied(Op::SET_DATA, SIZE_MIN, time_ms);
+    }
+    window.on_answered(&write, latency_ms);
+    window.adjust();
+}
+
+#[test]
+fn a_fast_round_lowers_the_base_latency_but_not_the_size() {
+    let mut window = settled_window();
+    complete_round(&mut window, 4, 0, 0);
+    assert_eq!((window.base_latency_ms, window.size), (4, 8 * SIZE_MIN));
+}
+
+/// Goal: a shared probe ignores the writes that preceded it, and discounts a foreign queue.
+#[test]
+fn a_shared_probe_measures_the_latency_without_a_queue() {
+    // 16 large writes exceed the unloaded cost by the work of 32 ms.
+    for (foreign, base_latency_ms) in [(0, 60), (16, 28)] {
+        let mut window = settled_window();
+        for latency_ms in [11, 60, 60] {
+            complete_round(&mut window, latency_ms, foreign, PROBE_INTERVAL_MS);
+        }
+        assert_eq!(window.base_latency_ms, base_latency_ms, "{foreign} foreign writes");
+    }
+}
+
+#[test]
+fn a_first_probe_beside_a_foreign_queue_takes_a_part_of_the_latency_as_its_base() {
+    let mut window = WriteWindow::new();
+    complete_round(&mut window, 200, 16, 0);
+    assert!((50..=100).contains(&window.base_latency_ms), "{} ms", window.base_latency_ms);
 }
