@@ -130,3 +130,52 @@ fn unexpectedly_large_replies_close_their_connection() {
     let client = bed.client(1, CLIENT);
     assert!(client.closed && client.replies.len() < 40, "{} replies", client.replies.len());
 }
+
+#[test]
+fn a_former_large_reader_does_not_use_the_limit_of_the_others() {
+    let former = ConnId(2);
+    let mut bed = TestEnsemble::of(&[1]);
+    bed.create_sized(1, "/large", 1_040_000);
+    bed.create_sized(1, "/medium", 120_000);
+    for conn in [CLIENT, former] {
+        bed.open_session(1, conn, 20_000);
+    }
+    bed.slow.insert(1);
+    for conn in [CLIENT, former] {
+        bed.send_create(1, conn, "/missing/child", 0);
+    }
+
+    let mut frame = Vec::new();
+    RequestHeader { xid: 2, op: Op::GET_DATA }.encode(&mut frame);
+    encode_path_watch(&mut frame, "/large", false);
+    assert!(bed.replica(1).admit_read(former, &frame));
+    bed.send_read(1, former, Op::GET_DATA, "/medium", false);
+    (0..8).for_each(|_| read_large(&mut bed));
+    assert!(bed.replica(1).admit_read(CLIENT, &frame));
+}
+
+#[test]
+fn unexpectedly_large_replies_after_a_handshake_close_their_connection() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.delayed.insert(1);
+    bed.create_sized(2, "/large", 1_000_000);
+    bed.connect_client(1, CLIENT, &NEW_SESSION);
+    (0..40).for_each(|_| read_large(&mut bed));
+    bed.release(1);
+    let client = bed.client(1, CLIENT);
+    assert!(client.closed && client.replies.len() < 40, "{} replies", client.replies.len());
+}
+
+#[test]
+fn unexpectedly_large_replies_from_the_throttle_close_their_connection() {
+    let mut bed = TestEnsemble::with(&[1], |config| config.throttle_requests_max = 1);
+    bed.open_session(1, CLIENT, 20_000);
+    bed.create(1, "/opens-the-session");
+    bed.slow.insert(1);
+    bed.create(1, "/fills-the-throttle");
+    bed.create_sized(1, "/large", 1_000_000);
+    (0..40).for_each(|_| read_large(&mut bed));
+    bed.resume_disk(1);
+    let client = bed.client(1, CLIENT);
+    assert!(client.closed && client.replies.len() < 40, "{} replies", client.replies.len());
+}

@@ -11,6 +11,8 @@ pub(super) struct ExtraClient {
     pub connect_response: Option<ConnectResponse>,
     /// The headers of all replies received so far.
     pub replies: Vec<ReplyHeader>,
+    /// The body of the latest reply.
+    pub last_body: Vec<u8>,
     /// Whether the server has closed the connection.
     pub closed: bool,
 }
@@ -23,6 +25,7 @@ impl ExtraClient {
                 None => self.connect_response = Some(ConnectResponse::decode(&mut reader).unwrap()),
                 Some(_) => self.replies.push(ReplyHeader::decode(&mut reader).unwrap()),
             }
+            reader.rest().clone_into(&mut self.last_body);
             frames = &frames[4 + length..];
         }
     }

@@ -2,8 +2,9 @@
 //!
 //! Method: the client is connected to server 1, and server 3 leads.
 
-use zk_wire::Op;
-use zk_wire::request::encode_path;
+use zk_wire::header::xid;
+use zk_wire::request::{encode_path, encode_path_watch};
+use zk_wire::{Code, Op};
 
 use super::standalone::StandaloneDriver;
 use super::testbed::TestEnsemble;
@@ -11,6 +12,9 @@ use crate::config::Config;
 use crate::effect::{Effect, Effects};
 use crate::event::Event;
 use crate::ids::ConnId;
+use crate::leader_command::LeaderCommand;
+use crate::load::StateLoader;
+use crate::replica::Replica;
 
 const CLIENT: ConnId = ConnId(1);
 
@@ -70,4 +74,51 @@ fn a_standalone_server_does_not_adopt_the_clients_of_a_member() {
         panic!("{:?}", effects.list);
     };
     assert!(line.contains("has joined or left an ensemble"), "{line}");
+}
+
+#[test]
+fn a_connection_is_not_handed_over_if_its_hold_would_end_during_the_restart() {
+    let mut bed = connected();
+    hand_over(&mut bed).unwrap();
+    bed.now.mono_ms += 2_750;
+    let now = bed.now;
+    let result = bed.replica(1).hand_over_conn(now, CLIENT, &mut Vec::new());
+    assert_eq!(result, Err("the restart would take longer than the client can be held"));
+}
+
+/// Goal: the zxid does not move back, although the first zxid of an epoch is in no log.
+#[test]
+fn the_next_process_continues_at_the_start_of_an_epoch_without_transactions() {
+    let mut bed = connected();
+    bed.command(1, &LeaderCommand::TransferLeadership(1)).unwrap();
+    bed.advance_time(500);
+    let zxid = bed.replica(1).status().zxid;
+    assert_eq!(zxid.counter(), 0, "{}", bed.logs());
+
+    let (head, conn) = hand_over(&mut bed).unwrap();
+    bed.crash(1);
+    bed.start(1);
+    bed.step(1, Event::ConnectionsAdopted { head: &head, conns: &[(CLIENT, &conn[..])] });
+    assert_eq!(bed.replica(1).status().zxid, zxid, "{}", bed.logs());
+}
+
+#[test]
+fn a_standalone_server_serves_adopted_clients_at_once_and_keeps_their_watches() {
+    let mut old = StandaloneDriver::new(Config::default());
+    old.connect(CLIENT.0);
+    old.request(CLIENT.0, 1, Op::EXISTS, |out| encode_path_watch(out, "/a", true));
+    old.step(Event::HandingOver);
+    let head = old.replica.hand_over(old.now.mono_ms).unwrap();
+    let mut conn = Vec::new();
+    old.replica.hand_over_conn(old.now, CLIENT, &mut conn).unwrap();
+
+    let mut loader = StateLoader::new(&Config::default());
+    for (zxid, txn) in &old.log {
+        loader.replay_txn(*zxid, txn).unwrap();
+    }
+    let mut new = StandaloneDriver::new(Config::default());
+    new.replica = Replica::new(Config::default(), loader.finish(), new.now);
+    new.step(Event::ConnectionsAdopted { head: &head, conns: &[(CLIENT, &conn[..])] });
+    new.create(CLIENT.0, 2, "/a", 0);
+    assert_eq!(new.headers(), [(1, xid::NOTIFICATION, 2, Code::OK), (1, 2, 2, Code::OK)]);
 }

@@ -2,6 +2,7 @@
 //!
 //! Method: the client is connected to server 1, and server 3 leads.
 
+use zk_wire::header::xid;
 use zk_wire::request::{encode_create, encode_path_watch};
 use zk_wire::{Acl, Code, Op};
 
@@ -12,6 +13,7 @@ use crate::event::Event;
 use crate::ids::ConnId;
 use crate::log_events::{CLIENTS_HELD, CLIENTS_RELEASED};
 use crate::members::Sid;
+use crate::zab::packet::{QuorumPacket, kind};
 
 const CLIENT: ConnId = ConnId(1);
 
@@ -178,4 +180,91 @@ fn a_long_listing_is_repeated_after_a_hold() {
     bed.crash(3);
     bed.advance_time(500);
     assert_eq!(bed.client(1, CLIENT).replies.len(), 1, "{}", bed.logs());
+}
+
+/// Replaces the leader while server 1 has missed the creation of a znode that its client watches.
+fn fail_over_with_missed_event(bed: &mut TestEnsemble) {
+    bed.send_read(1, CLIENT, Op::EXISTS, "/a", true);
+    bed.delayed.insert(1);
+    bed.create(2, "/a");
+    bed.crash(3);
+    bed.drop_delayed();
+    bed.delayed.clear();
+    bed.advance_time(500);
+}
+
+#[test]
+fn a_held_client_gets_the_events_that_its_server_had_missed() {
+    let mut bed = connected(|_| {});
+    fail_over_with_missed_event(&mut bed);
+    assert_eq!(bed.results(1, CLIENT), [(1, Code::NO_NODE), (xid::NOTIFICATION, Code::OK)]);
+}
+
+#[test]
+fn buffered_output_is_discarded_if_the_new_leader_never_confirms_the_hold() {
+    let mut bed = connected(|_| {});
+    bed.edit_sent = |_, bytes| {
+        let first = QuorumPacket::decode_prefix(bytes);
+        if let Ok(Some((QuorumPacket { kind: kind::SYNC, .. }, length))) = first {
+            bytes.drain(..length);
+        }
+    };
+    fail_over_with_missed_event(&mut bed);
+    assert!(bed.has(1, "/a"));
+    bed.advance_time(3_000);
+    check_disconnected(&bed, 1, "agent.holdMs");
+    assert_eq!(bed.results(1, CLIENT), [(1, Code::NO_NODE)]);
+}
+
+#[test]
+fn a_sync_that_the_old_leader_lost_is_answered_when_the_hold_ends() {
+    let mut bed = connected(|_| {});
+    bed.send(1, CLIENT, 1, Op::SYNC, b"\0\0\0\x01/");
+    bed.crash(3);
+    bed.advance_time(500);
+    assert_eq!(bed.results(1, CLIENT), [(1, Code::OK)]);
+}
+
+#[test]
+fn a_held_connection_is_paused_from_its_first_request_until_the_release() {
+    let mut bed = connected(|_| {});
+    bed.crash(3);
+    bed.deliver();
+    bed.send_ping(1, CLIENT);
+    assert!(bed.nodes[&1].paused.contains(&CLIENT));
+    bed.advance_time(500);
+    assert!(bed.nodes[&1].paused.is_empty());
+    assert_eq!(bed.results(1, CLIENT), [(xid::PING, Code::OK)]);
+}
+
+#[test]
+fn activity_that_was_not_reported_before_a_hold_still_renews_the_session() {
+    let mut bed = connected(|_| {});
+    bed.advance_time(4_000);
+    bed.send_ping(1, CLIENT);
+    assert_eq!(bed.results(1, CLIENT), [(xid::PING, Code::OK)]);
+    let peer = bed.quorum_link(1);
+    for (sid, peer) in [bed.links[&(1, peer)], (1, peer)] {
+        bed.step(sid, Event::PeerClosed { peer });
+    }
+    bed.advance_time(500);
+    assert_eq!(bed.count_lines(1, &format!("{CLIENTS_RELEASED} count=1")), 1, "{}", bed.logs());
+    let session = bed.replica(3).sessions_from(false, 0).next().unwrap();
+    assert!(session.expires_in_ms >= 19_500, "{session:?}");
+}
+
+#[test]
+fn a_server_without_clients_reports_no_hold() {
+    let mut bed = connected(|_| {});
+    bed.crash(3);
+    bed.advance_time(500);
+    assert_eq!([1, 2].map(|sid| bed.count_lines(sid, CLIENTS_RELEASED)), [1, 0]);
+}
+
+#[test]
+fn a_server_that_does_not_hold_clients_stops_serving_with_its_role() {
+    let mut bed = connected(|config| config.hold_ms = 0);
+    bed.crash(3);
+    bed.deliver();
+    assert!(!bed.nodes[&1].serves && bed.client(1, CLIENT).closed);
 }

@@ -2,11 +2,13 @@
 //! result.
 
 use zk_wire::connect::{ConnectRequest, session_password};
-use zk_wire::request::encode_create;
-use zk_wire::{Acl, Op, Zxid};
+use zk_wire::header::xid;
+use zk_wire::request::{encode_create, encode_path_watch};
+use zk_wire::{Acl, Code, Op, Zxid};
 
 use super::extra_client::ExtraClient;
 use super::testbed::{NEW_SESSION, TestEnsemble};
+use crate::effect::{Effect, Effects};
 use crate::event::Event;
 use crate::ids::{ConnId, PeerId};
 use crate::leader_command::{LeaderCommand, LeaderCommandResult};
@@ -52,6 +54,59 @@ impl TestEnsemble {
         encode_create(&mut body, path, None, &Acl::open(), flags, None);
         self.send(sid, conn, 1, Op::CREATE, &body);
         self.deliver();
+    }
+
+    /// Sends a read of `path` from an additional client, without delivering any packets.
+    pub fn send_read(&mut self, sid: Sid, conn: ConnId, op: Op, path: &str, watch: bool) {
+        let mut body = Vec::new();
+        encode_path_watch(&mut body, path, watch);
+        self.send(sid, conn, 1, op, &body);
+    }
+
+    /// Sends a ping from an additional client, without delivering any packets.
+    pub fn send_ping(&mut self, sid: Sid, conn: ConnId) {
+        self.send(sid, conn, xid::PING, Op::PING, &[]);
+    }
+
+    /// Creates a znode with `bytes` bytes of data through a server's default client.
+    pub fn create_sized(&mut self, sid: Sid, path: &str, bytes: usize) {
+        self.request(sid, Op::CREATE, |out| {
+            encode_create(out, path, Some(&vec![0; bytes]), &Acl::open(), 0, None);
+        });
+    }
+
+    /// Returns the xid and result of each reply that an additional client has received.
+    pub fn results(&self, sid: Sid, conn: ConnId) -> Vec<(i32, Code)> {
+        self.client(sid, conn).replies.iter().map(|reply| (reply.xid, reply.code)).collect()
+    }
+
+    /// Passes an event to a server, and returns the effects instead of carrying them out.
+    pub fn effects_of(&mut self, sid: Sid, event: Event<'_>) -> Vec<Effect> {
+        let now = self.now;
+        let mut effects = Effects::new();
+        self.replica(sid).step(now, event, &mut effects);
+        effects.list
+    }
+
+    /// Makes a server close a connection, as if the shell then took long to close the socket.
+    pub fn begin_closing(&mut self, sid: Sid, conn: ConnId) {
+        let effects = self.effects_of(sid, Event::ClientRequest { conn, frame: &[] });
+        assert!(effects.contains(&Effect::Close { conn }), "{effects:?}");
+    }
+
+    /// Injects the proposal that answers the request `cxid` of a session.
+    pub fn inject_proposal(
+        &mut self,
+        sid: Sid,
+        zxid: Zxid,
+        (session, cxid): (i64, i32),
+        op: Op,
+        body: &[u8],
+    ) {
+        let mut txn = Vec::new();
+        TxnHeader { session, cxid, zxid, time_ms: 0, op }.encode(&mut txn);
+        txn.extend_from_slice(body);
+        self.inject_packet(sid, packet::kind::PROPOSAL, zxid, Some(&txn));
     }
 
     /// Returns a learner's connection to its leader, or a leader's oldest connection to a learner.

@@ -1,10 +1,13 @@
 //! A member answers a client only while the session is safe from expiry.
 
-use zk_wire::request::{encode_create, encode_path_watch};
-use zk_wire::{Acl, Op};
+use zk_wire::header::xid;
+use zk_wire::request::{encode_create, encode_path_watch, flags};
+use zk_wire::{Acl, Code, Op};
 
 use super::testbed::TestEnsemble;
+use crate::config::LocalSessionMode;
 use crate::ids::ConnId;
+use crate::zab::packet::kind;
 
 const CLIENT: ConnId = ConnId(1);
 const TIMEOUT_MS: i32 = 6_000;
@@ -89,4 +92,107 @@ fn a_client_is_disconnected_if_its_lease_is_not_renewed() {
     bed.advance_time(TRUST_MS + 100 - 2_500);
     let client = bed.client(3, CLIENT);
     assert!(client.closed && client.replies.is_empty(), "{client:?}");
+}
+
+/// Goal: delayed replies wait for one round trip, and never for a timer.
+/// Method: the clock jumps beyond the leases without any tick, and then stands still.
+#[test]
+fn an_outdated_lease_is_renewed_at_once() {
+    for (voters, sid) in [(1, 1), (3, 1), (3, 3)] {
+        let mut bed = TestEnsemble::of(&Vec::from_iter(1..=voters));
+        let conns = [CLIENT, ConnId(2)];
+        for conn in conns {
+            bed.open_session(sid, conn, TIMEOUT_MS);
+        }
+        bed.advance_time(500);
+        bed.now.mono_ms += 2_500;
+        for conn in conns {
+            bed.send_ping(sid, conn);
+            bed.deliver();
+            assert_eq!(bed.results(sid, conn), [(xid::PING, Code::OK)], "{sid} of {voters}");
+        }
+    }
+}
+
+#[test]
+fn a_short_lease_delays_neither_longer_leases_nor_local_sessions() {
+    let [long, local] = [2, 3].map(ConnId);
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.local_sessions = LocalSessionMode::Upgraded;
+    });
+    for (conn, timeout_ms) in [(CLIENT, TIMEOUT_MS), (long, 20_000)] {
+        bed.open_session(1, conn, timeout_ms);
+        bed.send_create(1, conn, "/upgraded", flags::EPHEMERAL);
+    }
+    bed.open_session(1, local, TIMEOUT_MS);
+    bed.advance_time(3_000);
+    for (conn, is_answered) in [(CLIENT, false), (long, true), (local, true)] {
+        bed.send_ping(1, conn);
+        assert_eq!(bed.results(1, conn).contains(&(xid::PING, Code::OK)), is_answered, "{conn:?}");
+    }
+}
+
+/// Returns an ensemble in which server 1 delays the reply to a ping.
+fn with_delayed_ping() -> TestEnsemble {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.open_session(1, CLIENT, TIMEOUT_MS);
+    bed.advance_time(3_000);
+    bed.send_ping(1, CLIENT);
+    assert_eq!(bed.results(1, CLIENT), []);
+    bed
+}
+
+#[test]
+fn a_final_reply_needs_no_lease_and_follows_the_delayed_ones() {
+    let mut bed = with_delayed_ping();
+    bed.send(1, CLIENT, 1, Op(9_999), &[]);
+    assert_eq!(bed.results(1, CLIENT), [(xid::PING, Code::OK), (1, Code::UNIMPLEMENTED)]);
+}
+
+#[test]
+fn a_connection_that_is_closed_without_a_reply_loses_its_delayed_output() {
+    let mut bed = with_delayed_ping();
+    bed.begin_closing(1, CLIENT);
+    bed.advance_time(100);
+    assert_eq!(bed.results(1, CLIENT), []);
+}
+
+/// Goal: a client never receives a reply that follows a discarded one.
+/// Method: one step answers a read that exceeds the limit, another client, and a later write.
+#[test]
+fn no_reply_follows_an_overflow_of_the_delayed_output() {
+    let other = ConnId(2);
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.cache_bytes_max = 1);
+    bed.create_sized(2, "/large", 1_000_000);
+    let sessions = [CLIENT, other].map(|conn| bed.open_session(1, conn, TIMEOUT_MS));
+    bed.advance_time(3_000);
+    bed.delayed.insert(3);
+    bed.slow.insert(1);
+    (0..67).for_each(|_| bed.send_read(1, CLIENT, Op::GET_DATA, "/large", false));
+
+    for (conn, session) in [(CLIENT, sessions[0]), (other, sessions[1]), (CLIENT, sessions[0])] {
+        bed.send_create(1, conn, "/missing/child", 0);
+        bed.send_read(1, conn, Op::GET_DATA, "/large", false);
+        let zxid = bed.replica(1).status().logged.next().unwrap();
+        bed.inject_proposal(1, zxid, (session, 1), Op::ERROR, &Code::NO_NODE.0.to_be_bytes());
+        bed.inject_packet(1, kind::COMMIT, zxid, None);
+    }
+    assert!(!bed.client(1, CLIENT).closed);
+    bed.resume_disk(1);
+    assert!(bed.client(1, CLIENT).closed);
+    assert_eq!(bed.results(1, CLIENT), []);
+}
+
+/// Goal: a dead client does not keep its locks for as long as its server's disk is stalled.
+#[test]
+fn a_silent_session_expires_although_its_write_waits_for_the_local_disk() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.ensemble.as_mut().unwrap().sync_ticks = 20;
+        config.cache_bytes_max = 1;
+    });
+    let session = bed.open_session(1, CLIENT, TIMEOUT_MS);
+    bed.slow.insert(1);
+    bed.send_create(1, CLIENT, "/a", 0);
+    bed.advance_time(TRUST_MS + i64::from(TIMEOUT_MS) + 2_000);
+    assert!(!bed.replica(3).knows_session(session));
 }

@@ -261,3 +261,37 @@ fn a_read_only_server_answers_reads_and_warns() {
     bed.send(FOLLOWER, conn, 1, Op::EXISTS, &body);
     assert_eq!(bed.nodes[&FOLLOWER].extra_clients[&conn].replies[0].code, Code::OK);
 }
+
+#[test]
+fn a_tick_answers_postponed_reads_only_if_there_is_room_for_replies() {
+    for sid in [FOLLOWER, LEADER] {
+        let mut bed = ensemble_with_large_znode();
+        bed.replica(sid).set_reply_room(false);
+        bed.delayed.insert(sid);
+        let xids = [(); 3].map(|()| read(&mut bed, sid, Op::GET_DATA));
+        bed.release(sid);
+        for (has_room, last) in [(false, None), (true, FOUND)] {
+            bed.replica(sid).set_reply_room(has_room);
+            bed.step(sid, Event::Tick);
+            bed.advance_time(10);
+            assert_eq!(xids.map(|xid| bed.answer(sid, xid)), [FOUND, FOUND, last], "server {sid}");
+        }
+    }
+}
+
+/// Goal: a postponed read is confirmed once, so no confirmation is left over for a later read.
+#[test]
+fn a_hold_neither_releases_a_postponed_read_nor_confirms_a_later_one() {
+    let mut bed = ensemble_with_large_znode();
+    bed.replica(FOLLOWER).set_reply_room(false);
+    let [_, _, postponed] = [(); 3].map(|()| read(&mut bed, FOLLOWER, Op::GET_DATA));
+    bed.crash(LEADER);
+    bed.advance_time(500);
+    assert_eq!((bed.leader(), bed.answer(FOLLOWER, postponed)), (Some(OTHER), None));
+
+    bed.delayed.insert(OTHER);
+    let later = read(&mut bed, FOLLOWER, Op::EXISTS);
+    bed.replica(FOLLOWER).set_reply_room(true);
+    bed.advance_time(10);
+    assert_eq!([postponed, later].map(|xid| bed.answer(FOLLOWER, xid)), [FOUND, None]);
+}

@@ -488,3 +488,101 @@ fn upgrades_by_chance_leave_no_ephemeral_without_a_session() {
     }
     assert!(upgraded > 200, "{upgraded} were upgraded");
 }
+
+#[test]
+fn a_late_write_of_an_ended_session_is_not_taken_for_a_local_one() {
+    let mut bed = three(LocalSessionMode::Upgraded);
+    let ann = open(&mut bed, 1, ANN);
+    bed.send_create(1, ANN, "/e", 1);
+    bed.delayed.insert(1);
+    bed.step(3, Event::EndSession { session: ann.session_id });
+    bed.deliver();
+    bed.send_create(1, ANN, "/late", 0);
+    bed.release(1);
+    assert!(!bed.has(3, "/late"));
+}
+
+#[test]
+fn an_expiring_local_session_does_not_close_the_next_user_of_its_connection_id() {
+    let mut bed = three(LocalSessionMode::On);
+    open(&mut bed, 1, ANN);
+    bed.step(1, Event::ClientClosed { conn: ANN });
+    bed.open_session(1, ANN, 20_000);
+    bed.advance_time(i64::from(TIMEOUT_MS) + 1_500);
+    assert_eq!((locals(&bed, 1), bed.client(1, ANN).closed), (1, false));
+}
+
+#[test]
+fn an_upgrade_does_not_return_the_session_to_a_connection_that_is_closing() {
+    let mut bed = three(LocalSessionMode::Upgraded);
+    let ann = open(&mut bed, 3, ANN);
+    bed.slow.extend([1, 2, 3]);
+    bed.send_create(3, ANN, "/e", 1);
+    bed.begin_closing(3, ANN);
+    bed.resume_session(3, BEN, ann.session_id);
+    (1..=3).for_each(|sid| bed.resume_disk(sid));
+    let session = bed.replica(3).sessions_from(false, ann.session_id).next().unwrap();
+    assert_eq!(session.conn, Some(BEN));
+}
+
+/// Method: the close is proposed before the upgrade is applied, and the write arrives in between.
+#[test]
+fn a_session_that_is_closed_during_its_upgrade_accepts_no_further_write() {
+    let mut bed = TestEnsemble::with(&[1], |config| {
+        config.local_sessions = LocalSessionMode::Upgraded;
+    });
+    open(&mut bed, 1, ANN);
+    bed.slow.insert(1);
+    bed.send_create(1, ANN, "/e", 1);
+    bed.send(1, ANN, 2, Op::CLOSE_SESSION, &[]);
+    bed.step(1, Event::Durable { zxid: bed.nodes[&1].log[0].0 });
+    bed.send_create(1, ANN, "/late", 1);
+    bed.resume_disk(1);
+    assert!(bed.client(1, ANN).closed && !bed.has(1, "/late"));
+}
+
+/// Method: only the upgrade reaches the followers, and the leader rejoins without a restart.
+#[test]
+fn an_upgraded_session_survives_a_close_that_was_lost_with_its_leader() {
+    let mut bed = three(LocalSessionMode::Upgraded);
+    let ann = open(&mut bed, 3, ANN);
+    bed.delayed.insert(3);
+    bed.send_create(3, ANN, "/e", 1);
+    bed.delayed.extend([1, 2]);
+    bed.send(3, ANN, 2, Op::CLOSE_SESSION, &[]);
+    bed.deliver();
+    bed.drop_delayed();
+    for sid in [1, 2] {
+        let peer = bed.quorum_link(sid);
+        bed.step(sid, Event::PeerClosed { peer });
+        bed.delayed.remove(&sid);
+    }
+    bed.advance_time(3_500);
+    bed.drop_delayed();
+    bed.delayed.clear();
+    bed.advance_time(1_500);
+    assert_eq!((bed.leader(), bed.nodes[&3].serves), (Some(2), true), "{}", bed.logs());
+
+    bed.resume_session(3, BEN, ann.session_id);
+    bed.deliver();
+    bed.send_create(3, BEN, "/f", 1);
+    assert_eq!(codes(&bed, 3, BEN), [(1, Code::OK)], "{}", bed.logs());
+}
+
+#[test]
+fn a_throttled_write_after_the_close_of_a_local_session_is_dropped() {
+    let mut bed = TestEnsemble::with(&[1], |config| {
+        config.local_sessions = LocalSessionMode::On;
+        config.throttle_requests_max = 2;
+    });
+    open(&mut bed, 1, ANN);
+    bed.slow.insert(1);
+    bed.send_create(1, ANN, "/a", 0);
+    bed.send_create(1, ANN, "/b", 0);
+    bed.send(1, ANN, 2, Op::CLOSE_SESSION, &[]);
+    bed.send_create(1, ANN, "/late", 0);
+    bed.step(1, Event::Durable { zxid: bed.nodes[&1].log[0].0 });
+    bed.resume_disk(1);
+    assert_eq!(codes(&bed, 1, ANN), [1, 1, 2].map(|xid| (xid, Code::OK)));
+    assert_eq!(bed.nodes[&1].log.len(), 2);
+}

@@ -1,9 +1,10 @@
 //! Quotas in an ensemble: what a leader knows when it checks one.
 
-use zk_wire::request::encode_create;
+use zk_wire::request::{encode_create, encode_set_data};
 use zk_wire::{Acl, Code, Op};
 
 use super::testbed::TestEnsemble;
+use crate::log_events::SOFT_QUOTA;
 use crate::members::Sid;
 
 /// Creates three servers that enforce quotas and are led by server 3. The quota allows two znodes
@@ -70,4 +71,16 @@ fn a_leader_verifies_by_what_it_has_applied() {
         assert_eq!(create(&mut bed, 1, path), Some(Code::OK), "{path}");
     }
     assert_eq!(create(&mut bed, 1, "/w/c"), Some(Code::QUOTA_EXCEEDED));
+}
+
+#[test]
+fn a_soft_limit_only_logs_a_warning() {
+    let mut bed = walled();
+    bed.request(1, Op::SET_DATA, |out| {
+        encode_set_data(out, "/zookeeper/quota/w/zookeeper_limits", Some(b"count=2,bytes=-1"), -1);
+    });
+    for (path, warnings) in [("/w/a", 0), ("/w/b", 1)] {
+        assert_eq!(create(&mut bed, 1, path), Some(Code::OK));
+        assert_eq!(bed.count_lines(3, SOFT_QUOTA), warnings, "{path}");
+    }
 }

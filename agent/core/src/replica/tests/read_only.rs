@@ -4,10 +4,11 @@ use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op};
 
-use super::testbed::{NEW_SESSION, TestEnsemble};
+use super::testbed::{NEW_SESSION, TestEnsemble, withhold_new_leader};
 use crate::config::LocalSessionMode;
 use crate::event::Event;
 use crate::ids::ConnId;
+use crate::log_events::READ_ONLY;
 use crate::replica::ServerRole;
 
 const ANN: ConnId = ConnId(1);
@@ -191,4 +192,56 @@ fn read_only_sessions_are_local_and_global_sessions_do_not_expire() {
     assert!(closed(&bed, ANN) && greeted(&bed, ANN).is_none(), "{}", bed.logs());
     // Without a leader no global session expires.
     assert!(bed.nodes[&1].replica.as_ref().unwrap().knows_session(session));
+}
+
+#[test]
+fn read_only_mode_does_not_begin_while_a_server_synchronizes() {
+    let mut bed = alone(LocalSessionMode::On);
+    bed.edit_sent = withhold_new_leader;
+    bed.start(2);
+    bed.advance_time(3_000);
+    assert_eq!(bed.count_lines(1, READ_ONLY), 0, "{}", bed.logs());
+}
+
+/// Goal: a snapshot may be fuzzy, so it is served only together with the transactions after it.
+#[test]
+fn a_snapshot_from_an_unfinished_synchronization_is_not_served() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.read_only_after_ms = Some(500);
+        config.cache_txns_min = 1;
+        config.cache_bytes_max = 0;
+        config.log_sync_permille = None;
+    });
+    bed.crash(1);
+    for path in ["/a", "/b", "/c"] {
+        bed.create(2, path);
+    }
+    bed.slow_snapshots.insert(1);
+    bed.start(1);
+    bed.advance_time(300);
+    bed.delayed.insert(3);
+    bed.slow_snapshots.clear();
+    bed.step(1, Event::SnapshotSlice { bytes_max: usize::MAX });
+    assert!(bed.has(1, "/c") && !bed.nodes[&1].serves, "{}", bed.logs());
+
+    bed.crash(2);
+    bed.crash(3);
+    bed.advance_time(2_000);
+    assert_eq!(role(&bed), ServerRole::Looking);
+    assert_eq!(bed.count_lines(1, "not read-only"), 1, "{}", bed.logs());
+}
+
+#[test]
+fn a_read_only_handshake_does_not_wait_for_an_uncommitted_transaction() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.read_only_after_ms = Some(500));
+    bed.create(2, "/opens-the-session");
+    bed.slow.extend([2, 3]);
+    bed.create(2, "/uncommitted");
+    bed.crash(2);
+    bed.crash(3);
+    bed.advance_time(1_000);
+    greet(&mut bed, ANN, (0, &[]), Some(true));
+    let ann = greeted(&bed, ANN).unwrap();
+    greet(&mut bed, BEN, (ann.session_id, &ann.password), Some(true));
+    assert_eq!(greeted(&bed, BEN).map(|again| again.session_id), Some(ann.session_id));
 }

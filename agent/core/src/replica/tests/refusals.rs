@@ -10,9 +10,13 @@ use super::standalone::StandaloneDriver;
 use super::testbed::{NEW_SESSION, TestEnsemble};
 use crate::config::{Config, SaslConfig};
 use crate::conn::ID_BYTES_MAX;
+use crate::effect::{Effect, Effects};
 use crate::event::{Event, SaslStep};
 use crate::ids::ConnId;
 use crate::refusal::RefusalCause;
+use crate::replica::Replica;
+use crate::replica::context::StepContext;
+use crate::zab::packet::DATA_BYTES_MAX;
 
 const CLIENT: ConnId = ConnId(0);
 
@@ -178,4 +182,85 @@ fn a_keeper_connection_cannot_write_a_larger_znode_than_other_clients() {
     driver.request(0, 2, Op::SET_DATA, |out| encode_set_data(out, "/", Some(&[0; 1_000]), -1));
     assert_eq!(outcome(&mut driver), (Some(Code::CONNECTION_LOSS), false));
     assert_eq!(driver.refusals, [RefusalCause::TooLarge]);
+}
+
+#[test]
+fn an_oversized_request_of_a_closing_session_is_not_answered() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    let session = driver.connect(0);
+    driver.is_disk_stalled = true;
+    driver.step(Event::EndSession { session });
+    let mut head = Vec::new();
+    RequestHeader { xid: 1, op: Op::CREATE }.encode(&mut head);
+    driver.step(Event::ClientOversized { conn: CLIENT, head: &head });
+    assert_eq!(outcome(&mut driver), (None, false));
+}
+
+#[test]
+fn a_follower_refuses_a_write_that_does_not_fit_into_a_packet() {
+    let conn = ConnId(1);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.open_session(1, conn, 20_000);
+    let mut head = Vec::new();
+    RequestHeader { xid: 1, op: Op::MULTI }.encode(&mut head);
+    let mut frame = vec![0; head.len() + DATA_BYTES_MAX + 1];
+    frame[..head.len()].copy_from_slice(&head);
+    bed.step(1, Event::ClientRequest { conn, frame: &frame });
+    assert_eq!(bed.results(1, conn), [(1, Code::BAD_ARGUMENTS)]);
+}
+
+#[test]
+fn a_multi_read_whose_reply_is_too_large_returns_no_partial_results() {
+    let conn = ConnId(1);
+    let mut bed = TestEnsemble::of(&[1]);
+    bed.create_sized(1, "/large", 1_000_000);
+    bed.open_session(1, conn, 20_000);
+    let mut request = Vec::new();
+    for _ in 0..40 {
+        multi::encode_header(&mut request, Op::GET_DATA.0, false, -1);
+        encode_path_watch(&mut request, "/large", false);
+    }
+    multi::encode_end(&mut request);
+    bed.send(1, conn, 1, Op::MULTI_READ, &request);
+    assert_eq!(bed.results(1, conn), [(1, Code::BAD_ARGUMENTS)]);
+    assert_eq!(bed.client(1, conn).last_body.len(), 0);
+}
+
+#[test]
+fn a_reply_does_not_resume_a_connection_whose_sasl_token_is_being_verified() {
+    let config = Config { sasl: Some(SaslConfig::default()), ..Config::default() };
+    let mut driver = StandaloneDriver::new(config);
+    driver.connect(0);
+    driver.is_disk_stalled = true;
+    driver.create(0, 1, "/a", 0);
+    driver.request(0, 2, Op::SASL, |out| out.put_buffer(Some(b"token")));
+    driver.sync_disk();
+    assert_eq!(outcome(&mut driver), (Some(Code::OK), false));
+    assert!(driver.replica.conn_status(CLIENT).unwrap().paused);
+}
+
+/// Method: the refusal is switched directly, because only rare edits of the file start it.
+#[test]
+fn a_server_has_no_clients_while_it_refuses_them() {
+    let mut bed = TestEnsemble::of(&[1]);
+    bed.open_session(1, ConnId(1), 20_000);
+    for (is_refusing, conn) in [(true, ConnId(2)), (false, ConnId(3))] {
+        let now = bed.now;
+        let Replica { config, clients, metrics, .. } = bed.replica(1);
+        let effects = &mut Effects::new();
+        clients.set_refusing(&mut StepContext { now, config, effects, metrics }, is_refusing);
+        assert_eq!(effects.list.contains(&Effect::Close { conn: ConnId(1) }), is_refusing);
+        bed.connect_client(1, conn, &NEW_SESSION);
+        assert_eq!(bed.client(1, conn).closed, is_refusing);
+    }
+}
+
+#[test]
+fn a_new_client_does_not_get_the_session_that_its_connection_id_was_resuming() {
+    let conn = ConnId(1);
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    let resumed = bed.open_session(2, conn, 20_000);
+    bed.resume_session(1, conn, resumed);
+    bed.step(1, Event::ClientClosed { conn });
+    assert_ne!(bed.open_session(1, conn, 20_000), resumed);
 }

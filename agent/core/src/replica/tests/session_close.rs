@@ -124,3 +124,22 @@ fn no_transaction_ends_a_session_that_is_unknown_or_whose_server_has_a_full_disk
     bed.step(1, Event::EndSession { session });
     assert_eq!(bed.nodes[&1].log.len(), 1);
 }
+
+#[test]
+fn a_client_is_disconnected_before_it_can_see_a_part_of_its_ephemerals() {
+    let mut bed = ensemble();
+    let session = session_with_ephemerals(&mut bed, ConnId(1), 9);
+    bed.step(3, Event::EndSession { session });
+    bed.deliver();
+    assert!(bed.client(1, ConnId(1)).closed);
+    assert_eq!(bed.replica(1).status().ephemerals, 9);
+}
+
+#[test]
+fn a_close_that_lists_no_paths_still_deletes_the_ephemerals() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.close_session_paths = false);
+    let session = session_with_ephemerals(&mut bed, ConnId(1), 2);
+    bed.step(3, Event::EndSession { session });
+    bed.deliver();
+    assert_eq!([1, 2, 3].map(|sid| bed.replica(sid).status().ephemerals), [0; 3]);
+}

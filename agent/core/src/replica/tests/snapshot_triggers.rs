@@ -117,3 +117,32 @@ fn a_retry_that_was_due_without_a_leader_happens_during_the_catch_up() {
     }
     assert_eq!(count(&bed, "snapshot: taken"), 1, "{}", bed.logs());
 }
+
+#[test]
+fn a_snapshot_stops_waiting_for_the_log_when_the_server_stops_serving() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.slow.insert(1);
+    bed.create(2, "/applied-ahead");
+    bed.step(1, Event::SnapshotRequested);
+    bed.step(1, Event::Stopped);
+    assert!(!bed.replica(1).is_writing_snapshot());
+}
+
+#[test]
+fn the_delay_after_a_failed_snapshot_doubles_until_one_succeeds() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    for conn in 0..2 {
+        driver.connect(conn);
+        driver.step(Event::SnapshotRequested);
+        for delay_ms in [1_000, 2_000] {
+            driver.snapshot.take().expect("a snapshot is running");
+            driver.step(Event::SnapshotFailed);
+            for (wait_ms, is_retried) in [(delay_ms - 1, false), (1, true)] {
+                driver.now.mono_ms += wait_ms;
+                driver.step(Event::Tick);
+                assert_eq!(driver.snapshot.is_some(), is_retried, "{delay_ms} ms");
+            }
+        }
+        assert!(finish_snapshot(&mut driver));
+    }
+}

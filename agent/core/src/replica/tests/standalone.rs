@@ -2,10 +2,10 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use zk_wire::connect::{ConnectRequest, ConnectResponse};
+use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::jute::Reader;
-use zk_wire::request::{encode_create, encode_path_watch, flags};
+use zk_wire::request::{encode_create, encode_path_int, encode_path_watch, flags};
 use zk_wire::{Acl, Code, Op, Writer, Zxid, frame};
 
 use crate::config::Config;
@@ -79,6 +79,7 @@ impl StandaloneDriver {
                 }
                 Effect::Pause { .. }
                 | Effect::Resume { .. }
+                | Effect::SetServing { .. }
                 | Effect::Log { .. }
                 | Effect::Audit(_) => {}
                 other => panic!("a standalone server produced the unexpected effect {other:?}"),
@@ -124,6 +125,12 @@ impl StandaloneDriver {
         self.request(conn, xid, Op::CREATE, |out| {
             encode_create(out, path, Some(b"x"), &Acl::open(), flags, None);
         });
+    }
+
+    /// Reports that the newest transaction is on disk.
+    pub(super) fn sync_disk(&mut self) {
+        let (zxid, _) = *self.log.last().expect("a transaction was logged");
+        self.step(Event::Durable { zxid });
     }
 
     pub(super) fn headers(&mut self) -> Vec<(u32, i32, i64, Code)> {
@@ -435,4 +442,129 @@ fn one_snapshot_at_a_time() {
     driver.step(Event::SnapshotTaken { zxid: first });
     write(&mut driver, 200);
     assert!(driver.snapshot.take().is_some_and(|second| second > first));
+}
+
+/// Sends the handshake that resumes a session on connection 1.
+fn resume(driver: &mut StandaloneDriver, session_id: i64, timeout_ms: i32) {
+    let conn = ConnId(1);
+    let password = session_password(session_id);
+    let request = ConnectRequest {
+        protocol_version: 0,
+        last_zxid_seen: 0,
+        timeout_ms,
+        session_id,
+        password: Some(&password),
+        read_only: Some(false),
+    };
+    let mut frame = Vec::new();
+    request.encode(&mut frame);
+    driver.step(Event::ClientOpened { conn, peer: Ipv4Addr::LOCALHOST.into(), certificate: None });
+    driver.step(Event::ClientRequest { conn, frame: &frame });
+}
+
+#[test]
+fn a_resumed_session_gets_a_longer_timeout_without_a_transaction() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    let session = driver.connect(0);
+    resume(&mut driver, session, 30_000);
+    let response = ConnectResponse::decode(&mut Reader::new(&driver.sent[0].1)).unwrap();
+    assert_eq!((response.timeout_ms, driver.log.len()), (30_000, 1));
+}
+
+/// Goal: a stall lets only the handshake overtake the writes of the previous connection.
+#[test]
+fn a_resumed_session_waits_for_its_earlier_writes() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    let session = driver.connect(0);
+    driver.is_disk_stalled = true;
+    driver.create(0, 1, "/a", 0);
+    resume(&mut driver, session, 10_000);
+    driver.request(1, 1, Op::EXISTS, |out| encode_path_watch(out, "/a", false));
+    for (wait_ms, frames) in [(0, 0), (249, 0), (1, 1)] {
+        driver.now.mono_ms += wait_ms;
+        driver.step(Event::Tick);
+        assert_eq!(driver.sent.len(), frames);
+    }
+    driver.sent.clear();
+    driver.sync_disk();
+    assert_eq!(driver.headers(), [(1, 1, 2, Code::OK)]);
+}
+
+#[test]
+fn a_client_that_watches_a_znode_and_its_parent_gets_both_events() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    driver.connect(0);
+    driver.request(0, 1, Op::EXISTS, |out| encode_path_watch(out, "/a", true));
+    driver.request(0, 2, Op::GET_CHILDREN, |out| encode_path_watch(out, "/", true));
+    driver.sent.clear();
+    driver.create(0, 3, "/a", 0);
+    let xids = [xid::NOTIFICATION, xid::NOTIFICATION, 3];
+    assert_eq!(driver.headers(), xids.map(|xid| (0, xid, 2, Code::OK)));
+}
+
+/// Goal: the name of a sequential znode depends on pending creates, so only a write can decide it.
+#[test]
+fn a_sequential_create_skips_a_taken_name_after_a_pending_create() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    driver.connect(0);
+    driver.connect(1);
+    driver.create(0, 1, "/q", 0);
+    driver.create(0, 2, "/q0000000002", 0);
+    driver.is_disk_stalled = true;
+    driver.create(0, 3, "/other", 0);
+    driver.create(1, 1, "/q", 2);
+    driver.sync_disk();
+    assert!(driver.replica.tree().find("/q0000000003").is_some());
+}
+
+/// Returns a server on which connection 0 has begun to list the three children of `/p`.
+fn during_long_listing() -> StandaloneDriver {
+    let mut driver = StandaloneDriver::new(Config { listed_at_once_max: 2, ..Config::default() });
+    driver.connect(0);
+    driver.connect(1);
+    for path in ["/p", "/p/a", "/p/b", "/p/c"] {
+        driver.create(1, 1, path, 0);
+    }
+    driver.sent.clear();
+    driver.request(0, 1, Op::GET_CHILDREN, |out| encode_path_watch(out, "/p", false));
+    assert!(driver.sent.is_empty());
+    driver
+}
+
+/// Checks that connection 1 gets the expected children of `/p` within a few ticks.
+fn check_children(driver: &mut StandaloneDriver, expected: &[&str]) {
+    driver.sent.clear();
+    driver.request(1, 2, Op::GET_CHILDREN, |out| encode_path_watch(out, "/p", false));
+    (0..10).for_each(|_| driver.step(Event::Tick));
+    let mut body = Vec::new();
+    body.put_strings(expected);
+    let (conn, reply) = driver.sent.pop().expect("the listing is answered");
+    assert_eq!((conn, &reply[ReplyHeader::BYTES..]), (ConnId(1), &body[..]));
+}
+
+#[test]
+fn the_listing_of_a_closed_connection_does_not_block_the_next_one() {
+    let mut driver = during_long_listing();
+    driver.step(Event::ClientClosed { conn: ConnId(0) });
+    check_children(&mut driver, &["a", "b", "c"]);
+}
+
+#[test]
+fn a_listing_that_has_become_short_is_not_reused_for_a_later_read() {
+    let mut driver = during_long_listing();
+    driver.request(1, 1, Op::DELETE, |out| encode_path_int(out, "/p/c", -1));
+    (0..10).for_each(|_| driver.step(Event::Tick));
+    driver.create(1, 1, "/p/d", 0);
+    check_children(&mut driver, &["a", "b", "d"]);
+}
+
+#[test]
+fn a_ping_that_waits_for_a_listing_renews_the_session() {
+    let mut driver = during_long_listing();
+    for _ in 0..5 {
+        driver.now.mono_ms += 1_000;
+        driver.request(0, xid::PING, Op::PING, |_| {});
+    }
+    let session = driver.replica.sessions_from(false, 0).next().unwrap();
+    assert!(session.expires_in_ms >= 10_000, "{session:?}");
 }

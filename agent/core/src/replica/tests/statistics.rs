@@ -100,3 +100,48 @@ fn a_leader_counts_the_traffic_of_its_learners_and_resets_it_only_for_observers(
     bed.replica(3).reset_observer_counts();
     assert_eq!([1, 2].map(|sid| traffic(&mut bed, sid)), [(0, false), (2, true)]);
 }
+
+#[test]
+fn every_write_is_timed_and_only_a_slow_one_is_reported() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    driver.connect(0);
+    driver.is_disk_stalled = true;
+    for (path, latency_ms) in [("/fast", 199), ("/slow", 200)] {
+        driver.create(0, 1, path, 0);
+        driver.now.mono_ms += latency_ms;
+        driver.now.wall_ms += latency_ms;
+        driver.sync_disk();
+    }
+    let metrics = driver.replica.metrics();
+    assert_eq!((metrics.slow_writes, metrics.slowest_path.as_str()), (1, "/slow"));
+    assert_eq!(metrics.propagation_ms.distribution().sum, 399);
+}
+
+#[test]
+fn a_closed_connection_and_its_watches_are_no_longer_counted() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    for conn in 0..2 {
+        driver.connect(conn);
+        driver.request(conn, 1, Op::EXISTS, |out| encode_path_watch(out, "/watched", true));
+    }
+    driver.step(Event::ClientClosed { conn: ConnId(0) });
+    let status = driver.replica.status();
+    assert_eq!((status.connections, status.data_watches), (1, 1));
+}
+
+/// Goal: a slow write is not attributed to a connection ID that may have been reused.
+#[test]
+fn a_write_is_not_reported_as_slow_after_its_server_has_stopped_serving() {
+    let mut bed = TestEnsemble::with(&[1, 2], |config| config.hold_ms = 0);
+    bed.create(2, "/opens-the-session");
+    bed.delayed.insert(1);
+    bed.create(2, "/a");
+    bed.now.mono_ms += 300;
+    bed.crash(1);
+    bed.delayed.clear();
+    bed.advance_time(1_500);
+    bed.start(1);
+    bed.advance_time(1_000);
+    assert!(bed.has(2, "/a"), "{}", bed.logs());
+    assert_eq!(bed.replica(2).metrics().slow_writes, 0);
+}

@@ -15,12 +15,6 @@ fn throttled(config: Config) -> StandaloneDriver {
     driver
 }
 
-/// Reports that the newest transaction is on disk.
-fn sync(driver: &mut StandaloneDriver) {
-    let (zxid, _) = *driver.log.last().expect("something was logged");
-    driver.step(Event::Durable { zxid });
-}
-
 fn get(driver: &mut StandaloneDriver, conn: u32, xid: i32) {
     driver.request(conn, xid, Op::EXISTS, |out| {
         out.put_string("/a");
@@ -37,13 +31,13 @@ fn throttled_requests_wait_in_arrival_order() {
     driver.create(0, 3, "/c", 0);
     assert_eq!(driver.log.len(), 3, "two sessions and one create");
     assert!(driver.sent.is_empty());
-    sync(&mut driver);
+    driver.sync_disk();
     assert_eq!(driver.headers(), [(0, 1, 3, Code::OK)]);
     assert_eq!(driver.log.len(), 4, "the next create went on, and is under way alone");
-    sync(&mut driver);
+    driver.sync_disk();
     let read = (0, 2, 4, Code::OK);
     assert_eq!(driver.headers(), [(1, 1, 4, Code::OK), read]);
-    sync(&mut driver);
+    driver.sync_disk();
     assert_eq!(driver.headers(), [(0, 3, 5, Code::OK)]);
     get(&mut driver, 1, 2);
     assert_eq!(driver.headers(), [(1, 2, 5, Code::OK)], "nothing waits any more");
@@ -60,14 +54,14 @@ fn requests_that_waited_too_long_are_refused_in_order() {
     driver.create(0, 5, "/b", 0);
     driver.create(0, 6, "/c", 0);
     driver.request(0, 7, Op::CLOSE_SESSION, |_| {});
-    sync(&mut driver);
+    driver.sync_disk();
     let refused = [(0, 2, 3, Code::THROTTLED_OP), (0, -2, 3, Code::OK)];
     let oversized = (0, 4, 3, Code::CONNECTION_LOSS);
     assert_eq!(driver.headers(), [(0, 1, 3, Code::OK), refused[0], refused[1], oversized]);
     driver.now.mono_ms += 51;
-    sync(&mut driver);
+    driver.sync_disk();
     assert_eq!(driver.headers(), [(0, 5, 4, Code::OK), (0, 6, 4, Code::THROTTLED_OP)]);
-    sync(&mut driver);
+    driver.sync_disk();
     assert_eq!(driver.headers(), [(0, 7, 5, Code::OK)], "closeSession is never too late");
     assert_eq!(driver.log.last().unwrap().0, Zxid(5), "what was refused has no zxid");
 }
@@ -79,15 +73,15 @@ fn queued_requests_of_a_closed_connection_are_dropped() {
     driver.create(1, 1, "/dropped", 0);
     driver.create(0, 2, "/b", 0);
     driver.step(Event::ClientClosed { conn: ConnId(1) });
-    sync(&mut driver);
-    sync(&mut driver);
+    driver.sync_disk();
+    driver.sync_disk();
     assert_eq!(driver.headers(), [(0, 1, 3, Code::OK), (0, 2, 4, Code::OK)]);
     assert!(driver.replica.tree().find("/dropped").is_none());
     // Only closeSession takes effect, or the session would live on until its timeout.
     driver.create(0, 3, "/c", 0);
     driver.request(0, 4, Op::CLOSE_SESSION, |_| {});
     driver.step(Event::ClientClosed { conn: ConnId(0) });
-    sync(&mut driver);
+    driver.sync_disk();
     assert_eq!(driver.replica.status().sessions, 1, "only the other one is left");
 }
 
@@ -98,7 +92,7 @@ fn a_request_that_outwaits_the_session_timeout_closes_its_connection() {
     driver.create(1, 1, "/b", 0);
     driver.create(1, 2, "/c", 0);
     driver.now.mono_ms += 10_001;
-    sync(&mut driver);
+    driver.sync_disk();
     assert_eq!(driver.closed, [ConnId(1)]);
     assert_eq!(driver.log.len(), 3, "nothing of it was carried out");
 }

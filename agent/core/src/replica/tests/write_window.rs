@@ -61,3 +61,43 @@ fn ten_small_writes_in_progress_are_not_bulk_writes() {
         assert_eq!(bed.replica(FOLLOWER).is_bulk_write(CONN, Op::SET_DATA, 100), is_bulk);
     }
 }
+
+/// Sends up to eight bulk writes while the window has space, and commits them after 5 ms. Returns
+/// their number.
+fn flood_round(bed: &mut TestEnsemble) -> usize {
+    bed.slow.extend([1, 2, 3]);
+    let value = vec![0; 70_000];
+    let mut count = 0;
+    while count < 8 && !bed.replica(FOLLOWER).is_write_window_full() {
+        bed.request(FOLLOWER, Op::SET_DATA, |out| encode_set_data(out, "/", Some(&value), -1));
+        count += 1;
+    }
+    bed.now.mono_ms += 5;
+    (1..=3).for_each(|sid| bed.resume_disk(sid));
+    count
+}
+
+/// Returns an ensemble in which a flood has enlarged the follower's window.
+fn flooded() -> TestEnsemble {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.create(FOLLOWER, "/opens-the-session");
+    let counts = [(); 5].map(|()| flood_round(&mut bed));
+    // An idle window accepts the first round as a burst.
+    assert!(counts[1] < 8 && counts[4] == 8, "{counts:?}");
+    bed
+}
+
+#[test]
+fn a_flooded_window_probes_when_the_time_in_the_transactions_calls_for_it() {
+    let mut bed = flooded();
+    bed.now.wall_ms += 5_000;
+    assert_eq!([(); 4].map(|()| flood_round(&mut bed)), [8, 1, 1, 8]);
+}
+
+#[test]
+fn a_window_starts_small_under_a_new_leader() {
+    let mut bed = flooded();
+    bed.crash(LEADER);
+    bed.advance_time(500);
+    assert_eq!(flood_round(&mut bed), 1);
+}
