@@ -140,4 +140,13 @@ mod tests {
         assert_eq!(ensemble_id(&marker[..24]), None);
         assert_eq!(supported(b"zkax\0\0\0\x01"), 0);
     }
+
+    #[test]
+    fn the_bytes_after_the_flags_are_read_only_if_a_flag_announces_them() {
+        for flags in [PINGS, CLUSTER, CLUSTER | PROVENANCE] {
+            let marker = [&MAGIC[..], &flags.to_be_bytes(), &[1; 30]].concat();
+            assert_eq!(ensemble_id(&marker).is_some(), flags & CLUSTER != 0);
+            assert_eq!(after_marker(&marker).is_some(), flags & PROVENANCE != 0);
+        }
+    }
 }

@@ -563,4 +563,99 @@ mod tests {
         }
         assert!(!links.is_down(first));
     }
+
+    /// Accepts connection `number` from server `sid`, and returns the resulting actions.
+    fn accept_from(links: &mut ElectionLinks, number: u64, sid: Sid) -> Vec<ElectionLinkAction> {
+        let mut out = Vec::new();
+        links.on_accepted(accepted(number));
+        links.on_bytes(accepted(number), &hello_of(sid), &mut out);
+        out
+    }
+
+    #[test]
+    fn the_initial_message_has_the_current_address() {
+        let mut links = links();
+        let mut out = Vec::new();
+        links.set_address("zk1:3888".to_owned());
+        links.dial(1, Vec::new(), &mut Vec::new());
+        links.on_connected(PeerId(2), &mut out);
+        assert_eq!(out, [ElectionLinkAction::Send(PeerId(2), hello_of(ME))]);
+    }
+
+    #[test]
+    fn a_forgotten_server_is_not_heard_and_is_dialed_anew() {
+        for sid in [1, 3] {
+            let mut links = links();
+            accept_from(&mut links, 1, sid);
+            links.send(sid, b"old", &mut Vec::new());
+            let mut out = Vec::new();
+            links.forget(sid, &mut out);
+            assert!(out.contains(&ElectionLinkAction::Close(accepted(1))), "{out:?}");
+            assert!(links.known().is_empty());
+
+            out.clear();
+            links.on_bytes(accepted(1), b"\0\0\0\x02hi", &mut out);
+            links.send(sid, b"new", &mut out);
+            assert!(matches!(out[..], [ElectionLinkAction::Dial(..)]), "{out:?}");
+        }
+    }
+
+    #[test]
+    fn a_vote_is_not_resent_after_the_election() {
+        let mut links = links();
+        links.send(3, b"vote", &mut Vec::new());
+        links.forget_votes();
+        assert_eq!(accept_from(&mut links, 1, 3), []);
+    }
+
+    #[test]
+    fn a_new_probe_replaces_the_unanswered_one() {
+        let mut links = links();
+        let mut out = Vec::new();
+        links.probe(3, &mut Vec::new());
+        links.probe(3, &mut out);
+        let dial = ElectionLinkAction::Dial(PeerId(4), 3, Vec::new());
+        assert_eq!(out, [ElectionLinkAction::Close(PeerId(2)), dial]);
+        assert_eq!(links.pending_probe(3), Some(PeerId(4)));
+    }
+
+    /// Goal: a larger ID is not considered down when it closes the announcement, as ZooKeeper does.
+    #[test]
+    fn a_closed_announcement_is_repeated_with_the_next_notification() {
+        let mut links = links();
+        links.dial(3, Vec::new(), &mut Vec::new());
+        links.on_connected(PeerId(2), &mut Vec::new());
+        assert!(!links.is_up(3));
+        links.on_closed(PeerId(2));
+        assert!(!links.is_down(3));
+
+        let mut out = Vec::new();
+        links.send(3, b"vote", &mut out);
+        assert_eq!(out, [ElectionLinkAction::Dial(PeerId(4), 3, Vec::new())]);
+    }
+
+    #[test]
+    fn an_announcement_ends_the_old_connection_and_shows_that_the_server_runs() {
+        let mut links = links();
+        links.dial(1, Vec::new(), &mut Vec::new());
+        links.on_connected(PeerId(2), &mut Vec::new());
+        assert_eq!(accept_from(&mut links, 1, 1)[0], ElectionLinkAction::Close(PeerId(2)));
+        assert!(!links.contains(PeerId(2)));
+
+        links.on_closed(PeerId(4));
+        links.on_closed(accepted(1));
+        assert!(links.is_down(1));
+        accept_from(&mut links, 2, 1);
+        links.on_closed(accepted(2));
+        assert!(!links.is_down(1), "the call back may succeed");
+    }
+
+    #[test]
+    fn an_anonymous_observer_leaves_nothing_behind() {
+        let mut links = links();
+        accept_from(&mut links, 1, ANONYMOUS);
+        links.send(-1, b"answer", &mut Vec::new());
+        links.on_closed(accepted(1));
+        assert!(links.known().is_empty() && !links.is_down(-1));
+    }
 }

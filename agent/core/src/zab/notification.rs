@@ -157,4 +157,14 @@ mod tests {
         out[3] = 4;
         assert_eq!(decode(1, &out), None, "no such state");
     }
+
+    #[test]
+    fn a_notification_of_version_one_has_no_membership() {
+        let vote = Vote { leader: 3, zxid: Zxid::ZERO, round: 7, epoch: 6 };
+        let mut out = Vec::new();
+        put(ElectionState::Looking, vote, "version=0", &mut out);
+        out[39] = 1;
+        assert_eq!(decode(1, &out).map(|received| received.version), Some(1));
+        assert_eq!(config(&out), None);
+    }
 }

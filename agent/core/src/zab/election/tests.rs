@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use super::ElectionState::{Following, Leading, Looking, Observing};
 use super::*;
 use crate::members::EnsembleMembership;
 
@@ -426,4 +427,219 @@ fn each_further_vote_restarts_the_wait_for_a_better_one() {
         election.on_notification(now_ms, notification, &members.electorate(), &mut Vec::new());
     }
     assert_eq!(election.deadline_ms(), 20 + SETTLE_MS);
+}
+
+/// The election of server 1, whose peers the test plays.
+struct ScriptedElection {
+    members: EnsembleMembership,
+    election: LeaderElection,
+}
+
+impl ScriptedElection {
+    fn started(voters: Sid, candidate: Option<ElectionCandidate>) -> ScriptedElection {
+        let election = LeaderElection::new(1, SETTLE_MS);
+        let mut server = ScriptedElection { members: members(voters, 0), election };
+        server.restart(candidate);
+        server
+    }
+
+    fn restart(&mut self, candidate: Option<ElectionCandidate>) {
+        self.election.start(0, candidate, &self.members.electorate(), &mut Vec::new());
+    }
+
+    fn hear(&mut self, from: Sid, state: ElectionState, vote: Vote) -> Vec<ElectionAction> {
+        let notification = VoteNotification { from, state, vote, version: 2 };
+        let mut actions = Vec::new();
+        self.election.on_notification(0, notification, &self.members.electorate(), &mut actions);
+        actions
+    }
+
+    fn advance_to(&mut self, now_ms: i64) -> Vec<ElectionAction> {
+        let mut actions = Vec::new();
+        self.election.on_time(now_ms, &mut actions);
+        actions
+    }
+}
+
+/// Returns a vote for a server that started as `candidate(1, counter)`.
+fn vote_for(leader: Sid, counter: u32, round: i64) -> Vote {
+    Vote { leader, zxid: Zxid::new(1, counter), round, epoch: 1 }
+}
+
+#[test]
+fn a_quorum_must_agree_again_after_a_restart_a_later_round_or_a_better_vote() {
+    let changes: [fn(&mut ScriptedElection); 3] = [
+        |server| server.restart(candidate(1, 5)),
+        |server| drop(server.hear(4, Looking, vote_for(4, 1, 2))),
+        |server| drop(server.hear(4, Looking, vote_for(4, 9, 1))),
+    ];
+    for change in changes {
+        let mut server = ScriptedElection::started(5, candidate(1, 5));
+        server.hear(2, Looking, vote_for(1, 5, 1));
+        server.hear(3, Looking, vote_for(1, 5, 1));
+        assert_eq!(server.election.deadline_ms(), SETTLE_MS);
+        change(&mut server);
+        assert_eq!(server.advance_to(SETTLE_MS), []);
+    }
+}
+
+#[test]
+fn votes_for_different_histories_of_one_candidate_are_not_a_quorum() {
+    let mut server = ScriptedElection::started(3, candidate(1, 5));
+    server.hear(2, Looking, vote_for(1, 4, 1));
+    assert_eq!(server.advance_to(SETTLE_MS), []);
+}
+
+#[test]
+fn a_vote_from_an_earlier_round_is_answered_but_not_adopted() {
+    let mut server = ScriptedElection::started(3, candidate(1, 5));
+    server.restart(candidate(1, 5));
+    let actions = server.hear(2, Looking, vote_for(2, 9, 1));
+    assert_eq!(actions, [ElectionAction::Send(2, Looking, vote_for(1, 5, 2))]);
+}
+
+#[test]
+fn a_vote_for_a_non_voter_is_ignored() {
+    let mut server = ScriptedElection::started(3, candidate(1, 5));
+    assert_eq!(server.hear(2, Looking, vote_for(4, 9, 7)), []);
+    assert_eq!(server.election.current(), vote_for(1, 5, 1));
+}
+
+#[test]
+fn a_server_that_settled_first_still_counts_in_its_round() {
+    for (from, state, leader) in [(2, Leading, 2), (3, Following, 1)] {
+        let mut server = ScriptedElection::started(5, candidate(1, 5));
+        let vote = vote_for(leader, 5, 1);
+        server.hear(4, Looking, vote);
+        assert_eq!(server.hear(from, state, vote), [ElectionAction::Settled(leader)]);
+    }
+}
+
+/// Method: two of five servers report a leader, and a third one does so in the next round.
+#[test]
+fn a_new_round_does_not_count_the_followers_of_the_previous_one() {
+    let mut server = ScriptedElection::started(5, candidate(1, 5));
+    server.hear(5, Leading, vote_for(5, 1, 1));
+    server.hear(4, Following, vote_for(5, 1, 1));
+    server.restart(candidate(1, 5));
+    assert_eq!(server.hear(3, Following, vote_for(5, 1, 2)), []);
+
+    // Here another server starts the next round, and server 4 has moved to a different leader.
+    let mut server = ScriptedElection::started(5, candidate(1, 5));
+    server.hear(5, Leading, vote_for(5, 1, 1));
+    server.hear(4, Following, vote_for(5, 1, 1));
+    server.hear(2, Looking, vote_for(2, 1, 2));
+    server.hear(4, Following, vote_for(2, 1, 0));
+    assert_eq!(server.hear(3, Following, vote_for(5, 1, 2)), []);
+}
+
+#[test]
+fn a_server_that_joins_a_leader_reports_that_leaders_round() {
+    let mut server = ScriptedElection::started(3, candidate(1, 5));
+    let vote = vote_for(3, 5, 7);
+    server.hear(2, Following, vote);
+    assert_eq!(server.hear(3, Leading, vote), [ElectionAction::Settled(3)]);
+    assert_eq!(server.hear(2, Looking, vote), [ElectionAction::Send(2, Following, vote)]);
+    server.election.observe();
+    assert_eq!(server.hear(2, Looking, vote), [ElectionAction::Send(2, Observing, vote)]);
+}
+
+#[test]
+fn an_answer_to_a_non_voter_is_repeated_only_if_it_names_a_leader_or_the_election_is_new() {
+    let mut server = ScriptedElection::started(3, candidate(1, 5));
+    let ask_twice =
+        |server: &mut ScriptedElection| [(); 2].map(|()| server.hear(9, Looking, Vote::NONE).len());
+    assert_eq!(ask_twice(&mut server), [1, 0]);
+
+    // The leader's round is earlier, so the next election has the same round as the first.
+    server.hear(2, Following, vote_for(3, 5, 0));
+    server.hear(3, Leading, vote_for(3, 5, 0));
+    assert_eq!(ask_twice(&mut server), [1, 1]);
+    server.restart(candidate(1, 5));
+    assert_eq!(ask_twice(&mut server), [1, 0]);
+}
+
+#[test]
+fn the_voters_are_redialed_after_a_full_interval_of_silence() {
+    let mut server = ScriptedElection::started(5, candidate(1, 5));
+    let redials = |server: &mut ScriptedElection| {
+        server.advance_to(server.election.deadline_ms()).contains(&ElectionAction::Redial)
+    };
+    assert_eq!([redials(&mut server), redials(&mut server)], [false, true]);
+    server.hear(2, Looking, vote_for(2, 1, 1));
+    assert_eq!([redials(&mut server), redials(&mut server)], [false, true]);
+}
+
+#[test]
+fn only_an_empty_server_reports_the_missing_voters() {
+    for (own, reports) in [(empty_candidate(), true), (candidate(1, 5), false)] {
+        let actions = ScriptedElection::started(3, own).advance_to(RESEND_MS_MIN);
+        assert_eq!(actions.contains(&ElectionAction::ReportMissingVoters), reports);
+    }
+}
+
+#[test]
+fn an_empty_server_votes_for_the_best_history_in_the_latest_round() {
+    let mut server = ScriptedElection::started(3, empty_candidate());
+    for counter in [1, 9, 2] {
+        assert_eq!(server.hear(2, Looking, vote_for(2, counter, 4)), []);
+    }
+    let actions = server.hear(3, Looking, vote_for(3, 5, 1));
+    assert_eq!(actions[0], ElectionAction::Broadcast(vote_for(2, 9, 4)));
+}
+
+#[test]
+fn an_empty_server_is_trusted_only_for_the_election_in_which_it_voted() {
+    let mut server = ScriptedElection::started(3, empty_candidate());
+    server.hear(2, Looking, vote_for(3, 5, 1));
+    server.hear(3, Looking, vote_for(3, 5, 1));
+    assert_eq!(server.advance_to(SETTLE_MS), [ElectionAction::Settled(3)]);
+    assert!(server.election.is_trusted());
+
+    server.restart(empty_candidate());
+    server.election.designate(2, Zxid::ZERO);
+    assert!(!server.election.is_trusted());
+}
+
+/// Returns one of three servers, which has withdrawn from round 2.
+fn withdrawn_server() -> ScriptedElection {
+    let mut server = ScriptedElection::started(3, candidate(1, 5));
+    server.election.withdraw();
+    server.restart(candidate(1, 5));
+    server
+}
+
+#[test]
+fn a_withdrawn_server_supports_only_another_candidate_that_has_its_transactions() {
+    for (their_round, round) in [(1, 2), (7, 7)] {
+        let mut server = withdrawn_server();
+        for (leader, counter) in [(2, 4), (1, 5), (9, 5)] {
+            assert_eq!(server.hear(2, Looking, vote_for(leader, counter, their_round)), []);
+        }
+        let actions = server.hear(3, Looking, vote_for(3, 5, their_round));
+        assert_eq!(actions[0], ElectionAction::Broadcast(vote_for(3, 5, round)));
+    }
+}
+
+#[test]
+fn a_withdrawn_server_stands_again_in_a_new_round_if_no_candidate_can_replace_it() {
+    let mut server = withdrawn_server();
+    server.hear(2, Looking, vote_for(2, 4, 2));
+    server.advance_to(RESEND_MS_MIN);
+    assert_eq!(server.election.current().zxid, Zxid::NONE);
+
+    let own = vote_for(1, 5, 3);
+    assert!(server.advance_to(WITHDRAWN_MS).contains(&ElectionAction::Broadcast(own)));
+    server.hear(2, Looking, own);
+    assert_eq!(server.advance_to(WITHDRAWN_MS), [ElectionAction::Settled(1)]);
+    assert_eq!(server.election.current(), own);
+}
+
+#[test]
+fn a_withdrawal_ends_when_the_server_joins_a_leader() {
+    let mut server = withdrawn_server();
+    server.hear(2, Following, vote_for(3, 5, 2));
+    server.hear(3, Leading, vote_for(3, 5, 2));
+    server.restart(candidate(1, 5));
+    assert_eq!(server.election.current(), vote_for(1, 5, 3));
 }
