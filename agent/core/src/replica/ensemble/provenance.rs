@@ -310,3 +310,94 @@ impl ProvenanceState {
         cx.push(Effect::RepairFinished);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::effect::Effects;
+    use crate::metrics::CoreMetrics;
+    use crate::provenance::LineageBranch;
+
+    /// Runs `action` at the given time, and returns the last record that it has saved.
+    fn saved_by(mono_ms: i64, action: impl FnOnce(&mut StepContext)) -> Option<Provenance> {
+        let mut effects = Effects::new();
+        action(&mut StepContext {
+            now: Now { mono_ms, wall_ms: mono_ms },
+            config: &Config::default(),
+            effects: &mut effects,
+            metrics: &mut CoreMetrics::default(),
+        });
+        effects.list.into_iter().rev().find_map(|effect| match effect {
+            Effect::SaveProvenance { provenance, .. } => Some(*provenance),
+            _ => None,
+        })
+    }
+
+    #[test]
+    fn a_raised_commit_floor_is_saved_after_a_pause_or_when_the_server_stops() {
+        let mut state = ProvenanceState::new(Provenance::default());
+        for (now_ms, served, has_stopped, saved) in [
+            (0, 0, false, None),
+            (0, 1, false, Some(1)),
+            (FLOOR_PAUSE_MS - 1, 3, false, None),
+            (FLOOR_PAUSE_MS, 2, false, Some(3)),
+            (FLOOR_PAUSE_MS, 4, true, Some(4)),
+            (9 * FLOOR_PAUSE_MS, 4, true, None),
+        ] {
+            state.on_served(Zxid::new(1, served));
+            let record = saved_by(now_ms, |cx| state.save_floor_if_due(cx, has_stopped));
+            assert_eq!(record.map(|record| record.floor.counter()), saved, "at {now_ms} ms");
+        }
+    }
+
+    #[test]
+    fn a_divergence_ends_when_the_server_serves_or_the_recovery_is_discarded() {
+        let mut state = ProvenanceState::new(Provenance::default());
+        saved_by(0, |cx| state.on_diverged(cx, 3, Zxid::new(1, 1)));
+        assert!(!state.may_serve_readers());
+        state.on_served(Zxid::ZERO);
+        assert_eq!(state.diverged(), None);
+
+        saved_by(0, |cx| state.set_replaced_by(cx, Some(3)));
+        state.on_served(Zxid::ZERO);
+        assert!(!state.may_serve_readers());
+        saved_by(0, |cx| state.set_replaced_by(cx, None));
+        assert_eq!(state.diverged(), None);
+    }
+
+    #[test]
+    fn data_that_is_set_aside_takes_its_lineage_and_commit_floor_with_it() {
+        let branch =
+            LineageBranch { first: Zxid::new(1, 0), after: Zxid::ZERO, parent_epoch: 0, id: 7 };
+        let lineage = Lineage::from_branches(vec![branch]).unwrap();
+        let floor = Zxid::new(1, 5);
+        let mut state = ProvenanceState::new(Provenance { lineage, floor, ..Default::default() });
+        let saved = saved_by(0, |cx| state.on_set_aside(cx)).unwrap();
+        assert_eq!((saved.lineage, saved.floor), (Lineage::default(), Zxid::ZERO));
+    }
+
+    /// Goal: a server that restarts during a repair neither votes nor trusts its files too early.
+    #[test]
+    fn every_phase_of_a_repair_is_saved_and_a_warning_remains_for_a_day() {
+        type Step = fn(&mut ProvenanceState, &mut StepContext);
+        let steps: [(Step, _); 5] = [
+            (ProvenanceState::repair_files, Some(RepairPhase::Waiting)),
+            (
+                |state, cx| state.on_snapshot_received(cx, Zxid::ZERO, false),
+                Some(RepairPhase::Fetching),
+            ),
+            (ProvenanceState::on_snapshot_written, Some(RepairPhase::CatchingUp)),
+            (ProvenanceState::end_repair, None),
+            (ProvenanceState::repair_tree, Some(RepairPhase::Fetching)),
+        ];
+        let mut state = ProvenanceState::new(Provenance::default());
+        for (step, phase) in steps {
+            let saved = saved_by(0, |cx| step(&mut state, cx));
+            assert_eq!(saved.map(|saved| saved.repair), Some(phase));
+            let warnings = [REPAIR_PAUSE_MS - 1, REPAIR_PAUSE_MS]
+                .map(|wall_ms| state.warnings(Now { mono_ms: 0, wall_ms }).count());
+            assert_eq!(warnings, [usize::from(phase.is_none()), 0]);
+        }
+    }
+}

@@ -145,21 +145,11 @@ impl MembershipState {
 mod tests {
     use zk_wire::Zxid;
 
-    use super::super::tests::config;
+    use super::super::tests::{config, on_hosts};
     use super::*;
     use crate::config::EnsembleConfig;
     use crate::ids::{PeerPort, StoredEpochs};
     use crate::provenance::StoredMembership;
-
-    /// Numbers the hosts from 1. A `-` leaves out a number.
-    fn on_hosts(hosts: &str) -> EnsembleMembership {
-        let lines = hosts
-            .split(' ')
-            .zip(1..)
-            .filter(|(host, _)| *host != "-")
-            .map(|(host, sid)| format!("server.{sid}={host}:1:2\n"));
-        EnsembleMembership::parse(&String::from_iter(lines)).unwrap()
-    }
 
     /// Starts server 1 with the hosts `stored` from a reconfig and the hosts `file` in an
     /// unversioned configuration file.
