@@ -105,6 +105,16 @@ fn the_certificate_of_a_client_is_refused_at_once() {
     assert_eq!(bed.lines_with(3, text), 1, "{}", bed.logs());
 }
 
+#[test]
+fn the_warning_about_a_certificate_is_repeated_once_a_minute() {
+    let mut bed = certified(PeerNamePolicy::Required);
+    for (number, pause_ms, warnings) in [(1, 0, 1), (2, 59_999, 1), (3, 1, 2)] {
+        bed.now.mono_ms += pause_ms;
+        bed.knock(3, number, PeerPort::Election, "alice");
+        assert_eq!(bed.lines_with(3, "peer_refused"), warnings, "{}", bed.logs());
+    }
+}
+
 /// Goal: a peer that claims another member's id at the election port does not replace that member's
 /// connection, however its message is split.
 #[test]

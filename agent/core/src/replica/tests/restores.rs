@@ -173,6 +173,26 @@ fn an_old_member_learns_of_a_recovery_from_a_server_that_is_not_a_member() {
     assert_old_member_stays_out(&mut bed);
 }
 
+/// Method: the old member has no ensemble ID, so its first probe already confirms the recovered
+/// process, and only the reported recovery causes further probes.
+#[test]
+fn an_old_member_is_replaced_only_once_the_recovered_ensemble_has_a_quorum() {
+    const REPLACED: &str = "now runs at the address of server 2";
+    let mut bed = lost_ensemble(true);
+    bed.nodes.get_mut(&OLD).unwrap().stored().ensemble_id = EnsembleId::default();
+    recover(&mut bed, 2, voters(&[1, 2]));
+    wipe(&mut bed, 1, voters(&[1, 2]));
+    bed.start(2);
+    bed.start(OLD);
+    bed.advance_time(3_000);
+    assert_eq!(bed.count_lines(OLD, REPLACED), 0, "{}", bed.logs());
+
+    bed.start(1);
+    bed.advance_time(5_000);
+    assert_eq!(bed.count_lines(OLD, REPLACED), 1, "{}", bed.logs());
+    assert_old_member_stays_out(&mut bed);
+}
+
 /// Goal: the votes of an old member do not make a recovered server ignore its replacement, which
 /// has the same server ID.
 #[test]
