@@ -6,14 +6,16 @@
 use zk_wire::{Code, Op, Writer, Zxid};
 
 use super::inspection::encode_txn;
-use super::testbed::{TestEnsemble, withhold_new_leader};
+use super::testbed::{
+    ScriptedPeer, TestEnsemble, TestServer, withhold_introduction, withhold_new_leader,
+};
 use crate::event::Event;
 use crate::ids::{PeerId, PeerPort};
 use crate::members::Sid;
-use crate::replica::{ServerRole, ZabPhase};
+use crate::replica::{DataProblem, ServerRole, ZabPhase};
 use crate::zab::epoch::first_zxid;
 use crate::zab::message::ExtensionMessage;
-use crate::zab::packet::{self, PROTOCOL, kind};
+use crate::zab::packet::{self, PROTOCOL, QuorumPacket, kind};
 
 const FOLLOWER: Sid = 1;
 const LEADER: Sid = 3;
@@ -213,4 +215,149 @@ fn neither_end_of_a_quorum_connection_accepts_the_certificate_of_another_member(
         let role = bed.replica(LEADER).role();
         assert!(matches!(role, ServerRole::Leading(status) if status.learners == 1), "{role:?}");
     }
+}
+
+/// Restarts the follower after `prepare` has changed its disk. It then promises to follow a
+/// scripted ZooKeeper leader in epoch 3.
+fn promised(prepare: impl FnOnce(&mut TestServer)) -> (TestEnsemble, ScriptedPeer) {
+    let mut bed = serving();
+    bed.crash(FOLLOWER);
+    prepare(bed.nodes.get_mut(&FOLLOWER).unwrap());
+    bed.edit_sent = withhold_introduction;
+    bed.start(FOLLOWER);
+    bed.advance_time(100);
+    let leader = ScriptedPeer::leader_of(&mut bed, FOLLOWER);
+    leader.announce_epoch(&mut bed, 3);
+    assert!(matches!(leader.take_packets(&mut bed)[..], [(kind::ACKEPOCH, _)]), "{}", bed.logs());
+    (bed, leader)
+}
+
+#[test]
+fn a_zookeeper_leader_cannot_discard_transactions_that_the_follower_has_served() {
+    for kind in [kind::TRUNC, kind::SNAP] {
+        let (mut bed, leader) = promised(|node| node.stored().provenance.floor = LAST);
+        leader.send(&mut bed, kind, Zxid::new(1, 1), None);
+        let problem = bed.replica(FOLLOWER).data_problem().map(|(problem, _)| problem);
+        assert_eq!(problem, Some(DataProblem::Diverged), "{}", bed.logs());
+        assert!(bed.has(FOLLOWER, "/a") && !leader.is_connected(&mut bed));
+    }
+}
+
+#[test]
+fn a_follower_requests_a_snapshot_if_its_log_lacks_the_target_of_a_truncation() {
+    let later = Zxid::new(2, 1);
+    let (mut bed, leader) = promised(|node| node.log.push((later, delete_txn(later))));
+    leader.send(&mut bed, kind::TRUNC, NEXT, None);
+    assert!(!leader.is_connected(&mut bed), "{}", bed.logs());
+
+    bed.advance_time(500);
+    let leader = ScriptedPeer::leader_of(&mut bed, FOLLOWER);
+    leader.announce_epoch(&mut bed, 3);
+    assert_eq!(leader.take_packets(&mut bed), [(kind::ACKEPOCH, Zxid::NONE)]);
+}
+
+#[test]
+fn a_slow_truncation_does_not_count_as_silence_of_the_leader() {
+    let (mut bed, leader) = promised(|node| node.log.push((NEXT, delete_txn(NEXT))));
+    bed.slow_files.insert(FOLLOWER);
+    leader.send(&mut bed, kind::TRUNC, LAST, None);
+    leader.send(&mut bed, kind::NEWLEADER, first_zxid(3), None);
+    bed.advance_time(4_000);
+
+    bed.slow_files.clear();
+    let recovered = &mut Some(Box::new(bed.nodes[&FOLLOWER].recover()));
+    bed.step(FOLLOWER, Event::StateReloaded { recovered });
+    bed.advance_time(4_000);
+    assert_eq!(leader.take_packets(&mut bed), [(kind::ACK, first_zxid(3))]);
+    assert!(leader.is_connected(&mut bed), "{}", bed.logs());
+}
+
+/// Goal: a ZooKeeper leader gets every acknowledgment that it waits for, and none too early.
+#[test]
+fn a_follower_acknowledges_each_step_to_a_zookeeper_leader() {
+    let (mut bed, leader) = promised(|_| {});
+    let epoch_ack = (kind::ACK, first_zxid(3));
+    let error = |zxid| encode_txn(1, zxid, Op::ERROR, &Code::MARSHALLING_ERROR.0.to_be_bytes());
+    leader.send(&mut bed, kind::DIFF, LAST, None);
+    leader.send(&mut bed, kind::PROPOSAL, NEXT, Some(&delete_txn(NEXT)));
+    leader.send(&mut bed, kind::NEWLEADER, first_zxid(3), None);
+    assert_eq!(leader.take_packets(&mut bed), [epoch_ack, (kind::ACK, NEXT)]);
+    leader.send(&mut bed, kind::PROPOSAL, NEXT, Some(&error(NEXT)));
+    assert_eq!(leader.take_packets(&mut bed), [(kind::ACK, NEXT)]);
+    leader.send(&mut bed, kind::UPTODATE, Zxid::NONE, None);
+    assert_eq!(leader.take_packets(&mut bed), [epoch_ack]);
+
+    bed.slow.insert(FOLLOWER);
+    let zxid = Zxid::new(3, 1);
+    for _ in 0..2 {
+        leader.send(&mut bed, kind::PROPOSAL, zxid, Some(&error(zxid)));
+    }
+    assert_eq!(leader.take_packets(&mut bed), []);
+    bed.resume_disk(FOLLOWER);
+    assert_eq!(leader.take_packets(&mut bed), [(kind::ACK, zxid); 2]);
+}
+
+#[test]
+fn sync_limit_applies_to_a_zookeeper_leader_from_uptodate_on() {
+    let (mut bed, leader) = promised(|_| {});
+    leader.send(&mut bed, kind::DIFF, LAST, None);
+    leader.send(&mut bed, kind::NEWLEADER, first_zxid(3), None);
+    leader.send(&mut bed, kind::UPTODATE, Zxid::NONE, None);
+    for (elapsed_ms, serves) in [(2_900, true), (200, false)] {
+        bed.advance_time(elapsed_ms);
+        assert_eq!(bed.nodes[&FOLLOWER].serves, serves, "{}", bed.logs());
+    }
+}
+
+#[test]
+fn a_commit_between_newleader_and_uptodate_is_applied_at_once() {
+    let (mut bed, leader) = promised(|_| {});
+    leader.send(&mut bed, kind::DIFF, LAST, None);
+    leader.send(&mut bed, kind::NEWLEADER, first_zxid(3), None);
+    leader.send(&mut bed, kind::PROPOSAL, NEXT, Some(&delete_txn(NEXT)));
+    leader.send(&mut bed, kind::COMMIT, NEXT, None);
+    assert_eq!(bed.replica(FOLLOWER).status().zxid, NEXT, "{}", bed.logs());
+}
+
+/// Returns a follower that has logged `NEXT`, and the bytes that commit it.
+fn awaiting_commit() -> (TestEnsemble, ScriptedPeer, Vec<u8>) {
+    let mut bed = serving();
+    let leader = ScriptedPeer::leader_of(&mut bed, FOLLOWER);
+    bed.create(2, "/b");
+    let (_, txn) = bed.nodes[&LEADER].log.last().unwrap().clone();
+    leader.send(&mut bed, kind::PROPOSAL, NEXT, Some(&txn));
+    assert_eq!(leader.take_packets(&mut bed), [(kind::ACK, NEXT)]);
+    let mut commit = Vec::new();
+    packet::put(kind::COMMIT, NEXT, None, &mut commit);
+    (bed, leader, commit)
+}
+
+#[test]
+fn a_commit_is_applied_before_the_next_packet_of_its_batch_is_answered() {
+    let (mut bed, leader, mut batch) = awaiting_commit();
+    packet::put(kind::MESSAGE, Zxid::NONE, Some(&ExtensionMessage::Compare.encode()), &mut batch);
+    leader.send_bytes(&mut bed, &batch);
+    let bytes = leader.take_bytes(&mut bed);
+    let (reply, _) = QuorumPacket::decode_prefix(&bytes).unwrap().unwrap();
+    let reply = ExtensionMessage::decode(reply.data.unwrap()).unwrap();
+    assert!(matches!(reply, ExtensionMessage::Compared(compared, _) if compared.zxid == NEXT));
+}
+
+#[test]
+fn a_commit_is_applied_even_if_the_next_commit_of_its_batch_is_invalid() {
+    let (mut bed, leader, mut batch) = awaiting_commit();
+    packet::put(kind::COMMIT, AFTER_NEXT, None, &mut batch);
+    leader.send_bytes(&mut bed, &batch);
+    assert!(bed.has(FOLLOWER, "/b") && !leader.is_connected(&mut bed), "{}", bed.logs());
+}
+
+#[test]
+fn a_server_checks_the_certificate_at_the_election_port_that_it_dials() {
+    let mut bed = serving();
+    bed.certificates.insert(FOLLOWER, vec!["h2".to_owned()]);
+    bed.crash(LEADER);
+    bed.start(LEADER);
+    bed.advance_time(1_000);
+    let linked = bed.replica(LEADER).overview().unwrap().linked;
+    assert!(linked.contains(&2) && !linked.contains(&FOLLOWER), "{linked:?}");
 }

@@ -8,7 +8,7 @@ use zk_wire::connect::ConnectRequest;
 use zk_wire::header::{ReplyHeader, RequestHeader};
 use zk_wire::jute::Reader;
 use zk_wire::request::{ReconfigRequest, encode_create};
-use zk_wire::{Acl, Code, Op, Zxid, frame};
+use zk_wire::{Acl, Code, Op, Writer, Zxid, frame};
 
 use super::extra_client::ExtraClient;
 use crate::audit::AuditEntry;
@@ -21,7 +21,8 @@ use crate::members::{EnsembleMembership, Sid};
 use crate::provenance::RepairPhase;
 use crate::replica::ensemble::peers::PeerState;
 use crate::txn_cache::LogChunk;
-use crate::zab::packet::{QuorumPacket, kind};
+use crate::zab::epoch::first_zxid;
+use crate::zab::packet::{self, PROTOCOL, QuorumPacket, kind};
 use crate::{Now, Replica};
 
 pub const CONN: ConnId = ConnId(0);
@@ -160,6 +161,8 @@ pub(super) struct TestEnsemble {
     pub slow: BTreeSet<Sid>,
     /// Servers whose snapshots only advance when the test requests a slice.
     pub slow_snapshots: BTreeSet<Sid>,
+    /// Servers whose epoch writes and reloads only complete when the test reports it.
+    pub slow_files: BTreeSet<Sid>,
     /// Servers that have no disk space for a snapshot.
     pub full: BTreeSet<Sid>,
     /// Servers whose incoming network events are delayed.
@@ -203,6 +206,7 @@ impl TestEnsemble {
             next_accepted: PeerId::ACCEPTED,
             slow: BTreeSet::new(),
             slow_snapshots: BTreeSet::new(),
+            slow_files: BTreeSet::new(),
             full: BTreeSet::new(),
             delayed: BTreeSet::new(),
             stuck: BTreeSet::new(),
@@ -339,6 +343,8 @@ impl TestEnsemble {
 
         for done in done {
             match done {
+                EffectCompletion::Epochs(_) | EffectCompletion::Reloaded
+                    if self.slow_files.contains(&sid) => {}
                 EffectCompletion::Epochs(epochs) => self.step(sid, Event::EpochsSaved { epochs }),
                 EffectCompletion::Slice if self.slow_snapshots.contains(&sid) => {}
                 EffectCompletion::Slice => {
@@ -666,5 +672,97 @@ pub(super) fn withhold_new_leader(_: Sid, bytes: &mut Vec<u8>) {
             break;
         }
         offset += length;
+    }
+}
+
+/// Drops FOLLOWERINFO, so that no follower joins. Use this as [`TestEnsemble::edit_sent`].
+pub(super) fn withhold_introduction(_: Sid, bytes: &mut Vec<u8>) {
+    if bytes.starts_with(&kind::FOLLOWERINFO.to_be_bytes()) {
+        bytes.clear();
+    }
+}
+
+/// The end of a quorum connection that a test plays, packet by packet.
+#[derive(Clone, Copy)]
+pub(super) struct ScriptedPeer {
+    /// The real server at the other end.
+    pub server: Sid,
+    pub peer: PeerId,
+}
+
+impl ScriptedPeer {
+    /// Opens a connection to the quorum port of `leader`.
+    pub fn learner_of(bed: &mut TestEnsemble, leader: Sid) -> ScriptedPeer {
+        bed.next_accepted += 1;
+        let peer = PeerId(bed.next_accepted);
+        bed.step(leader, Event::PeerAccepted { peer, port: PeerPort::Quorum });
+        ScriptedPeer { server: leader, peer }
+    }
+
+    /// Takes over the leader's end of a learner's connection. Neither server notices.
+    pub fn leader_of(bed: &mut TestEnsemble, learner: Sid) -> ScriptedPeer {
+        let peer = *bed.peers(learner).inbox.keys().next().expect("the learner is connected");
+        let other_end = bed.links.remove(&(learner, peer)).expect("the connection is open");
+        bed.links.remove(&other_end);
+        ScriptedPeer { server: learner, peer }
+    }
+
+    /// Sends one packet, and delivers the resulting packets between the real servers.
+    pub fn send(self, bed: &mut TestEnsemble, kind: i32, zxid: Zxid, data: Option<&[u8]>) {
+        let mut bytes = Vec::new();
+        packet::put(kind, zxid, data, &mut bytes);
+        self.send_bytes(bed, &bytes);
+    }
+
+    pub fn send_bytes(self, bed: &mut TestEnsemble, bytes: &[u8]) {
+        bed.step(self.server, Event::PeerBytes { peer: self.peer, bytes });
+        bed.deliver();
+    }
+
+    /// Sends the FOLLOWERINFO of a ZooKeeper server.
+    pub fn introduce(self, bed: &mut TestEnsemble, sid: Sid, accepted_epoch: i64) {
+        let mut info = Vec::new();
+        info.put_long(sid);
+        info.put_int(PROTOCOL);
+        self.send(bed, kind::FOLLOWERINFO, first_zxid(accepted_epoch), Some(&info));
+    }
+
+    /// Sends ACKEPOCH.
+    pub fn promise(self, bed: &mut TestEnsemble, current_epoch: i32, last: Zxid) {
+        self.send(bed, kind::ACKEPOCH, last, Some(&current_epoch.to_be_bytes()));
+    }
+
+    /// Sends the LEADERINFO of a ZooKeeper server.
+    pub fn announce_epoch(self, bed: &mut TestEnsemble, epoch: i64) {
+        self.send(bed, kind::LEADERINFO, first_zxid(epoch), Some(&PROTOCOL.to_be_bytes()));
+    }
+
+    pub fn close(self, bed: &mut TestEnsemble) {
+        bed.step(self.server, Event::PeerClosed { peer: self.peer });
+    }
+
+    pub fn is_connected(self, bed: &mut TestEnsemble) -> bool {
+        bed.peers(self.server).inbox.contains_key(&self.peer)
+    }
+
+    pub fn take_bytes(self, bed: &mut TestEnsemble) -> Vec<u8> {
+        let node = bed.nodes.get_mut(&self.server).unwrap();
+        node.unlinked_output.remove(&self.peer).unwrap_or_default()
+    }
+
+    /// Returns the type and zxid of each packet received since the last call. A snapshot ends the
+    /// list, because its contents are not packets.
+    pub fn take_packets(self, bed: &mut TestEnsemble) -> Vec<(i32, Zxid)> {
+        let bytes = self.take_bytes(bed);
+        let mut rest = &bytes[..];
+        let mut packets = Vec::new();
+        while let Some((packet, length)) = QuorumPacket::decode_prefix(rest).unwrap() {
+            packets.push((packet.kind, packet.zxid));
+            if packet.kind == kind::SNAP {
+                break;
+            }
+            rest = &rest[length..];
+        }
+        packets
     }
 }
