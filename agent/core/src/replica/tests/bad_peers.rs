@@ -6,10 +6,11 @@ use zk_wire::multi;
 use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Writer, Zxid};
 
-use super::testbed::{NEW_SESSION, TestEnsemble};
+use super::testbed::{NEW_SESSION, TestEnsemble, voters, withhold_new_leader};
 use crate::event::Event;
 use crate::ids::{ConnId, EnsembleId, PeerId, PeerPort};
-use crate::members::Sid;
+use crate::members::{EnsembleMembership, Sid};
+use crate::request::prepare::CONFIG_PATH;
 use crate::txn::{TxnHeader, WAS_CREATE2};
 use crate::zab::packet::{self, kind};
 
@@ -428,4 +429,59 @@ fn a_leaders_error_without_a_zxid_is_returned_to_the_client() {
     assert_eq!(bed.answer(1, good), None);
     bed.release(3);
     assert_eq!(bed.answer(1, good), Some(Code::OK), "{}", bed.logs());
+}
+
+fn config_znode(bed: &mut TestEnsemble, sid: Sid) -> String {
+    let tree = bed.replica(sid).tree();
+    String::from_utf8(tree.data(tree.find(CONFIG_PATH).unwrap()).unwrap().to_vec()).unwrap()
+}
+
+/// Goal: while a voter follows its own file, so does a new server, and its clients see that file.
+/// Method: the votes of server 2 lose their marker, as if it ran ZooKeeper. They arrive after the
+/// new server has adopted the membership of the others, but before it has stored it.
+#[test]
+fn a_server_that_joins_a_mixed_ensemble_publishes_the_membership_of_its_file() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.reconfig_enabled = false);
+    bed.edit_sent = |sid, bytes| {
+        if let (2, Some(start)) = (sid, bytes.windows(4).position(|window| window == b"zkag")) {
+            bytes[start] = 0;
+        }
+    };
+    bed.delayed.insert(2);
+    bed.slow_files.insert(4);
+    bed.add_server(4, voters(&[1, 2, 3, 4]));
+    bed.advance_time(100);
+    bed.release(2);
+    assert_eq!(bed.members(4), [1, 2, 3], "{}", bed.logs());
+
+    // A ZooKeeper leader's NEWLEADER would not update the znode either.
+    bed.edit_sent = withhold_new_leader;
+    bed.slow_files.clear();
+    bed.step(4, Event::EpochsSaved { epochs: bed.nodes[&4].epochs });
+    bed.deliver();
+    assert_eq!(bed.members(4), [1, 2, 3, 4], "{}", bed.logs());
+    assert!(config_znode(&mut bed, 4).contains("server.4="), "{}", bed.logs());
+}
+
+#[test]
+fn a_reload_that_corrects_the_address_of_a_member_updates_the_config_znode() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.reconfig_enabled = false);
+    let text = voters(&[1, 2, 3]).text.replace("h1:", "h1b:");
+    bed.step(2, Event::MembershipReloaded { members: &EnsembleMembership::parse(&text).unwrap() });
+    assert!(config_znode(&mut bed, 2).contains("server.1=h1b:"), "{}", bed.logs());
+}
+
+#[test]
+fn a_member_with_the_file_of_another_ensemble_accepts_clients_once_the_file_is_corrected() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.reconfig_enabled = false);
+    bed.crash(1);
+    bed.nodes.get_mut(&1).unwrap().stored().members = voters(&[1, 5, 6]);
+    bed.start(1);
+    bed.advance_time(1_000);
+    bed.connect_client(1, GUEST, &NEW_SESSION);
+    assert!(bed.client(1, GUEST).closed, "{}", bed.logs());
+
+    bed.step(1, Event::MembershipReloaded { members: &voters(&[1, 2, 3]) });
+    let xid = bed.create(1, "/a");
+    assert_eq!(bed.answer(1, xid), Some(Code::OK), "{}", bed.logs());
 }

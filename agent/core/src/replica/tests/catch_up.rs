@@ -716,3 +716,105 @@ fn a_received_snapshot_first_drops_the_branches_beyond_the_log() {
     assert!(bed.replica(1).has_snapshot_slices(), "{}", bed.logs());
     assert_ne!(stored_epoch(&bed), Some(2));
 }
+
+#[test]
+fn a_waiting_learner_gets_its_snapshot_as_soon_as_the_leader_has_applied_all_commits() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.cache_bytes_max = 1);
+    bed.slow.insert(3);
+    bed.create(1, "/a");
+    bed.crash(1);
+    bed.start(1);
+    wants_database(&mut bed, 1);
+    bed.advance_time(700);
+    assert!(!bed.nodes[&1].serves, "{}", bed.logs());
+    bed.resume_disk(3);
+    assert!(bed.nodes[&1].serves, "{}", bed.logs());
+}
+
+#[test]
+fn a_new_leader_applies_its_uncommitted_tail_for_the_snapshot_that_its_quorum_needs() {
+    let mut bed = one_is_away(None);
+    bed.slow.insert(3);
+    bed.create(2, "/tail");
+    assert!(!bed.has(2, "/tail"));
+    bed.crash(3);
+    bed.start(1);
+    bed.advance_time(1_000);
+    assert_eq!(bed.leader(), Some(2), "{}", bed.logs());
+    assert_eq!(bed.nodes[&1].base.as_ref().map(|(zxid, _)| *zxid), Some(on_disk(&bed, 2)));
+}
+
+#[test]
+fn the_next_transfer_begins_as_soon_as_the_previous_one_ends() {
+    let mut bed = two_need_snapshots();
+    start_both_receivers(&mut bed, 5);
+    bed.release(5);
+    assert!(bed.nodes[&1].serves && bed.nodes[&2].serves, "{}", bed.logs());
+}
+
+#[test]
+fn the_receiver_of_an_outpaced_transfer_is_disconnected_at_once() {
+    let mut bed = two_need_snapshots();
+    start_both_receivers(&mut bed, 5);
+    let exits = role_exits(&bed, 1);
+    let value = vec![7; 256 << 10];
+    bed.request(4, Op::CREATE, |out| {
+        encode_create(out, "/large", Some(&value[..]), &Acl::open(), 0, None)
+    });
+    bed.step(5, Event::SnapshotOverdue);
+    bed.deliver();
+    assert_eq!(role_exits(&bed, 1), exits + 1, "{}", bed.logs());
+}
+
+/// Method: like an earlier release, the receiver sends no pings during the transfer.
+#[test]
+fn a_new_leader_does_not_take_the_receiver_of_a_slow_transfer_for_silent() {
+    let mut bed = two_need_snapshots();
+    bed.edit_sent = |sid, bytes| {
+        if sid == 1 && bytes.starts_with(&kind::PING.to_be_bytes()) {
+            bytes.clear();
+        }
+    };
+    bed.crash(5);
+    bed.stuck.insert(4);
+    bed.start(1);
+    bed.advance_time(2_000);
+    let receiver = bed.replica(4).pipeline.snapshot_receiver().expect("the transfer has begun");
+    send_slices(&mut bed, 4, None, 2 * INIT_SECONDS);
+    assert_eq!(bed.replica(4).pipeline.snapshot_receiver(), Some(receiver), "{}", bed.logs());
+}
+
+#[test]
+fn a_learner_starts_over_if_the_cache_has_lost_the_writes_since_newleader() {
+    let mut bed = one_is_away(None);
+    bed.slow_snapshots.insert(1);
+    bed.start(1);
+    bed.advance_time(500);
+    for number in 0..40 {
+        bed.create(2, &format!("/e{number}"));
+    }
+    bed.slow_snapshots.clear();
+    bed.step(1, Event::SnapshotSlice { bytes_max: usize::MAX });
+    bed.advance_time(1_000);
+    assert_eq!(bed.count_lines(3, "took too long to catch up"), 1, "{}", bed.logs());
+    is_whole(&mut bed);
+}
+
+#[test]
+fn a_former_leader_truncates_its_tail_and_stores_the_new_lineage_in_one_attempt() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.create(3, "/a");
+    bed.delayed.extend([1, 2]);
+    bed.create(3, "/lost");
+    bed.drop_delayed();
+    bed.delayed.clear();
+    bed.crash(3);
+    bed.advance_time(500);
+    bed.start(3);
+    bed.advance_time(500);
+    assert_eq!(bed.count_lines(3, "by=TRUNC"), 1, "{}", bed.logs());
+    assert!(bed.nodes[&3].serves && !bed.has(3, "/lost"), "{}", bed.logs());
+    assert_eq!(role_exits(&bed, 3), 0, "{}", bed.logs());
+    let lineage = |sid| &bed.nodes[&sid].config.ensemble.as_ref().unwrap().provenance.lineage;
+    assert_eq!(lineage(3), lineage(2));
+}

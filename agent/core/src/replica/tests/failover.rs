@@ -1,9 +1,11 @@
 //! How the ensemble recovers when a server's process ends.
 
-use zk_wire::Zxid;
+use zk_wire::{Code, Zxid};
 
-use super::testbed::TestEnsemble;
+use super::testbed::{ScriptedPeer, TestEnsemble, line, voters};
 use crate::event::Event;
+use crate::ids::ConnId;
+use crate::log_events::HANDING_OVER;
 use crate::zab::packet::{self, kind};
 
 /// Whether there is a new leader 10 ms after the old one has crashed; one follows in any case.
@@ -158,4 +160,92 @@ fn an_interruption_of_one_follower_does_not_delay_the_first_failover() {
     bed.advance_time(3_000);
     assert!(bed.nodes[&1].serves, "{}", bed.logs());
     assert!(freeze_leader(&mut bed, 2_000), "{}", bed.logs());
+}
+
+const CLIENT: ConnId = ConnId(1);
+
+/// Goal: no failover can lose a write that only voters have who do not know that they are voters.
+/// Method: the followers store a reconfig and a write, but nothing after the reconfig's commit.
+#[test]
+fn a_write_after_a_reconfig_waits_until_a_quorum_has_stored_the_new_membership() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.add_server(4, voters(&[1, 2, 3, 4]));
+    bed.advance_time(1_000);
+    bed.create(3, "/opens-the-session");
+    bed.delayed.insert(3);
+    let reconfig = bed.reconfigure(3, &[line(4, "participant")], "");
+    let write = bed.create(3, "/a");
+    bed.slow.extend([1, 2, 4]);
+    bed.release(3);
+    assert_eq!([reconfig, write].map(|xid| bed.answer(3, xid)), [Some(Code::OK), None]);
+    bed.resume_disk(1);
+    bed.resume_disk(4);
+    assert_eq!(bed.answer(3, write), Some(Code::OK), "{}", bed.logs());
+}
+
+#[test]
+fn a_stopping_server_logs_no_new_writes_of_other_servers() {
+    for (sid, handovers) in [(1, 0), (3, 1)] {
+        let mut bed = TestEnsemble::of(&[1, 2, 3]);
+        bed.create(2, "/opens-the-session");
+        let log = bed.nodes[&sid].log.clone();
+        bed.step(sid, Event::Stopping);
+        bed.create(2, "/a");
+        assert_eq!(bed.nodes[&sid].log, log, "server {sid}");
+        assert_eq!(bed.count_lines(sid, HANDING_OVER), handovers, "{}", bed.logs());
+    }
+}
+
+#[test]
+fn losing_the_leader_causes_a_warning_only_if_no_other_server_takes_over() {
+    for (crashed, warnings) in [(&[3][..], 0), (&[2, 3], 1)] {
+        let mut bed = TestEnsemble::of(&[1, 2, 3]);
+        crashed.iter().for_each(|sid| bed.crash(*sid));
+        bed.advance_time(12_000);
+        assert_eq!(bed.count_lines(1, "not_serving"), warnings, "{}", bed.logs());
+    }
+}
+
+/// Goal: a hold counts from the leader's last confirmation, or from the end of a synchronization.
+#[test]
+fn a_follower_holds_its_clients_however_long_ago_it_connected_to_its_leader() {
+    for (syncing_ms, serving_ms) in [(4_000, 0), (100, 4_000)] {
+        let mut bed = TestEnsemble::of(&[1, 2, 3]);
+        bed.crash(1);
+        bed.create(2, "/missed");
+        bed.slow.insert(1);
+        bed.start(1);
+        bed.advance_time(syncing_ms);
+        bed.resume_disk(1);
+        bed.open_session(1, CLIENT, 20_000);
+        bed.advance_time(serving_ms);
+        bed.crash(2);
+        bed.crash(3);
+        for (elapsed_ms, is_closed) in [(2_000, false), (1_100, true)] {
+            bed.advance_time(elapsed_ms);
+            assert_eq!(bed.client(1, CLIENT).closed, is_closed, "{}", bed.logs());
+        }
+    }
+}
+
+#[test]
+fn a_new_leader_closes_its_held_connections_if_leaders_do_not_serve() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.leader_serves = false);
+    bed.open_session(1, CLIENT, 20_000);
+    bed.open_session(2, CLIENT, 20_000);
+    bed.crash(3);
+    bed.advance_time(500);
+    assert_eq!(bed.leader(), Some(2));
+    assert_eq!([1, 2].map(|sid| bed.client(sid, CLIENT).closed), [false, true], "{}", bed.logs());
+}
+
+#[test]
+fn a_follower_that_receives_a_snapshot_logs_why_it_closes_its_held_connections() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.open_session(1, CLIENT, 20_000);
+    bed.peers(1).attempts.needs_snapshot = true;
+    ScriptedPeer::leader_of(&mut bed, 1).close(&mut bed);
+    bed.advance_time(2_500);
+    assert!(bed.client(1, CLIENT).closed, "{}", bed.logs());
+    assert_eq!(bed.count_lines(1, "being replaced by the leader's"), 1, "{}", bed.logs());
 }

@@ -12,6 +12,7 @@ use crate::log_events::{REPAIR_BEGUN, SNAPSHOT_TAKEN};
 use crate::members::Sid;
 use crate::provenance::RepairPhase;
 use crate::replica::ServerRole;
+use crate::request::prepare::CONFIG_PATH;
 use crate::tree::znode::ROOT;
 
 const RECEIVER: Sid = 1;
@@ -162,4 +163,30 @@ fn a_member_whose_files_fail_to_reload_repairs_itself_without_voting() {
     bed.start(LEADER);
     assert_catches_up(&mut bed);
     assert_eq!(bed.peers(RECEIVER).provenance.repair(), None);
+}
+
+#[test]
+fn the_receiver_frees_its_cache_and_the_leader_pins_its_own_until_the_transfer_ends() {
+    let mut bed = during_transfer();
+    assert_eq!(bed.replica(RECEIVER).txn_cache_bytes(), 0);
+    assert!(bed.replica(LEADER).is_txn_cache_pinned());
+    bed.crash(RECEIVER);
+    bed.deliver();
+    assert!(!bed.replica(LEADER).is_txn_cache_pinned());
+}
+
+#[test]
+fn a_slow_reload_is_requested_once_and_restores_the_config_znode() {
+    let mut bed = during_transfer();
+    bed.slow_files.insert(RECEIVER);
+    bed.crash(OTHER);
+    bed.crash(LEADER);
+    bed.advance_time(2_000);
+    assert_eq!(bed.count_lines(RECEIVER, "ensemble: reloading"), 1, "{}", bed.logs());
+
+    let recovered = &mut Some(Box::new(bed.nodes[&RECEIVER].recover()));
+    bed.step(RECEIVER, Event::StateReloaded { recovered });
+    let replica = bed.replica(RECEIVER);
+    let config = replica.tree().data(replica.tree().find(CONFIG_PATH).unwrap());
+    assert_eq!(config, Some(replica.overview().unwrap().members.text.as_bytes()));
 }

@@ -3,10 +3,10 @@
 use zk_wire::connect::ConnectRequest;
 use zk_wire::{Code, Op, Zxid};
 
-use super::testbed::{NEW_SESSION, TestEnsemble};
+use super::testbed::{NEW_SESSION, TestEnsemble, line};
 use crate::event::Event;
 use crate::ids::ConnId;
-use crate::members::Sid;
+use crate::members::{EnsembleMembership, Sid};
 use crate::zab::packet::kind;
 
 /// Creates three servers that are led by server 3 and allow only a few transactions per epoch.
@@ -303,4 +303,46 @@ fn a_leader_steps_down_if_no_quorum_completes_a_step_of_the_rollover() {
         bed.advance_time(3_500);
         assert_eq!(lines(&bed, reason), 1, "{}", bed.logs());
     }
+}
+
+fn exhaust_epoch(bed: &mut TestEnsemble, sid: Sid) {
+    for number in 0..12 {
+        bed.create(sid, &format!("/{number}"));
+    }
+    bed.advance_time(300);
+}
+
+#[test]
+fn a_single_voter_rolls_over_without_waiting_for_anybody() {
+    let mut bed = TestEnsemble::with(&[1], |config| config.epoch_txns_max = 10);
+    exhaust_epoch(&mut bed, 1);
+    assert_eq!(bed.replica(1).leading_epoch(), Some(2), "{}", bed.logs());
+}
+
+#[test]
+fn an_observer_enters_the_next_epoch_once_its_log_is_on_disk() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        let lines = [line(1, "observer"), line(2, "participant"), line(3, "participant")];
+        let members = EnsembleMembership::parse(&lines.join("\n")).unwrap();
+        config.ensemble.as_mut().unwrap().members = members;
+        config.epoch_txns_max = 10;
+    });
+    bed.slow.insert(1);
+    exhaust_epoch(&mut bed, 3);
+    assert_eq!(epochs(&bed), [1, 2, 2], "{}", bed.logs());
+    bed.resume_disk(1);
+    assert_eq!(epochs(&bed), [2; 3], "{}", bed.logs());
+}
+
+#[test]
+fn a_promise_with_a_different_last_zxid_does_not_count() {
+    let mut bed = short_epochs();
+    bed.edit_sent = |_, bytes| {
+        if bytes.starts_with(&kind::ACKEPOCH.to_be_bytes()) {
+            bytes[4..12].copy_from_slice(&Zxid::new(2, 1).0.to_be_bytes());
+        }
+    };
+    exhaust_epoch(&mut bed, 3);
+    assert_eq!(lines(&bed, "the learner's log ends at"), 2, "{}", bed.logs());
+    assert_eq!(bed.nodes[&3].epochs.current, 2);
 }

@@ -3,6 +3,7 @@
 use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 
 use super::testbed::{NEW_SESSION, TestEnsemble};
+use crate::event::Event;
 use crate::ids::ConnId;
 use crate::members::Sid;
 
@@ -55,4 +56,18 @@ fn a_longer_timeout_is_not_granted_before_it_is_committed() {
         bed.slow.extend([1, 2, 3]);
         assert_eq!(connect(&mut bed, sid, session, 9_000).timeout_ms, 4_000);
     }
+}
+
+#[test]
+fn a_client_that_resumes_a_closing_session_learns_of_its_end_after_the_commit() {
+    let mut bed = three_servers();
+    let session = connect(&mut bed, 2, 0, 4_000).session_id;
+    bed.slow.extend([1, 2]);
+    bed.step(3, Event::EndSession { session });
+    bed.resume_session(1, ConnId(1), session);
+    bed.deliver();
+    assert!(bed.client(1, ConnId(1)).connect_response.is_none());
+    bed.resume_disk(1);
+    let response = bed.client(1, ConnId(1)).connect_response.as_ref();
+    assert_eq!(response.map(|response| response.timeout_ms), Some(0), "{}", bed.logs());
 }

@@ -96,3 +96,28 @@ fn a_flood_of_syncs_starts_a_limited_number_of_rounds() {
     bed.advance_time(5);
     assert!(syncs.iter().all(|(xid, _)| bed.answer(LEADER, *xid) == Some(Code::OK)));
 }
+
+#[test]
+fn overlapping_rounds_begin_a_millisecond_apart() {
+    let mut bed = TestEnsemble::of(&[1, 2, LEADER]);
+    bed.create(LEADER, "/opens-the-session");
+    bed.delayed.extend([1, 2]);
+    for _ in 0..2 {
+        bed.request(LEADER, Op::SYNC, |out| out.put_string("/"));
+    }
+    let now = bed.now;
+    assert_eq!(bed.replica(LEADER).deadline(now), now.mono_ms + 1);
+}
+
+/// Method: the first sync waits for a write, so the second one has to wait for the next round.
+#[test]
+fn a_single_voter_answers_a_sync_in_the_tick_that_begins_its_round() {
+    let mut bed = TestEnsemble::of(&[1]);
+    bed.create(1, "/opens-the-session");
+    bed.slow.insert(1);
+    bed.create(1, "/a");
+    let xids = [(); 2].map(|()| sync(&mut bed));
+    bed.resume_disk(1);
+    bed.step(1, Event::Tick);
+    assert_eq!(xids.map(|xid| bed.answer(1, xid)), [Some(Code::OK); 2]);
+}
