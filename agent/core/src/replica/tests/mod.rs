@@ -52,5 +52,3 @@ mod applying;
 mod discovery;
 mod pings;
 mod cloned_servers;
-mod provenance;
-mod membership_lists;
