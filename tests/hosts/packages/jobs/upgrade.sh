@@ -37,7 +37,7 @@ create_with_previous_release() {
     debs=$PREVIOUS_DEBS install_hosts
     on admin 'zkctl ensemble create zk1 zk2 zk3 --data-dir /mnt/data --log-dir /mnt/log'
     on admin 'zkctl ensemble add-app orders'
-    # Only the second copy of the CA's directory knows the certificate of billing.
+    # The first copy of the CA's directory must learn of this certificate from the members.
     on admin 'cp -r zk-tls second-copy && zkctl ensemble add-app billing --dir second-copy'
     on admin 'mkdir previous && cp zk-tls/orders.pem second-copy/billing.pem previous'
     runs_packages "$PREVIOUS_DEBS"
@@ -71,7 +71,7 @@ upgrade_procedures() {
     change_release "$PREVIOUS_DEBS"
     change_release "$debs"
 
-    # The upgrade notes ask for a renewal from each copy of the CA's directory.
+    # Each copy of the CA's directory must still be able to renew.
     steps 'Renew certificates' 's/$/ --dir second-copy/'
     job 'Renew certificates'
     has_members "$three" '1 2 3'
