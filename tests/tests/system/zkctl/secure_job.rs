@@ -129,6 +129,11 @@ fn an_ensemble_that_the_job_would_weaken_is_refused() {
         has(&output, reason);
         has(&output, "Nothing was changed");
     }
+    hosts.ok(
+        "echo java.security.auth.login.config=$TOP/jaas | cat unchanged.cfg - > @2/etc/zoo.cfg",
+    );
+    hosts.ok("sed -i s/Server/Client/ jaas");
+    hosts.job(0, &format!("{START} --dry-run"));
     hosts.ok("cp unchanged.cfg @2/etc/zoo.cfg");
     hosts.ok("echo SERVER_JVMFLAGS=-Dzookeeper.skipACL=yes > @2/etc/zoo.env");
     has(&hosts.job(10, START), "sets skipACL in /etc/zk-agent/zoo.env");

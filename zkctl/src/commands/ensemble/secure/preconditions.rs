@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use zk_config::names::{CLIENT_PORT_UNIFICATION, ENFORCE_AUTH, FIPS_MODE, JAAS_FILE, REQUIRE_SASL};
+use zk_secure::sasl::jaas::{self, SaslMechanism};
 
 use crate::base::failure::Result;
 use crate::commands::ensemble::certificates::X509_SUPERUSER;
@@ -19,8 +20,8 @@ use crate::session::secure;
 const MANUAL_REMEDY: &str =
     "secure this ensemble host by host, as in docs/reference/manual-security-setup.md";
 const SKIP_ACL: &str = "skipACL";
-/// The settings that the checks read, which must therefore be in the configuration file.
-const CHECKED_KEYS: [&str; 9] = [
+/// The endings of the keys that the checks read, which must therefore be in the configuration file.
+const CHECKED_KEYS: [&str; 11] = [
     SKIP_ACL,
     REQUIRE_SASL,
     ENFORCE_AUTH,
@@ -30,6 +31,8 @@ const CHECKED_KEYS: [&str; 9] = [
     X509_SUPERUSER,
     JAAS_FILE,
     FIPS_MODE,
+    KEY_STORE,
+    TRUST_STORE,
 ];
 
 /// Reaches and checks all members. `dir` is the CA's directory, which may not exist yet.
@@ -163,7 +166,7 @@ fn check_administrator(member: &ManagedMember, dir: &Path) -> Result<()> {
     let name = member.name();
     let jaas_key = format!("user_{ADMINISTRATOR}");
     let jaas = member.conf.read_named_file(JAAS_FILE)?;
-    if jaas.contains("Krb5LoginModule") || member.conf.document.is_on(FIPS_MODE) {
+    if has_kerberos_clients(member, &jaas) || member.conf.document.is_on(FIPS_MODE) {
         return refuse(format!(
             "{name} uses Kerberos or {FIPS_MODE}, so it cannot have this job's administrator, who \
              logs in with a password; {MANUAL_REMEDY}"
@@ -185,4 +188,14 @@ fn check_administrator(member: &ManagedMember, dir: &Path) -> Result<()> {
          administrator, write its password to {}",
         file.display()
     ))
+}
+
+/// Returns whether the JAAS section for the clients' logins uses Kerberos.
+fn has_kerberos_clients(member: &ManagedMember, jaas_text: &str) -> bool {
+    let name = member.conf.document.value("sasl.serverconfig").unwrap_or("Server");
+    // The properties' values do not affect the mechanism, and the server has accepted the file.
+    jaas::parse(jaas_text, &|_| Some("unknown".to_owned())).is_ok_and(|file| {
+        let section = file.sections.iter().find(|section| section.name == name);
+        section.is_some_and(|section| section.mechanism() == Some(SaslMechanism::Gssapi))
+    })
 }
