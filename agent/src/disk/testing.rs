@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::mpsc::{Receiver, channel};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use zk_core::LoadError;
 use zk_wire::{StatPersisted, Zxid};
@@ -15,6 +15,23 @@ use crate::testing::TEST_TIMEOUT;
 /// Returns a wake callback that does nothing.
 pub fn no_wake() -> crate::worker::WakeFn {
     std::sync::Arc::new(|| ())
+}
+
+/// Calls `poll` until it returns a value.
+pub fn wait_for<T>(mut poll: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + TEST_TIMEOUT;
+    loop {
+        if let Some(result) = poll() {
+            return result;
+        }
+        assert!(Instant::now() < deadline, "the condition was not met in time");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+/// Waits until `condition` is true.
+pub fn wait_until(mut condition: impl FnMut() -> bool) {
+    wait_for(|| condition().then_some(()));
 }
 
 /// A replay target that records everything it receives.

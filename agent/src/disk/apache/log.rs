@@ -233,4 +233,14 @@ mod tests {
         let mut reader = ZooKeeperLogReader::new(&bytes).unwrap().unwrap();
         assert_eq!(reader.find_next_valid().unwrap(), None);
     }
+
+    #[test]
+    fn a_search_does_not_move_the_reader_past_a_bad_record() {
+        let mut bytes = unhex(GOLDEN);
+        bytes[40] ^= 1;
+        let mut reader = ZooKeeperLogReader::new(&bytes).unwrap().unwrap();
+        assert!(reader.find_next_valid().unwrap().is_some());
+        assert_eq!(reader.progress().0, HEADER_BYTES);
+        assert!(matches!(reader.next_record().unwrap(), NextRecord::Invalid(_)));
+    }
 }

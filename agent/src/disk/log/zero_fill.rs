@@ -347,4 +347,26 @@ mod tests {
         pace.on_write(1 << 20, true, 0, 4 << 20);
         assert!(!ZeroFillPacer::new(&pace, 8 << 20, true).is_due());
     }
+
+    #[test]
+    fn a_hurry_lasts_only_until_the_segment_is_taken() {
+        let pace = LogActivity::default();
+        let waits = || {
+            pace.on_write(100, true, 0, 64 << 20);
+            ZeroFillPacer::new(&pace, 64 << 20, true).should_wait(32 << 20)
+        };
+        pace.hurry();
+        assert!(!waits());
+        pace.set_needed(true);
+        pace.set_needed(false);
+        assert!(waits());
+    }
+
+    #[test]
+    fn a_closing_log_does_not_wait_for_the_fill() {
+        let pace = LogActivity::default();
+        pace.on_write(100, true, 0, 64 << 20);
+        pace.close();
+        assert_eq!(ZeroFillPacer::new(&pace, 64 << 20, true).next_piece(1 << 20), None);
+    }
 }

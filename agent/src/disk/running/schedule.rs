@@ -322,4 +322,19 @@ mod tests {
         assert_eq!(schedule.due(&last_purge, 15 * 60_000), None);
         assert_eq!(schedule.due(&last_purge, 16 * 60_000), Some(SnapshotReason::LogLength));
     }
+
+    #[test]
+    fn a_snapshot_restarts_the_transaction_count_and_the_wait() {
+        let last_purge = PurgeOutcome::default();
+        let mut schedule = SnapshotSchedule::new(Some(100), 1);
+        schedule.on_logged(100, 1000);
+        assert_eq!(schedule.due(&last_purge, 0), None);
+        schedule.on_begun(0, 0);
+        for now_ms in [0, WAIT_MS] {
+            assert_eq!(schedule.due(&last_purge, now_ms), None);
+        }
+        schedule.on_logged(100, 1000);
+        assert_eq!(schedule.due(&last_purge, WAIT_MS), None);
+        assert_eq!(schedule.due(&last_purge, 2 * WAIT_MS), Some(SnapshotReason::LogLength));
+    }
 }

@@ -384,20 +384,7 @@ mod tests {
     use crate::disk::snapshots::purge::{RetentionPolicy, SnapshotRetention};
     use crate::disk::snapshots::snapshot::SnapshotReader;
     use crate::disk::source::MappedFile;
-    use crate::disk::testing::no_wake;
-    use crate::testing::TEST_TIMEOUT;
-    use std::time::{Duration, Instant};
-
-    fn wait<T>(mut poll: impl FnMut() -> Option<T>) -> T {
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        loop {
-            if let Some(result) = poll() {
-                return result;
-            }
-            assert!(Instant::now() < deadline, "the thread does not report");
-            std::thread::sleep(Duration::from_millis(1));
-        }
-    }
+    use crate::disk::testing::{no_wake, wait_for};
 
     fn start_writer(dir: &DataDir) -> SnapshotWriter {
         let retention =
@@ -423,7 +410,7 @@ mod tests {
         let mut writer = start_writer(&dir);
         writer.begin(Zxid(9), true);
         writer.piece(&[3; 2500], true);
-        assert_eq!(wait(|| writer.next_outcome(None)), SnapshotOutcome::Received(Zxid(9)));
+        assert_eq!(wait_for(|| writer.next_outcome(None)), SnapshotOutcome::Received(Zxid(9)));
         assert_eq!(list_spares(dir.logs()).unwrap().len(), 2);
     }
 
@@ -434,12 +421,12 @@ mod tests {
         let mut writer = start_writer(&dir);
         writer.begin(Zxid(4), false);
         for number in 1..=100 {
-            wait(|| {
+            wait_for(|| {
                 (writer.next_outcome(None).is_none() && writer.wanted_bytes() > 0).then_some(())
             });
             writer.piece(&[3u8; 64 << 10], number == 100);
         }
-        assert_eq!(wait(|| writer.next_outcome(None)), SnapshotOutcome::Taken(Zxid(4)));
+        assert_eq!(wait_for(|| writer.next_outcome(None)), SnapshotOutcome::Taken(Zxid(4)));
         assert_eq!(writer.wanted_bytes(), 0);
         let file = MappedFile::open(&snapshot_path(dir.data(), Zxid(4))).unwrap();
         let mut reader = SnapshotReader::new(&file).unwrap();
@@ -449,7 +436,7 @@ mod tests {
         writer.abandon();
         writer.begin(Zxid(6), false);
         writer.piece(b"", true);
-        assert!(matches!(wait(|| writer.next_outcome(None)), SnapshotOutcome::Taken(Zxid(6))));
+        assert!(matches!(wait_for(|| writer.next_outcome(None)), SnapshotOutcome::Taken(Zxid(6))));
         let kept: Vec<i64> = list_snapshots(dir.data()).unwrap().iter().map(|s| s.0.0).collect();
         assert_eq!(kept, [4, 6], "the abandoned one is gone");
         // Snapshot 8 may already be on disk when it is abandoned, but it must not be reported.
@@ -457,9 +444,9 @@ mod tests {
         writer.piece(b"", true);
         writer.begin(Zxid(9), true);
         writer.piece(b"", true);
-        assert_eq!(wait(|| writer.next_outcome(None)), SnapshotOutcome::Received(Zxid(9)));
+        assert_eq!(wait_for(|| writer.next_outcome(None)), SnapshotOutcome::Received(Zxid(9)));
         std::fs::remove_dir_all(test.path()).unwrap();
         writer.begin(Zxid(7), false);
-        assert!(matches!(wait(|| writer.next_outcome(None)), SnapshotOutcome::Failed(_)));
+        assert!(matches!(wait_for(|| writer.next_outcome(None)), SnapshotOutcome::Failed(_)));
     }
 }

@@ -516,6 +516,21 @@ mod tests {
     }
 
     #[test]
+    fn zookeepers_files_are_named_as_an_obstacle_only_once_a_snapshot_replaces_them() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();
+        fs::create_dir(&dir.paths().zookeeper_data).unwrap();
+        fs::write(dir.paths().zookeeper_data.join("log.1"), vec![0; 1 << 20]).unwrap();
+        let mut retention =
+            RetentionPolicy::new(&dir, SnapshotRetention::Default, HistoryLimits::default());
+        let mut obstacles =
+            || retention.purge(FreeSpaceAssumption::Exhausted, 0).unwrap().obstacles;
+        assert_eq!(obstacles(), None);
+        write_snapshot(&dir, 1);
+        assert!(obstacles().unwrap().contains("version-2\" takes up 1 MiB"));
+    }
+
+    #[test]
     fn the_loaded_snapshot_stays_however_many_newer_ones_look_complete() {
         let temp = tempfile::tempdir().unwrap();
         let dir = DataDir::open(temp.path(), None, 1, 0).unwrap();

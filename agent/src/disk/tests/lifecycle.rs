@@ -6,6 +6,7 @@
 
 use std::fs;
 use std::os::unix::fs::FileExt;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
@@ -14,8 +15,8 @@ use zk_wire::Zxid;
 use crate::disk::directory::layout::{list_segments, list_snapshots, list_spares};
 use crate::disk::snapshots::purge::{FreeSpaceAssumption, RetentionPolicy, SnapshotRetention};
 use crate::disk::snapshots::snapshot::SnapshotFile;
-use crate::disk::testing::{TestLog, assert_txns, recover_all, txn};
-use crate::disk::{DiskError, LogWriterEvent};
+use crate::disk::testing::{TestLog, assert_txns, recover_all, txn, wait_until};
+use crate::disk::{DiskError, LogWriter, LogWriterEvent};
 use crate::testing::TEST_TIMEOUT;
 
 fn take_snapshot(path: &std::path::Path, zxid: i64, cluster: u128) {
@@ -306,6 +307,38 @@ fn a_write_without_room_waits_and_refuses_the_next_ones() {
     assert!(error.contains("no free space on the disk for the transactions after 0x0"), "{error}");
 }
 
+/// Goal: a wait for the log directory does not count as a hung write, but the work after it does.
+/// Method: stall the log thread in its wake callback when the directory returns.
+#[test]
+fn a_hang_is_detected_after_a_wait_but_not_during_it() {
+    let test = tempfile::tempdir().unwrap();
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
+    let gate = Arc::new(Mutex::new(()));
+    let wake_gate = Arc::clone(&gate);
+    let wake = Arc::new(move || drop(wake_gate.lock()));
+    let writer = LogWriter::start(recovery.log, true, wake).unwrap();
+    wait_until(|| list_segments(dir.logs()).unwrap().len() == 2);
+    // The timer has a resolution of one millisecond.
+    let busy_ms = || {
+        std::thread::sleep(Duration::from_millis(2));
+        writer.busy_ms()
+    };
+
+    let elsewhere = test.path().join("elsewhere");
+    fs::rename(dir.logs(), &elsewhere).unwrap();
+    writer.check_files();
+    wait_until(|| !writer.has_space());
+    wait_until(|| busy_ms() == 0);
+
+    let _closed_gate = gate.lock().unwrap();
+    fs::rename(&elsewhere, dir.logs()).unwrap();
+    wait_until(|| {
+        writer.check_files();
+        writer.fault().is_none()
+    });
+    assert!(busy_ms() > 0);
+}
+
 fn block_third_segment(test: &TempDir) -> std::path::PathBuf {
     let path = test.path().join("zk-agent/tmp-log-0000000000000003");
     fs::create_dir(&path).unwrap();
@@ -335,7 +368,10 @@ fn the_log_proves_the_epoch_unless_an_empty_member_was_catching_up() {
         )
         .unwrap();
         drop(dir);
-        assert_eq!(recover_all(test.path()).unwrap().1.epochs.current, expected);
+        let (_dir, recovery, _) = recover_all(test.path()).unwrap();
+        assert_eq!(recovery.epochs.current, expected);
+        let is_noted = recovery.notes.iter().any(|note| note.starts_with("epochs raised"));
+        assert_eq!(is_noted, expected != current, "{:?}", recovery.notes);
     }
 }
 

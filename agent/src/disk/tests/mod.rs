@@ -4,3 +4,5 @@ mod lifecycle;
 mod crash;
 mod operator;
 mod reuse;
+mod history;
+mod service;

@@ -8,6 +8,7 @@
 //! wrongly combined current, outdated, empty and damaged directories.
 
 use std::fs;
+use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
 use zk_wire::Zxid;
@@ -15,7 +16,7 @@ use zk_wire::Zxid;
 use crate::disk::apache::import_tests::{log_of, typed};
 use crate::disk::directory::layout::{list_segments, list_snapshots, snapshot_path};
 use crate::disk::directory::log_extent::{EXTENT, GENERATION};
-use crate::disk::directory::paths::DataPaths;
+use crate::disk::directory::paths::{DataPaths, LOCK};
 use crate::disk::directory::relocation::move_data;
 use crate::disk::files::file_names;
 use crate::disk::recover;
@@ -320,6 +321,36 @@ fn a_move_to_a_disk_without_room_moves_nothing() {
     let error = move_data(&DataPaths::new(top.path(), Some(small.path())), None, None).unwrap_err();
     assert!(error.cause().contains("bytes free"), "{error}");
     assert_eq!(start(&old).unwrap().1.last, Zxid(1));
+}
+
+#[test]
+fn a_move_within_a_filesystem_needs_no_free_space() {
+    let top = tempfile::tempdir().unwrap();
+    let old = DataPaths::new(top.path(), None);
+    let (dir, recovery, _) = start(&old).unwrap();
+    TestLog::start(recovery).write(1..=1, 100);
+    drop(dir);
+    let sparse = "tail-0000000000000009";
+    fs::File::create(old.logs.join(sparse)).unwrap().set_len(1 << 42).unwrap();
+    let new = DataPaths::new(top.path(), Some(&top.path().join("logs")));
+    move_data(&new, None, None).unwrap();
+    assert!(new.logs.join(sparse).exists());
+    assert_eq!(start(&new).unwrap().1.last, Zxid(1));
+}
+
+/// Goal: a tool that runs as root creates no log directory that the server cannot write to.
+#[test]
+fn a_new_log_directory_gets_the_owner_of_the_data() {
+    let top = tempfile::tempdir().unwrap();
+    let paths = DataPaths::new(&top.path().join("data"), Some(&top.path().join("logs")));
+    fs::create_dir_all(&paths.data).unwrap();
+    // Only root can change the owner. For other users, all files have the same owner anyway.
+    let _ = chown(&paths.data, Some(1234), Some(1234));
+    let _locks = paths.lock().unwrap();
+    let owner = |path: &Path| path.metadata().map(|file| (file.uid(), file.gid())).unwrap();
+    for path in [paths.logs.clone(), paths.logs.join(LOCK), paths.data.join(LOCK)] {
+        assert_eq!(owner(&path), owner(&paths.data), "{path:?}");
+    }
 }
 
 /// Goal: after a crash, a flipped bit in the last batch is not mistaken for a torn write.
