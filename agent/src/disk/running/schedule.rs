@@ -22,8 +22,8 @@ const RETRY_MS: i64 = 3_000;
 /// `1 / FREED_PART_MIN`. Smaller changes are the noise of other programs.
 const FREED_BYTES_MIN: u64 = 1 << 20;
 const FREED_PART_MIN: u64 = 8;
-/// That attempt waits for this multiple of the time that the failed one took. Some filesystems free
-/// the partial file with a delay, which looks the same as space that an operator has freed.
+/// Space that the failed snapshot may have taken itself counts only after this multiple of that
+/// snapshot's duration, because some filesystems free a partial file with a delay.
 const FREED_PAUSE_FACTOR: i64 = 10;
 /// The minimum time between snapshots that replace removed files, in case another program keeps
 /// removing them.
@@ -61,9 +61,10 @@ pub struct SnapshotSchedule {
     fails_since_ms: Option<i64>,
     /// The free space on the snapshot volume after the last purge.
     free_bytes: u64,
-    /// The least free space on the snapshot volume since just before the last snapshot began.
+    /// The free space when the last snapshot began, and its lowest value since then.
+    began_free_bytes: u64,
     least_free_bytes: u64,
-    /// The earliest time at which freed space may cut the backoff short.
+    /// The time from which any growth of the free space cuts the backoff short.
     early_retry_at_ms: i64,
     /// The time at which the log began to wait for a postponed snapshot.
     log_waits_since_ms: Option<i64>,
@@ -85,6 +86,7 @@ impl SnapshotSchedule {
             began_ms: i64::MIN,
             fails_since_ms: None,
             free_bytes: 0,
+            began_free_bytes: 0,
             least_free_bytes: 0,
             early_retry_at_ms: i64::MIN,
             log_waits_since_ms: None,
@@ -118,6 +120,7 @@ impl SnapshotSchedule {
         self.waits_since_ms = None;
         self.log_waits_since_ms = None;
         self.began_ms = now_ms;
+        self.began_free_bytes = self.free_bytes;
         self.least_free_bytes = self.free_bytes;
     }
 
@@ -134,10 +137,14 @@ impl SnapshotSchedule {
 
     /// Returns whether the last snapshot failed, and the next one would probably fail too.
     fn is_failing(&self, now_ms: i64) -> bool {
-        let freed_bytes = self.free_bytes - self.least_free_bytes;
-        let has_more_space =
-            freed_bytes >= FREED_BYTES_MIN + self.least_free_bytes / FREED_PART_MIN;
-        self.fails_since_ms.is_some() && !(has_more_space && now_ms >= self.early_retry_at_ms)
+        let earlier_bytes = if now_ms < self.early_retry_at_ms {
+            self.began_free_bytes
+        } else {
+            self.least_free_bytes
+        };
+        let freed_bytes = self.free_bytes.saturating_sub(earlier_bytes);
+        self.fails_since_ms.is_some()
+            && freed_bytes < FREED_BYTES_MIN + earlier_bytes / FREED_PART_MIN
     }
 
     /// Returns whether the first retry after a failure is still pending.
@@ -276,15 +283,21 @@ mod tests {
 
     #[test]
     fn the_space_of_a_partial_file_causes_no_rapid_retries() {
-        let mut last_purge = PurgeOutcome { needs_ration: true, ..PurgeOutcome::default() };
+        let with_free_mib = |free_mib: u64| PurgeOutcome {
+            needs_ration: true,
+            snapshot_free_bytes: free_mib << 20,
+            ..PurgeOutcome::default()
+        };
         let mut schedule = SnapshotSchedule::new(None, 1);
+        schedule.due(&with_free_mib(200), 0);
         schedule.on_begun(0, 0);
         schedule.on_ended(false, 2000);
-        assert_eq!(schedule.due(&last_purge, 2000), None);
-
-        last_purge.snapshot_free_bytes = 200 << 20;
-        assert_eq!(schedule.due(&last_purge, 21_000), None);
-        assert_eq!(schedule.due(&last_purge, 22_000), Some(SnapshotReason::LogLength));
+        for (now_ms, free_mib, is_due) in
+            [(2000, 0, false), (3000, 300, true), (21_000, 200, false), (22_000, 200, true)]
+        {
+            let reason = schedule.due(&with_free_mib(free_mib), now_ms);
+            assert_eq!(reason.is_some(), is_due, "{free_mib} MiB at {now_ms} ms");
+        }
         schedule.on_begun(22_000, 0);
         schedule.on_ended(false, 24_000);
         assert!(!schedule.awaits_retry(24_000), "the log waits only for the first retry");
