@@ -256,16 +256,20 @@ impl WriteWindow {
         let latency_ms = round.least_latency_ms.min(probe.first_latency_ms.unwrap_or(usize::MAX));
         let excess_load = (self.used + round.applied_load).saturating_sub(UNLOADED_COST_MAX);
 
+        // A smaller rise is noise. With a base of 3 ms, it would still add a third to the queue.
+        let has_risen = old_ms == 0 || latency_ms > old_ms + old_ms / 4 + 1;
+
         // The first write of a probe may still wait behind the queues of other servers, and one
         // slow sync is common.
-        let is_doubtful = excess_load > 0 || latency_ms > old_ms + old_ms / 4 + 1;
+        let is_doubtful = excess_load > 0 || has_risen;
         if is_doubtful && old_ms > 0 && probe.first_latency_ms.is_none() {
             self.probe = Some(Probe { first_latency_ms: Some(latency_ms), ..probe });
             return;
         }
 
         if excess_load == 0 {
-            self.base_latency_ms = latency_ms.max(1);
+            self.base_latency_ms =
+                if has_risen { latency_ms } else { latency_ms.min(old_ms) }.max(1);
         } else if probe.is_shared {
             // The load comes from writes that no window limits. If they explain the latency, this
             // server's writes may still add a third to it.

@@ -111,19 +111,34 @@ fn a_window_follows_slower_commits_within_a_few_rounds() {
     }
 }
 
-#[test]
-fn a_probe_takes_a_large_write_among_small_ones_for_no_queue() {
+/// Returns the base latency after a probe whose rounds each apply `sizes` and take `latency_ms`.
+fn base_after_probe(base_latency_ms: usize, sizes: &[usize], latency_ms: i64) -> usize {
     let header = RequestHeader { xid: 1, op: Op::SET_DATA };
     let client = Some(ClientHandle { conn: ConnId(0), serial: 1 });
     let write = UnappliedWrite::new(client, header, Now::default());
-    let mut window = WriteWindow::new();
-    window.on_submitted(0, 0);
-    for bytes in [100; 15].into_iter().chain([600_000; 3]) {
-        window.on_applied(Op::SET_DATA, bytes, 0);
+    let mut window = WriteWindow { base_latency_ms, ..WriteWindow::new() };
+    while window.probe.is_some() {
+        window.on_submitted(0, 0);
+        for bytes in sizes {
+            window.on_applied(Op::SET_DATA, *bytes, 0);
+        }
+        window.on_answered(&write, latency_ms);
+        window.adjust();
     }
-    window.on_answered(&write, 40);
-    window.adjust();
-    assert_eq!(window.base_latency_ms, 40);
+    window.base_latency_ms
+}
+
+#[test]
+fn a_probe_does_not_take_large_writes_among_small_ones_for_a_queue() {
+    let sizes = [[100; 15].as_slice(), &[600_000; 3]].concat();
+    assert_eq!(base_after_probe(1, &sizes, 40), 40);
+}
+
+#[test]
+fn a_probe_follows_every_fall_of_the_latency_but_only_a_clear_rise() {
+    for (latency_ms, base_ms) in [(2, 2), (4, 3), (5, 5)] {
+        assert_eq!(base_after_probe(3, &[100], latency_ms), base_ms);
+    }
 }
 
 /// Goal: the queue that a stall leaves behind does not postpone the probe that ends it.
