@@ -179,7 +179,8 @@ fn competing_windows_settle_on_a_slow_disk() {
             ensemble.servers.push(FloodedServer::new(UNLIMITED));
         }
         ensemble.run(10_000, link(4));
-        let [settled_ms, later_ms] = [10_000, 60_000].map(|duration_ms| {
+        // The worst latency varies by a factor of two from probe to probe, so compare long periods.
+        let [settled_ms, later_ms] = [SETTLE_MS; 2].map(|duration_ms| {
             ensemble.run(duration_ms, link(4));
             ensemble.worst_ms()
         });
