@@ -142,8 +142,8 @@ impl TlsReadmission {
         let client =
             self.limiting_client.map(|peer| format!(" (the shortest hold was for {peer})"));
         format!(
-            "the client's certificate was not verified in time{}; to allow more time, raise any \
-             session timeouts below three times agent.holdMs, and then that setting",
+            "the client's certificate was not verified in time{}; a hold lasts for agent.holdMs or a \
+             third of the session timeout, so raise whichever is less",
             client.unwrap_or_default()
         )
     }

@@ -21,8 +21,8 @@ const RECONFIG_ENABLED: &str = "reconfigEnabled";
 
 /// Removes the addresses, but keeps each member's plaintext port open with `clientPort`.
 ///
-/// Returns whether there were any, in which case the members must restart afterward. `dir` holds the
-/// administrator's certificate, and `servers` lists the members' TLS addresses.
+/// Returns whether there were any, in which case the members must restart afterward. `dir` holds
+/// the administrator's certificate, and `servers` lists the members' TLS addresses.
 pub fn withdraw(
     job: &mut EnsembleJob<'_, '_>,
     members: &[ManagedMember],
