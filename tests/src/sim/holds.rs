@@ -158,6 +158,26 @@ impl SimWorld {
         }
     }
 
+    /// Records the connections that have begun to execute requests and were closed in the same
+    /// step, so that they were never seen to be open.
+    pub(super) fn follow_brief_connections(&mut self, server: usize, effects: &[Effect]) {
+        let has_reply = |closed: ConnId| {
+            effects
+                .iter()
+                .any(|effect| matches!(effect, Effect::Send { conn, .. } if *conn == closed))
+        };
+        for effect in effects {
+            if let Effect::Close { conn } = *effect
+                && has_reply(conn)
+                && let Some(calls) = self.holds.parked_calls.remove(&(server, conn.0))
+            {
+                self.holds
+                    .parked_until_ms
+                    .extend(calls.into_iter().map(|call| (call, self.now_ms)));
+            }
+        }
+    }
+
     /// Updates the hold state after a step, and checks any connections that were released.
     pub(super) fn follow_holds(&mut self, server: usize) {
         let state = &mut self.servers[server];

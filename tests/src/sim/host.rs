@@ -121,6 +121,7 @@ impl SimWorld {
         self.require(self.i53_one_tree_at_a_time(server, &effects.list));
         self.require(self.i54_a_released_tree_is_not_used(server, &effects.list));
         self.follow_handshakes(server);
+        self.follow_brief_connections(server, &effects.list);
         let is_alive = self.carry_out(server, &effects);
         effects.clear();
         self.effects = effects;
