@@ -131,7 +131,10 @@ def main() -> None:
     # The backup timers have not run yet, which is no reason for a warning.
     wait_for_status("a new ensemble without findings", lambda status: not status.findings)
     # An ordinary user can reach neither the admin socket nor, without a certificate, the client port.
-    MEMBERS[0].shell("cd / && setpriv --reuid 65534 --regid 65534 --clear-groups env -i zkctl health")
+    unprivileged_zkctl = "cd / && setpriv --reuid 65534 --regid 65534 --clear-groups env -i zkctl"
+    MEMBERS[0].shell(f"{unprivileged_zkctl} health")
+    # A probe of a named port must not succeed through the health socket.
+    MEMBERS[0].shell(f"{unprivileged_zkctl} -s localhost:2181 health && exit 1 || test $? = 7")
     written: list[str] = []
     for name in arguments.names:
         drill(name, written, arguments.record)
