@@ -11,6 +11,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use env_logger::{Builder, Target};
 use log::{Level, LevelFilter, Record};
@@ -27,6 +28,8 @@ use crate::sys::date::UtcDateTime;
 const LINE_BYTES_MAX: usize = 4096;
 /// The maximum total size of the recent lines that are kept in memory.
 const RECENT_BYTES_MAX: usize = 128 << 10;
+/// How long a fatal error delays the exit if the journal does not read it.
+const JOURNAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 /// The log target of audit messages, whose fields are separated by tabs.
 pub const AUDIT_TARGET: &str = "audit";
 
@@ -95,10 +98,11 @@ pub fn set_level(level: LevelFilter) {
 
 /// Reports a fatal error as a journal event, or as plain text if stderr is not the journal.
 pub fn log_failure(reason: &str, exit_code: i32) {
-    if JournalSocket::from_stderr().is_some() {
+    if let Some(journal) = JournalSocket::from_stderr() {
         // Logging is not initialized yet if the settings were invalid.
         start(LevelFilter::Info);
         log::error!("{START_FAILED} exit_code={exit_code} reason=\"{reason}\"");
+        journal.flush(JOURNAL_FLUSH_TIMEOUT);
     } else {
         print_message(reason);
     }

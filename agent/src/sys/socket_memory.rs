@@ -1,18 +1,32 @@
-//! Measures and limits the kernel memory of a TCP socket.
+//! Measures and limits the kernel memory of a socket.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, RawFd};
+use std::os::unix::net::UnixDatagram;
 
 /// Under a memory limit, a socket accepts no more output while this many bytes await transmission.
 pub const SOCKET_UNSENT_BYTES_MAX: u32 = 128 << 10;
+const COUNTERS: usize = libc::SK_MEMINFO_WMEM_QUEUED as usize + 1;
 
 /// Returns the memory that the socket's unsent and unacknowledged data occupies, in bytes.
 ///
 /// # Errors
 /// Fails if the descriptor is not an open socket, or the kernel is older than Linux 4.12.
 pub fn send_queue_bytes(socket: RawFd) -> io::Result<usize> {
-    const QUEUED: usize = libc::SK_MEMINFO_WMEM_QUEUED as usize;
-    let mut counters = [0u32; QUEUED + 1];
+    Ok(memory_counters(socket)?[libc::SK_MEMINFO_WMEM_QUEUED as usize] as usize)
+}
+
+/// Returns whether a Unix socket has sent datagrams that their receiver has not read yet.
+///
+/// # Errors
+/// Fails if the kernel is older than Linux 4.12.
+pub fn has_unread_datagrams(socket: &UnixDatagram) -> io::Result<bool> {
+    Ok(memory_counters(socket.as_raw_fd())?[libc::SK_MEMINFO_WMEM_ALLOC as usize] > 0)
+}
+
+/// Returns the first counters of `SO_MEMINFO`.
+fn memory_counters(socket: RawFd) -> io::Result<[u32; COUNTERS]> {
+    let mut counters = [0; COUNTERS];
     let mut length = size_of_val(&counters) as libc::socklen_t;
     let buffer = counters.as_mut_ptr().cast();
     // SAFETY: the kernel writes at most `length` bytes, which is the size of `counters`. The call
@@ -21,7 +35,7 @@ pub fn send_queue_bytes(socket: RawFd) -> io::Result<usize> {
         libc::getsockopt(socket, libc::SOL_SOCKET, libc::SO_MEMINFO, buffer, &raw mut length)
     };
     nix::Error::result(result)?;
-    Ok(counters[QUEUED] as usize)
+    Ok(counters)
 }
 
 /// Makes the socket accept no more data while `bytes` are waiting to be transmitted.

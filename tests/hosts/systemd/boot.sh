@@ -174,8 +174,11 @@ the_watchdog_bites() {
 }
 
 bad_settings_stay_down() {
+    on h1 systemctl stop zk-agent
     alone tickTime=soon
-    on h1 systemctl restart zk-agent > /dev/null 2>&1 || true
+    # On a busy host, the journal reads the reason later than the server could exit.
+    sh_on h1 'systemctl kill -s STOP systemd-journald; systemctl start --no-block zk-agent
+        sleep 1; systemctl kill -s CONT systemd-journald'
     wait_for is failed property h1 ActiveState
     sleep 2
     check "settings that are refused exit 78" is 78 property h1 ExecMainStatus

@@ -13,9 +13,13 @@ use std::io;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use log::{Level, Record};
 use nix::sys::stat::fstat;
+
+use crate::sys::socket_memory::has_unread_datagrams;
 
 const SOCKET_PATH: &str = "/run/systemd/journal/socket";
 /// The maximum line length, which is well below a datagram socket's buffer of 200 KiB or more.
@@ -66,6 +70,19 @@ impl JournalSocket {
     pub fn try_send(&self, entry: &[u8]) -> bool {
         // Use the path for every send, because the journal may have been restarted.
         self.socket.send_to(entry, &self.path).is_ok()
+    }
+
+    /// Waits until the journal has processed this process's earlier entries, or for `timeout`.
+    ///
+    /// The journal looks up the sender's unit when it reads an entry. If the sender has exited by
+    /// then, `systemctl status` and `journalctl -u` never show that entry.
+    pub fn flush(&self, timeout: Duration) {
+        let deadline = Instant::now() + timeout;
+        // The journal reads this empty entry only after it has processed the ones before it.
+        self.try_send(b"");
+        while has_unread_datagrams(&self.socket).unwrap_or(false) && Instant::now() < deadline {
+            thread::sleep(Duration::from_millis(1));
+        }
     }
 }
 
@@ -238,6 +255,28 @@ mod tests {
         assert_eq!(listener.recv(&mut buffer).unwrap(), 0, "the empty probe comes first");
         assert_eq!(listener.recv(&mut buffer).unwrap(), buffer.len(), "the entry is truncated");
         assert!(journal.try_send(b"MESSAGE=x\n"), "the socket has space again");
+    }
+
+    #[test]
+    fn a_flush_ends_when_the_journal_has_read_everything_or_at_its_timeout() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("socket");
+        let listener = UnixDatagram::bind(&path).unwrap();
+        let journal = JournalSocket::connect(&path).unwrap();
+        journal.flush(Duration::from_millis(10));
+        assert!(has_unread_datagrams(&journal.socket).unwrap());
+
+        thread::scope(|scope| {
+            // The probe and both flushes each send an empty entry.
+            scope.spawn(|| {
+                for _ in 0..3 {
+                    thread::sleep(Duration::from_millis(20));
+                    listener.recv(&mut []).unwrap();
+                }
+            });
+            journal.flush(Duration::from_secs(60));
+            assert!(!has_unread_datagrams(&journal.socket).unwrap());
+        });
     }
 
     #[test]
