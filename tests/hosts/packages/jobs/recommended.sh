@@ -75,7 +75,8 @@ securing_jobs() {
     on admin 'systemctl stop plain'
     dry_run 'Secure an ensemble' /start/d
     interrupt KILL 'zk2*systemctl restart' 'secure finish --yes'
-    steps 'Secure an ensemble' /start/d
+    # The job asks for a confirmation, which it reads from its terminal.
+    steps 'Secure an ensemble' '/start/d; s,zkctl.*,echo y | script -qec "&" /dev/null,'
     verify 'Secure an ensemble'
     prints admin 'zkctl lock /orders/new --who | cut -f 2; zkctl get /orders/data' "$holder kept"
     prints zk2 'ss -Hltn sport = 2181; systemctl is-active zk-agent-{backup,verify}.timer' 'active active'
