@@ -43,7 +43,7 @@ class MigrationTrial(Trial):
         self.migrate()
         self.has_keeper_features = True
         self.rolling_restart()
-        [verification] = re.findall(r"To verify,.*`(SELECT .*?)`", PAGES)
+        [verification] = re.findall(r"To verify,.*`(SELECT enabled_feature_flags .*?)`", PAGES)
         for replica in REPLICAS:
             assert "MULTI_READ" in query(replica, verification)
 
