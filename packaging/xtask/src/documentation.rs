@@ -63,7 +63,8 @@ fn add_moved_pages(root: &Path, files: &mut InstalledFiles) -> Result<(), String
         }
     }
     for (old, links) in successors {
-        let text = format!("This page has moved to:\n\n{}", String::from_iter(links));
+        // The name keeps two such pages from being identical, which rpmlint rejects.
+        let text = format!("The page {old} has moved to:\n\n{}", String::from_iter(links));
         files.insert(old, text.into_bytes());
     }
     Ok(())
