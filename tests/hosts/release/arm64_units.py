@@ -21,6 +21,7 @@ SKIPPED = (
     # These four exhaustive searches are too slow under emulation.
     "disk::tests::crash::",
     # qemu-user does not pass on SO_MEMINFO, the memory fields of /proc/self/stat, or NETLINK_SOCK_DIAG.
+    "a_flush_ends_when_the_journal_has_read_everything",
     "only_as_many_slow_readers_as_necessary_are_disconnected",
     "readers_that_catch_up_stay_connected",
     "scarce_memory_is_noticed_without_new_output",
