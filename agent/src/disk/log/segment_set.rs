@@ -364,7 +364,12 @@ impl SegmentSet {
             // have grown too.
             let is_new =
                 segment.first.is_none() && segment.open()?.view().head_at(RECORDS_START)?.is_some();
-            if is_new || segment.visit(next.and_then(ListedSegment::after), visit)?.is_break() {
+            // A new log skips its first segment if its first record is too large for that segment.
+            let was_skipped = index == 0
+                && segment.first.is_none()
+                && next.and_then(|next| next.first).is_some_and(|first| first.end > segment.size);
+            let end = if was_skipped { None } else { next.and_then(ListedSegment::after) };
+            if is_new || segment.visit(end, visit)?.is_break() {
                 return Ok(ControlFlow::Break(()));
             }
         }

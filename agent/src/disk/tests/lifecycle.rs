@@ -5,6 +5,7 @@
 //! Method: use real directories and threads, and simulate faults by modifying the files.
 
 use std::fs;
+use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -13,6 +14,9 @@ use tempfile::TempDir;
 use zk_wire::Zxid;
 
 use crate::disk::directory::layout::{list_segments, list_snapshots, list_spares};
+use crate::disk::log::segment::{RECORDS_START, SEGMENT_BYTES_MIN};
+use crate::disk::log::segment_set::{LogItem, SegmentSet};
+use crate::disk::recovery::recover::wipe;
 use crate::disk::snapshots::purge::{FreeSpaceAssumption, RetentionPolicy, SnapshotRetention};
 use crate::disk::snapshots::snapshot::SnapshotFile;
 use crate::disk::testing::{TestLog, assert_txns, recover_all, txn, wait_until};
@@ -444,4 +448,32 @@ fn a_new_epoch_may_continue_a_snapshot_that_is_ahead_of_the_log() {
     let first = Zxid::new(1, 1).0;
     TestLog::start(recover_all(test.path()).unwrap().1).write(first..=first + 2, 100);
     assert_txns(&recover_all(test.path()).unwrap().2, first..=first + 2, 100);
+}
+
+/// Returns the gaps in a log that continues a snapshot with two transactions of `txn_bytes`, after
+/// all records in its first segment have been wiped.
+fn gaps_without_records_in_the_first_segment(txn_bytes: usize) -> usize {
+    let test = tempfile::tempdir().unwrap();
+    let (dir, ..) = recover_all(test.path()).unwrap();
+    take_snapshot(test.path(), 20, dir.identity().directory_id);
+    drop(dir);
+    let (dir, recovery, _) = recover_all(test.path()).unwrap();
+    TestLog::start(recovery).write(21..=22, txn_bytes);
+    let (_, first) = list_segments(dir.logs()).unwrap().remove(0);
+    let file = fs::File::options().write(true).open(first).unwrap();
+    wipe(&file, RECORDS_START, SEGMENT_BYTES_MIN).unwrap();
+
+    let mut gaps = 0;
+    let read = SegmentSet::list(dir.logs()).unwrap().read(Zxid::ZERO, &mut |item| {
+        gaps += usize::from(matches!(item, LogItem::Gap(_)));
+        Ok(ControlFlow::Continue(()))
+    });
+    read.unwrap();
+    gaps
+}
+
+#[test]
+fn an_empty_first_segment_is_a_gap_unless_the_first_transaction_did_not_fit() {
+    assert_eq!(gaps_without_records_in_the_first_segment(600_000), 1);
+    assert_eq!(gaps_without_records_in_the_first_segment(SEGMENT_BYTES_MIN as usize), 0);
 }
