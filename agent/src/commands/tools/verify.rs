@@ -166,7 +166,7 @@ impl DirectoryVerifier<'_> {
             let is_from_start = began == identity.imported_zxid.unwrap_or(Zxid::ZERO);
             match set.index_above(*oldest) {
                 None => damaged.push(format!("the log from {oldest} to {began} is missing")),
-                Some(1..) if !is_from_start => {
+                Some(1..) if !is_from_start && began < *oldest => {
                     let line = format!(
                         "the history begins at {oldest}: the state that the older log continues \
                          is missing, or a purge has not finished"
