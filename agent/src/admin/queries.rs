@@ -111,7 +111,7 @@ impl WorkPacer {
 #[derive(Debug)]
 pub struct QueryQueue {
     queries: Receiver<AdminQuery>,
-    /// The monotonic time of the event loop's latest turn, or 0 before the first turn.
+    /// The monotonic time of the event loop's latest turn, or 0 during startup.
     last_turn_ms: Arc<AtomicI64>,
     /// Whether the last turn received a query, in which case another one may be waiting.
     pub may_have_more: bool,
@@ -139,10 +139,16 @@ pub fn open(wake: &WakeFn) -> (QueryQueue, QueryHandle) {
 }
 
 impl QueryQueue {
+    /// Records that the event loop is responsive.
+    #[inline]
+    pub fn mark_responsive(&self, now_ms: i64) {
+        self.last_turn_ms.store(now_ms.max(1), Relaxed);
+    }
+
     /// Records that the event loop is responsive, and returns the next query if there is one.
     #[inline]
     pub fn next(&mut self, now_ms: i64) -> Option<AdminQuery> {
-        self.last_turn_ms.store(now_ms.max(1), Relaxed);
+        self.mark_responsive(now_ms);
         let query = self.queries.try_recv().ok();
         self.may_have_more = query.is_some();
         query

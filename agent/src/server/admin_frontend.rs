@@ -56,6 +56,13 @@ impl AdminFrontend {
         }
     }
 
+    /// Lets queries wait for the event loop, instead of failing because the server is starting.
+    pub(super) fn accept_queries(&self, now_ms: i64) {
+        if let Some(port) = &self.port {
+            port.queue.mark_responsive(now_ms);
+        }
+    }
+
     #[inline]
     pub(super) fn next_query(&mut self, now_ms: i64) -> Option<AdminQuery> {
         self.port.as_mut()?.queue.next(now_ms)

@@ -23,6 +23,8 @@ impl RunningServer {
     pub fn announce_ready(&mut self) {
         self.on_membership_read();
         self.keep_sockets();
+        // A health check may follow the notification at once, before the first turn has ended.
+        self.admin.accept_queries(clock::now().mono_ms);
         self.lifecycle.on_ready();
         self.notify_status();
     }

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::OpenOptionsExt;
-use std::os::unix::net::UnixDatagram;
+use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -167,6 +167,31 @@ fn the_service_manager_is_told() {
     daemon.signal("TERM");
     wait_for("STOPPING=1");
     daemon.wait_exit();
+}
+
+/// The check races with the server's first turn, so the server is started several times.
+#[test]
+fn a_server_that_has_notified_its_readiness_passes_a_health_check() {
+    for _ in 0..20 {
+        let scratch = ScratchDir::new("ready");
+        let path = scratch.path().join("notify");
+        let manager = UnixDatagram::bind(&path).unwrap();
+        manager.set_read_timeout(Some(DEADLINE)).unwrap();
+        let mut command = command();
+        command.arg("--config").arg(write_config(&scratch, ""));
+        command.env("NOTIFY_SOCKET", &path).env("RUNTIME_DIRECTORY", scratch.path());
+        let _daemon = TestProcess::spawn(&mut command, &scratch.path().join("output"));
+        let mut message = [0; 4096];
+        while !message.starts_with(b"READY=1") {
+            manager.recv(&mut message).unwrap();
+        }
+
+        let mut probe = UnixStream::connect(scratch.path().join("health.sock")).unwrap();
+        probe.write_all(b"GET /health/ready HTTP/1.0\r\n\r\n").unwrap();
+        let mut status = String::new();
+        BufReader::new(probe).read_line(&mut status).unwrap();
+        assert!(status.contains(" 200 "), "{status}");
+    }
 }
 
 #[test]
