@@ -1,5 +1,6 @@
 //! Polling helpers that let tests wait for a condition instead of sleeping.
 
+use std::os::unix::net::UnixDatagram;
 use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 
@@ -39,6 +40,23 @@ pub fn value<T>(description: &str, poll: impl FnMut() -> Option<T>) -> T {
 #[track_caller]
 pub fn until(description: &str, mut condition: impl FnMut() -> bool) {
     value(description, || condition().then_some(()));
+}
+
+/// Reads a service manager's notifications until a line starts with `prefix`, and returns that
+/// message without delay. Panics after [`DEADLINE`].
+#[track_caller]
+pub fn notification(socket: &UnixDatagram, prefix: &str) -> String {
+    socket.set_read_timeout(Some(DEADLINE)).expect("cannot set the read timeout");
+    let started = Instant::now();
+    let mut bytes = [0; 4096];
+    while started.elapsed() < DEADLINE {
+        let length = socket.recv(&mut bytes).unwrap_or_else(|error| panic!("{prefix}: {error}"));
+        let message = String::from_utf8_lossy(&bytes[..length]);
+        if message.lines().any(|line| line.starts_with(prefix)) {
+            return message.into_owned();
+        }
+    }
+    panic!("timed out after {DEADLINE:?} waiting for the notification {prefix}")
 }
 
 /// Waits for a process to exit. If `limit` elapses first, kills the process and returns `None`.

@@ -139,7 +139,6 @@ fn the_service_manager_is_told() {
     let scratch = ScratchDir::new("notify");
     let path = scratch.path().join("notify");
     let socket = UnixDatagram::bind(&path).unwrap();
-    socket.set_read_timeout(Some(DEADLINE)).unwrap();
     let config = write_config(&scratch, "");
     // WATCHDOG_PID must be the daemon's own.
     let mut command = process::command("sh");
@@ -149,14 +148,7 @@ fn the_service_manager_is_told() {
         .arg(&config);
     command.env("NOTIFY_SOCKET", &path).env("WATCHDOG_USEC", "100000");
     let (mut daemon, _) = start(&mut command, &scratch);
-    let wait_for = |wanted: &str| {
-        wait::value(wanted, || {
-            let mut bytes = [0; 4096];
-            let count = socket.recv(&mut bytes).unwrap_or_else(|e| panic!("{wanted}: {e}"));
-            let text = String::from_utf8_lossy(&bytes[..count]).into_owned();
-            text.lines().any(|line| line.starts_with(wanted)).then_some(text)
-        })
-    };
+    let wait_for = |prefix: &str| wait::notification(&socket, prefix);
     wait_for("READY=1");
     wait_for("STATUS=Standalone, zxid 0x0, 0 sessions, 5 znodes; 0 connections on 127.0.0.1:");
     wait_for("WATCHDOG=1");
@@ -176,15 +168,11 @@ fn a_server_that_has_notified_its_readiness_passes_a_health_check() {
         let scratch = ScratchDir::new("ready");
         let path = scratch.path().join("notify");
         let manager = UnixDatagram::bind(&path).unwrap();
-        manager.set_read_timeout(Some(DEADLINE)).unwrap();
         let mut command = command();
         command.arg("--config").arg(write_config(&scratch, ""));
         command.env("NOTIFY_SOCKET", &path).env("RUNTIME_DIRECTORY", scratch.path());
         let _daemon = TestProcess::spawn(&mut command, &scratch.path().join("output"));
-        let mut message = [0; 4096];
-        while !message.starts_with(b"READY=1") {
-            manager.recv(&mut message).unwrap();
-        }
+        wait::notification(&manager, "READY=1");
 
         let mut probe = UnixStream::connect(scratch.path().join("health.sock")).unwrap();
         probe.write_all(b"GET /health/ready HTTP/1.0\r\n\r\n").unwrap();

@@ -3,7 +3,6 @@
 
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
-use std::time::Instant;
 
 use zk_tests::certificates::CertificateSpec;
 use zk_tests::credentials::TestCredentials;
@@ -14,7 +13,7 @@ use zk_tests::program::{run, zkctl_binary};
 use zk_tests::raw::new_session;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::tunnel::{TlsTunnel, settings};
-use zk_tests::wait::DEADLINE;
+use zk_tests::wait;
 
 /// The files of a server whose certificate is good for this many days, or has expired.
 fn files(days: Option<u32>) -> TestCredentials {
@@ -43,21 +42,6 @@ fn figure(text: &str, name: &str) -> i64 {
     value.parse().unwrap_or_else(|_| panic!("{name} is no number: {value}"))
 }
 
-/// Reads the notifications to the service manager until a line holds this text.
-fn wait_told(socket: &UnixDatagram, text: &str) -> String {
-    socket.set_read_timeout(Some(DEADLINE)).unwrap();
-    let begun = Instant::now();
-    let mut message = [0; 4096];
-    while begun.elapsed() < DEADLINE {
-        let length = socket.recv(&mut message).expect("the server tells the manager something");
-        let told = String::from_utf8_lossy(&message[..length]).into_owned();
-        if told.contains(text) {
-            return told;
-        }
-    }
-    panic!("the service manager is not told of {text:?}");
-}
-
 /// What `zkctl health` prints as JSON, and whether it finds the server well.
 fn health(server: &TestServer) -> (String, bool) {
     let mut command = Command::new(zkctl_binary());
@@ -76,7 +60,7 @@ fn a_certificate_that_ends_soon_is_shown() {
     let (mut options, secure) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
     options.environment.push(("NOTIFY_SOCKET".to_owned(), path.display().to_string()));
     let server = TestServer::start(options);
-    wait_told(&manager, "STATUS=CERTIFICATE for clients expires on ");
+    wait::notification(&manager, "STATUS=CERTIFICATE for clients expires on ");
 
     let known = TlsTunnel::new(secure, &settings(&files.ca, Some(&files.client)));
     assert!(
@@ -109,8 +93,8 @@ fn an_expired_certificate_does_not_change_readiness() {
     let (mut options, secure) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
     options.environment.push(("NOTIFY_SOCKET".to_owned(), path.display().to_string()));
     let server = TestServer::start(options);
-    wait_told(&manager, "READY=1");
-    wait_told(&manager, "STATUS=CERTIFICATE for clients expired on ");
+    wait::notification(&manager, "READY=1");
+    wait::notification(&manager, "STATUS=CERTIFICATE for clients expired on ");
     let (text, is_well) = health(&server);
     assert!(is_well && text.contains("its certificate for clients has expired"), "{text}");
     RawSession::open(server.address()).create("/plain", 0);
@@ -122,7 +106,7 @@ fn an_expired_certificate_does_not_change_readiness() {
     );
     renew(&files, Some(50));
     server.signal("HUP");
-    wait_told(&manager, "STATUS=Standalone");
+    wait::notification(&manager, "STATUS=Standalone");
     assert!(
         RawSession::with_handshake(known.address(), &new_session(30_000)).is_some(),
         "{:?}",
