@@ -27,9 +27,7 @@ suites() { part "$1" tests/bench/run.sh --out "$target/bench/$1.txt" "${@:2}"; }
 
 echo "$(git describe --always --dirty), $(nproc) cores of $(lscpu | sed -n 's/^Model name: *//p'), $(uname -sr)"
 suites cloud --suites cloud
-suites jobs --suites 'jobs tls kafka' --job-rounds 3
-# Each of the two runs draws only its own panel, so draw the chart again from both results.
-tests/bench/run.sh --report "$target"/bench/{cloud,jobs}.txt > /dev/null || failed+=(chart)
+suites jobs --suites 'jobs tls kafka' --job-rounds 3 --chart "$target/bench/jobs.svg"
 suites linearizable --suites cloud --systems 'ours etcd' --linearizable-reads --workloads 'single read|100 reads' \
     --chart "$target/bench/linearizable.svg"
 suites aged --suites cloud --aged --systems 'ours zookeeper nullsync' --workloads 'write of 500 KB' --job-rounds 11 \
