@@ -89,6 +89,8 @@ is_replaced() {
     log=$(on tail -n 1 /tmp/connects)
     check "... and refused nobody: $log" says 'refused=0 answered=[1-9]' echo "$log"
     check "... and has the data" is here on zkctl -s here:2181 get /kept
+    check "zkctl is replaced as the manual says" as_written 'rm /usr/local/bin/zkctl' 2
+    check "... and works" is here on zkctl -s here:2181 get /kept
 }
 
 is_detached() {
