@@ -373,13 +373,15 @@ fn sub_records(record: &[u8]) -> impl Iterator<Item = (Op, &[u8])> {
     })
 }
 
-/// Returns whether a write could store quota text that makes ZooKeeper's parser throw an exception
-/// while it applies a transaction.
+/// Returns whether a write could store quota text that ZooKeeper cannot parse, such as valid text
+/// that was corrupted afterward. Depending on its version, ZooKeeper refuses such text or throws an
+/// exception while it applies a transaction.
 fn is_unsafe_quota_write(path: &str, data: Option<&[u8]>) -> bool {
     if path.ends_with("zookeeper_stats") {
         return true;
     }
-    path.ends_with("zookeeper_limits") && !data.is_some_and(|data| data.starts_with(b"count="))
+    let is_valid = |data: &[u8]| value::QUOTA_TEXTS.iter().any(|text| text.as_bytes() == data);
+    path.ends_with("zookeeper_limits") && !data.is_some_and(is_valid)
 }
 
 /// Generates a handshake, which usually resumes the slot's session if there is one.

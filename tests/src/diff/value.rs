@@ -138,19 +138,21 @@ pub fn data(rng: &mut Rng) -> NullableBytes {
     }
 }
 
-/// Picks quota limits in one of the formats that different zkCli releases write.
+/// Quota limits in the formats that different zkCli releases write.
+pub const QUOTA_TEXTS: [&str; 8] = [
+    "count=5,bytes=-1",
+    "count=-1,bytes=60",
+    "count=3,bytes=40",
+    "count=-1,bytes=-1=;byteHardLimit=60;countHardLimit=6",
+    "count=2,bytes=20=;byteHardLimit=90",
+    "count=-1,bytes=-1=;countHardLimit=4",
+    "count=0,bytes=0",
+    "count=-1,bytes=-1",
+];
+
+/// Picks valid quota limits.
 pub fn quota_text(rng: &mut Rng) -> Vec<u8> {
-    let choices = [
-        "count=5,bytes=-1",
-        "count=-1,bytes=60",
-        "count=3,bytes=40",
-        "count=-1,bytes=-1=;byteHardLimit=60;countHardLimit=6",
-        "count=2,bytes=20=;byteHardLimit=90",
-        "count=-1,bytes=-1=;countHardLimit=4",
-        "count=0,bytes=0",
-        "count=-1,bytes=-1",
-    ];
-    rng.pick(&choices).as_bytes().to_vec()
+    rng.pick(&QUOTA_TEXTS).as_bytes().to_vec()
 }
 
 /// Picks an expected version, favoring values that are likely to match.
