@@ -79,7 +79,6 @@ const FOUND: &[(&str, &str)] = &[
     ("late-report-counts", "i47_files_undo_no_request"),
     ("minority-replaces-voters", "i46_a_minority_replaces_no_voter"),
     ("foreign-list-serves", "i48_foreign_lists_refuse_clients"),
-    ("keeper-under-old-leader", "i52_old_leaders_get_no_keeper_write"),
     ("keeper-not-handed-over", "i26_client_promises"),
     ("keeper-positions-lost", "i26_client_promises"),
     ("read-trusts-lease", "i26_client_promises"),

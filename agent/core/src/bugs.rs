@@ -98,7 +98,6 @@ pub enum PlantedBug {
     MinorityReplacesVoters,
     ForeignListServes,
     LateReportCounts,
-    KeeperUnderOldLeader,
     KeeperNotHandedOver,
     KeeperPositionsLost,
     ReadTrustsLease,
@@ -386,11 +385,6 @@ pub const ALL: &[(PlantedBug, &str, &str)] = &[
         PlantedBug::LateReportCounts,
         "late-report-counts",
         "an edit that reaches the leader after a reconfig undoes it",
-    ),
-    (
-        PlantedBug::KeeperUnderOldLeader,
-        "keeper-under-old-leader",
-        "a Keeper connection is released under a leader without the extension",
     ),
     (
         PlantedBug::KeeperNotHandedOver,

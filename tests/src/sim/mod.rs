@@ -21,7 +21,6 @@ mod connections;
 mod holds;
 mod leases;
 mod restarts;
-mod keeper_peers;
 mod peer_links;
 mod snapshots;
 mod released_trees;

@@ -1,5 +1,7 @@
 //! Carries out the effects that open, write to and close connections between simulated servers.
 
+use zk_core::zab::extension::KEEPER_MULTI;
+use zk_core::zab::packet::kind;
 use zk_core::{Effect, PeerId, PeerPort};
 
 use super::net::{DialAttempt, SimEndpoint, SimPacket};
@@ -9,7 +11,24 @@ use super::{SimFault, SimServer, SimWorld, planted};
 /// `cnxTimeout`.
 const DIAL_WAITS_MS: [i64; 3] = [1_000, 2_000, 2_000];
 
+/// The location of the opcode in a REQUEST packet.
+const REQUEST_OP: std::ops::Range<usize> = 28..32;
+
 impl SimWorld {
+    /// Counts the multis with ClickHouse Keeper's operations that a learner forwards.
+    fn count_keeper_multis(&mut self, bytes: &[u8]) {
+        if !self.plan.keeper_features {
+            return;
+        }
+        for (kind, packet) in planted::split(bytes).0 {
+            if kind == kind::REQUEST
+                && packet.get(REQUEST_OP) == Some(&KEEPER_MULTI.0.to_be_bytes())
+            {
+                self.counts.count("forwarded Keeper multi");
+            }
+        }
+    }
+
     pub(super) fn carry_out_on_net(&mut self, server: usize, effect: &Effect, bytes: &[u8]) {
         if self.pass_to_copy(server, effect, bytes) {
             return;
@@ -28,10 +47,9 @@ impl SimWorld {
                 let result = self.monitor.on_sent(from, other, port, &sent, disk);
                 self.require(result);
 
-                let mut received = planted::in_received(&sent);
+                let received = planted::in_received(&sent);
                 if port == PeerPort::Quorum {
-                    self.i52_old_leaders_get_no_keeper_write(other.server, &received);
-                    self.hide_keeper_extension(server, &mut received);
+                    self.count_keeper_multis(&received);
                 }
                 let mut rest = &received[..];
                 // Split the bytes at arbitrary points, as TCP may.

@@ -300,7 +300,7 @@ pub struct SimPlan {
     pub never_hold: Vec<usize>,
     /// Whether most clients use ClickHouse Keeper's operations.
     pub keeper_features: bool,
-    /// The servers that act like a release without those operations.
+    /// The servers that run without `agent.keeperFeatures` even so.
     pub without_keeper: Vec<usize>,
     /// The value of `agent.linearizableReads`.
     pub linearizable_reads: bool,

@@ -3,7 +3,7 @@
 //! A lineage has one branch for each epoch, standalone period and recovery. An epoch has no branch
 //! if it is too old, or if its leader ran ZooKeeper or an earlier release of zk-agent.
 
-use zk_wire::{Reader, Writer, Zxid};
+use zk_wire::{DecodeError, Reader, Writer, Zxid};
 
 use crate::bugs::{self, PlantedBug};
 use crate::ids::StoredEpochs;
@@ -56,23 +56,26 @@ pub enum LineageMatch {
 /// Distinguishes a running server from another that was started from a copy of its disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ProcessIdentity {
-    /// A random ID chosen at startup, or 0 if the server's release does not send one.
+    /// A random ID chosen at startup, or 0 for ZooKeeper.
     pub id: u64,
     /// Whether the server's configuration file lists none of the members that it connects to.
     pub may_be_copy: bool,
 }
 
 impl ProcessIdentity {
-    /// Appends the fields to a record. Earlier releases ignore these bytes.
+    /// Appends the fields to a record.
     pub fn encode(self, out: &mut Vec<u8>) {
         out.put_long(self.id as i64);
         out.put_boolean(self.may_be_copy);
     }
 
-    /// Reads the fields from the end of a record, using defaults if they are absent.
-    pub fn decode(reader: &mut Reader<'_>) -> ProcessIdentity {
-        let id = reader.long("process").unwrap_or(0) as u64;
-        ProcessIdentity { id, may_be_copy: reader.boolean("copy").unwrap_or(false) }
+    /// Reads the fields from a record.
+    ///
+    /// # Errors
+    /// Returns an error that names the missing field.
+    pub fn decode(reader: &mut Reader<'_>) -> Result<ProcessIdentity, DecodeError> {
+        let id = reader.long("Process.id")? as u64;
+        Ok(ProcessIdentity { id, may_be_copy: reader.boolean("Process.copy")? })
     }
 }
 

@@ -99,7 +99,7 @@ pub struct StoredMembership {
     /// Whether an edit has left a quorum of the active voters out of the configuration file. A
     /// server that starts with such a file refuses clients.
     pub omits_quorum: bool,
-    /// The voters that do not store a membership, because they run ZooKeeper or an earlier release.
+    /// The voters that do not store a membership, because they run ZooKeeper.
     pub legacy_voters: BTreeSet<Sid>,
     /// The newest reconfig that another server has reported. This server may lead only if its
     /// transactions reach this zxid.

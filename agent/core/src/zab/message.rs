@@ -1,5 +1,4 @@
-//! Encodes the records that servers with the [`PROVENANCE`](super::extension::PROVENANCE) extension
-//! exchange. All records use the jute format.
+//! Encodes the records that zk-agent servers exchange. All records use the jute format.
 //!
 //! ```text
 //! after the marker in LearnerInfo   membership version, claim
@@ -52,7 +51,7 @@ pub fn read_claim(bytes: &[u8]) -> Result<(i64, LearnerDataClaim)> {
     let end = read_position("Claim.end")?;
     let tree = (Zxid(reader.long("Claim.applied")?), reader.long("Claim.digest")? as u64);
     let was_standalone = reader.boolean("Claim.standalone")?;
-    let process = ProcessIdentity::decode(&mut reader);
+    let process = ProcessIdentity::decode(&mut reader)?;
     Ok((version, LearnerDataClaim { floor, last, end, tree, was_standalone, process }))
 }
 
@@ -66,8 +65,8 @@ pub struct JoinTerms {
     pub membership: Option<String>,
     /// The leader's lineage, including the epoch that it is offering.
     pub lineage: Lineage,
-    /// The leader's server ID. Releases up to 0.1.1 neither send nor read it.
-    pub leader: Option<Sid>,
+    /// The leader's server ID.
+    pub leader: Sid,
 }
 
 impl JoinTerms {
@@ -81,9 +80,7 @@ impl JoinTerms {
             out.put_long(*parent_epoch);
             out.put_long(*id as i64);
         }
-        if let Some(leader) = self.leader {
-            out.put_long(leader);
-        }
+        out.put_long(self.leader);
     }
 
     /// Decodes the terms from the bytes that follow the marker in LEADERINFO.
@@ -109,7 +106,7 @@ impl JoinTerms {
             verdict,
             membership,
             lineage: lineage.ok_or(invalid("Terms.branches", count))?,
-            leader: reader.long("Terms.leader").ok(),
+            leader: reader.long("Terms.leader")?,
         })
     }
 }
@@ -129,7 +126,7 @@ pub struct DigestComparison {
 pub struct ListStatus {
     /// Whether the list differs from the learner's active membership and is not stale.
     pub is_edit: bool,
-    /// The details of an edited or foreign list. Releases up to 0.1.1 neither send nor read them.
+    /// The details of the list, or `None` if it is neither edited nor foreign.
     pub origin: Option<ListOrigin>,
 }
 
@@ -282,7 +279,7 @@ mod tests {
     use crate::zab::packet::tests::hex;
 
     #[test]
-    fn the_origin_of_a_list_follows_the_fields_that_earlier_releases_read() {
+    fn the_origin_of_a_list_follows_its_text() {
         let origin = ListOrigin { version: 7, is_reloaded: false, is_foreign: true };
         let numbers = "0000000000000007 0000000000000000 0000000000000001";
         for (origin, suffix) in [(None, ""), (Some(origin), numbers)] {

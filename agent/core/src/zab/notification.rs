@@ -5,7 +5,7 @@ use zk_wire::{Writer, Zxid};
 
 use super::Sid;
 use super::election::{ElectionState, NOBODY, Vote, VoteNotification};
-use super::extension;
+use super::extension::{self, Marker};
 use crate::ids::EnsembleId;
 use crate::provenance::ProcessIdentity;
 
@@ -98,23 +98,19 @@ impl NotificationTrailer {
         out.put_long(self.sid);
     }
 
-    /// Decodes the trailer of a notification. Returns `None` for ZooKeeper and earlier releases,
-    /// which do not send one.
+    /// Decodes the trailer of a notification. Returns `None` for ZooKeeper, which sends none, and
+    /// for a server that cannot be a peer.
     pub fn decode(payload: &[u8]) -> Option<NotificationTrailer> {
-        let (_, marker) = config_and_rest(payload)?;
-        let mut reader = Reader::new(extension::after_marker(marker)?);
-        let version = reader.long("version").ok()?;
-        let is_binding = reader.boolean("binds").ok()?;
-        let recovery = Zxid(reader.long("recovery").unwrap_or(0));
-        let process = ProcessIdentity::decode(&mut reader);
-        let sid = reader.long("sid").unwrap_or(0);
+        let (_, rest) = config_and_rest(payload)?;
+        let marker = Marker::decode(rest).ok()??;
+        let mut reader = Reader::new(marker.records);
         Some(NotificationTrailer {
-            ensemble_id: extension::ensemble_id(marker)?,
-            version,
-            is_binding,
-            recovery,
-            process,
-            sid,
+            ensemble_id: marker.ensemble_id,
+            version: reader.long("version").ok()?,
+            is_binding: reader.boolean("binds").ok()?,
+            recovery: Zxid(reader.long("recovery").ok()?),
+            process: ProcessIdentity::decode(&mut reader).ok()?,
+            sid: reader.long("sid").ok()?,
         })
     }
 }

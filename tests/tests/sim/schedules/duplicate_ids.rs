@@ -3,7 +3,7 @@
 
 use zk_core::StoredEpochs;
 use zk_core::zab::election::{ElectionState, Vote};
-use zk_core::zab::extension;
+use zk_core::zab::extension::{self, Marker, MarkerError};
 use zk_core::zab::packet::{PROTOCOL, kind};
 use zk_core::{EnsembleId, PeerId, PeerPort};
 use zk_tests::sim::peer_harness::{PeerHarness, SentPacket, learner_info};
@@ -58,7 +58,7 @@ fn a_second_process_is_refused() {
         assert!(!stage.is_closed(first) && stage.serves);
         match &heard[..] {
             [(kind::LEADERINFO, Zxid::ZERO, Some(data))] if is_ours => {
-                assert_eq!(extension::supported(&data[4..]), extension::DUPLICATE);
+                assert_eq!(Marker::decode(&data[4..]), Err(MarkerError::Duplicate));
             }
             said => assert!(said.is_empty() && !is_ours, "{said:?}"),
         }
@@ -73,10 +73,7 @@ fn a_reconnecting_server_is_accepted() {
     stage.hang_up(first);
     let (second, heard) = comes(&mut stage, &info(1));
     assert_eq!(heard.first().map(|said| said.0), Some(kind::LEADERINFO), "{:?}", stage.lines);
-    assert_eq!(
-        extension::supported(&heard[0].2.as_ref().expect("a mark")[4..]) & extension::DUPLICATE,
-        0
-    );
+    assert!(Marker::decode(&heard[0].2.as_ref().expect("a marker")[4..]).is_ok());
     stage.run_for(1_000);
     let (third, heard) = comes(&mut stage, &info(1));
     assert_eq!(heard.first().map(|said| said.0), Some(kind::LEADERINFO), "{:?}", stage.lines);

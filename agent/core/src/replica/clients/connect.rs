@@ -352,7 +352,7 @@ impl ClientManager {
     /// Accepts a handshake, with no longer a timeout than the next leader would allow.
     ///
     /// A raised timeout has normally been applied by now. The exceptions are an early answer during
-    /// a stall, and a leader that runs ZooKeeper or an earlier release.
+    /// a stall, and a leader that runs ZooKeeper.
     pub(super) fn answer_alive(
         &mut self,
         cx: &mut StepContext,

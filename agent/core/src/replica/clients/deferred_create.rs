@@ -69,7 +69,7 @@ impl ClientManager {
         let identity_count = conn.ids.len();
         let role = server.upstream.txn_role();
         let is_eligible = !server.cx.config.logs_failed_creates
-            && (!role.forwards() || server.upstream.leader_announces_moves())
+            && (!role.forwards() || server.upstream.leader_runs_agent())
             && conn.scope == SessionScope::Global
             && conn.throttled == 0
             && body.len() <= BODY_BYTES_MAX;

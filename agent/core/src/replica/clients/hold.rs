@@ -314,7 +314,7 @@ impl ClientManager {
         let Some(known) = self.hold.as_ref().map(|hold| hold.contact.epoch) else { return };
         let is_next = (0..=1).contains(&epoch.saturating_sub(known)) || previous == Some(known);
         if !logs_resumes {
-            let reason = "the leader runs ZooKeeper or an older release, or has agent.holdMs=0";
+            let reason = "the leader runs ZooKeeper, or has agent.holdMs=0";
             self.close_held(cx, reason);
         } else if !is_next && !bugs::on(PlantedBug::EpochUnchecked) {
             self.close_held(cx, "this server has missed a leader change");

@@ -1,7 +1,7 @@
 //! Decides which connections may use ClickHouse Keeper's operations.
 //!
 //! A connection becomes a *Keeper connection* when it receives the feature flags, and remains one
-//! until it closes. There are no Keeper connections under a leader without the `KEEPER` extension.
+//! until it closes. There are no Keeper connections under a ZooKeeper leader.
 
 use zk_wire::keeper::KeeperWrite;
 use zk_wire::multi::{SubRequest, SubRequests};
@@ -9,7 +9,6 @@ use zk_wire::{Code, Op};
 
 use super::ClientManager;
 use super::request::RequestFrame;
-use crate::bugs::{self, PlantedBug};
 use crate::config::Config;
 use crate::effect::{Effect, LogLevel};
 use crate::ids::ConnId;
@@ -26,13 +25,13 @@ const REQUEST_BYTES_MAX: usize = 8 << 20;
 const OPERATIONS_MAX: usize = 1 << 17;
 /// The minimum interval between warnings that the flags were withheld.
 const WARNING_INTERVAL_MS: i64 = 60_000;
-const UNSUPPORTED_LEADER: &str = "the leader runs ZooKeeper or a release without \
-    agent.keeperFeatures; upgrade all members before you enable the setting";
+const UNSUPPORTED_LEADER: &str =
+    "the leader runs ZooKeeper; migrate all members before you enable agent.keeperFeatures";
 
 /// The state that determines whether clients receive the feature flags.
 #[derive(Debug, Default)]
 pub(super) struct KeeperAvailability {
-    /// Whether the most recent leader lacks the `KEEPER` extension.
+    /// Whether the most recent leader runs ZooKeeper.
     leader_lacks_support: bool,
     has_mentioned_setting: bool,
     warnings: LogRateLimit,
@@ -57,18 +56,10 @@ impl ClientManager {
         }
     }
 
-    /// Records whether the next leader accepts Keeper's writes. If it does not, closes the held
-    /// Keeper connections, so that their clients read the flags again.
-    pub fn on_leader_keeper_support(&mut self, cx: &mut StepContext, is_supported: bool) {
+    /// Records whether the next leader accepts Keeper's writes. No connection is held under a leader
+    /// that does not, so its clients read the flags again.
+    pub fn on_leader_keeper_support(&mut self, is_supported: bool) {
         self.keeper.leader_lacks_support = !is_supported;
-        if is_supported || bugs::on(PlantedBug::KeeperUnderOldLeader) {
-            return;
-        }
-        for id in self.held_ids() {
-            if self.conns[id].is_keeper {
-                self.close_one_held(cx, id, UNSUPPORTED_LEADER);
-            }
-        }
     }
 
     /// Returns the request size limit of a Keeper connection, or `None` for any other connection.

@@ -24,15 +24,9 @@ pub trait UpstreamRole: TxnSequencer {
     ) {
     }
 
-    /// Returns whether this learner's leader supports the operations that zk-agent adds to
-    /// ZooKeeper's protocol.
-    fn leader_supports_extensions(&self) -> bool {
-        false
-    }
-
-    /// Returns whether this learner's leader announces moved sessions. Every such leader also has a
-    /// quorum confirm each sync.
-    fn leader_announces_moves(&self) -> bool {
+    /// Returns whether this learner's leader runs zk-agent. Such a leader supports `restoreZnode`,
+    /// announces moved sessions, and has a quorum confirm each sync.
+    fn leader_runs_agent(&self) -> bool {
         false
     }
 

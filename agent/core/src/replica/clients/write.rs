@@ -223,7 +223,7 @@ pub(super) fn check_for_leader(
             CreateRequest::decode(reader).map(check_create)
         }
         Op::CREATE_TTL => CreateRequest::decode_ttl(reader).map(check_create),
-        Op::RESTORE_ZNODE if !upstream.leader_supports_extensions() => {
+        Op::RESTORE_ZNODE if !upstream.leader_runs_agent() => {
             return Err(Code::UNIMPLEMENTED);
         }
         Op::DELETE => PathVersionRequest::decode(reader).map(|_| Ok(())),

@@ -32,7 +32,7 @@ impl RoleContext<'_> {
     /// Returns whether a process is known to run at the address of member `sid`. If not, starts a
     /// probe to find out.
     pub fn confirm_address(&mut self, sid: Sid, process: ProcessIdentity) -> bool {
-        let is_confirmed = self.peers.voting.probes.confirms(sid, process.id, self.now_ms());
+        let is_confirmed = self.peers.voting.probes.confirms(sid, process.id);
         if !is_confirmed {
             self.probe(sid);
         }

@@ -280,9 +280,7 @@ impl EnsembleMember {
                 "this server is in read-only mode; restore the quorum, or unset \
                  readonlymode.enabled"
             }
-            MemberRole::Learning(learner)
-                if learner.serves() && !learner.leader_announces_moves() =>
-            {
+            MemberRole::Learning(learner) if learner.serves() && !learner.leader_runs_agent() => {
                 "the leader runs ZooKeeper or an early release; move the leadership to an \
                  upgraded member"
             }

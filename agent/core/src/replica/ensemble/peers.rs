@@ -276,6 +276,16 @@ impl PeerState {
         Err(epoch::rejection_message(sid, reported, known))
     }
 
+    /// Returns the reason for rejecting a server whose marker lacks a required flag, and ignores
+    /// its votes for a while.
+    pub fn reject_unsupported(&mut self, now: Now, sid: Sid) -> String {
+        self.voting.ignore(sid, now.mono_ms + IGNORED_MS);
+        format!(
+            "server {sid} runs a release of zk-agent that is too old to share an ensemble with \
+             this one; stop that server, upgrade it and start it again"
+        )
+    }
+
     /// Rejects a server whose data belongs to another ensemble.
     pub fn check_id(&mut self, now: Now, sid: Sid, theirs: EnsembleId) -> Result<(), String> {
         if !self.id.conflicts_with(theirs) {

@@ -154,15 +154,8 @@ impl AddressProbes {
     }
 
     /// Returns whether a process has answered at the address of member `sid`.
-    ///
-    /// Earlier releases send no process ID. For them, it is enough that a server with a leader has
-    /// just answered at that address, because a leader admits only one server with each ID.
-    pub fn confirms(&self, sid: Sid, process_id: u64, now_ms: i64) -> bool {
-        let is_match = |answer: &ProbeAnswer| {
-            let has_leader =
-                answer.state != ElectionState::Looking && now_ms - answer.at_ms < PAUSE_MS;
-            answer.trailer.process.id == process_id && (process_id != 0 || has_leader)
-        };
+    pub fn confirms(&self, sid: Sid, process_id: u64) -> bool {
+        let is_match = |answer: &ProbeAnswer| answer.trailer.process.id == process_id;
         self.answers.get(&sid).is_some_and(is_match) || bugs::on(PlantedBug::CopyTrusted)
     }
 }
@@ -194,7 +187,7 @@ mod tests {
         assert!(probes.begin(MEMBER, false, 0));
         assert!(!probes.begin(MEMBER, false, PAUSE_MS - 1));
         assert!(!probes.begin(MEMBER, true, TIMEOUT_MS - 1));
-        assert!(!probes.on_claim(MEMBER, 0, 1), "an earlier release has no process ID");
+        assert!(!probes.on_claim(MEMBER, 0, 1), "ZooKeeper has no process ID");
         assert!(probes.on_claim(MEMBER, ORIGINAL, 1));
         assert!(probes.begin(MEMBER, true, 1));
     }

@@ -134,8 +134,7 @@ impl MemberRole {
             MemberRole::Learning(learner) if learner.serves() => {
                 if !learner.send_message(replica, &ExtensionMessage::Command(number, order.clone()))
                 {
-                    let reason =
-                        "the leader runs ZooKeeper or an earlier release; upgrade it first";
+                    let reason = "the leader runs ZooKeeper; migrate it first";
                     replica.peers.store_command_result(number, Err(reason.to_owned()));
                 }
                 Ok(())

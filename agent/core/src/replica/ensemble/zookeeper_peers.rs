@@ -47,8 +47,6 @@ impl PeerImplementations {
 
     /// Notes a migration or a rollback that a member's vote reveals. Followers have no other
     /// contact with each other, and one of them may become the leader while that member is down.
-    ///
-    /// The earliest zk-agent releases send no trailer, and count as ZooKeeper until they connect.
     pub fn on_vote(&mut self, sid: Sid, has_trailer: bool) {
         if !has_trailer || self.runs_agent.contains_key(&sid) {
             self.record(sid, has_trailer);

@@ -8,7 +8,7 @@ use zk_wire::{Acl, Code, Op, Writer, Zxid};
 
 use super::testbed::{NEW_SESSION, TestEnsemble, voters, withhold_new_leader};
 use crate::event::Event;
-use crate::ids::{ConnId, EnsembleId, PeerId, PeerPort};
+use crate::ids::{ConnId, EnsembleId};
 use crate::members::{EnsembleMembership, Sid};
 use crate::request::prepare::CONFIG_PATH;
 use crate::txn::{TxnHeader, WAS_CREATE2};
@@ -293,35 +293,47 @@ fn a_quota_that_would_crash_a_zookeeper_member_is_refused() {
     assert_eq!(create(&mut bed, 1, false), Some(Code::OK));
 }
 
-/// Goal: an earlier zk-agent release receives a create2 in a multi unchanged, unless a member runs
-/// ZooKeeper.
+/// Goal: a create2 in a multi is logged as a create even if all members run zk-agent, because one
+/// of them may be rolled back to a ZooKeeper release that would drop the whole multi.
 #[test]
-fn a_create2_is_not_hidden_during_an_upgrade() {
-    let is_hidden = |bed: &mut TestEnsemble, path: &str| {
-        let xid = bed.request(3, Op::MULTI, |out| {
-            multi::encode_header(out, Op::CREATE2.0, false, -1);
-            encode_create(out, path, None, &Acl::open(), 0, None);
-            multi::encode_header(out, -1, true, -1);
-        });
-        assert_eq!(bed.answer(3, xid), Some(Code::OK));
-        let (_, txn) = bed.nodes[&3].log.last().unwrap();
-        let digest_bytes = 12;
-        txn[..txn.len() - digest_bytes].ends_with(&WAS_CREATE2)
-    };
+fn a_create2_in_a_multi_is_logged_as_a_create() {
     // A transaction that does not record its author ends with the digest.
     let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.logs_authors = false);
-    assert!(is_hidden(&mut bed, "/a"));
-    let (peer, mut info, mut bytes) = (PeerId(PeerId::ACCEPTED + 1_000), Vec::new(), Vec::new());
-    info.put_long(4);
-    info.put_int(packet::PROTOCOL);
-    info.put_long(0);
-    info.extend_from_slice(b"zkag\0\0\0\x01");
-    packet::put(kind::OBSERVERINFO, Zxid::ZERO, Some(&info), &mut bytes);
-    bed.step(3, Event::PeerAccepted { peer, port: PeerPort::Quorum });
-    bed.step(3, Event::PeerBytes { peer, bytes: &bytes });
-    assert!(!is_hidden(&mut bed, "/b"));
-    bed.peers(3).implementations.record(1, false);
-    assert!(is_hidden(&mut bed, "/c"));
+    let xid = bed.request(3, Op::MULTI, |out| {
+        multi::encode_header(out, Op::CREATE2.0, false, -1);
+        encode_create(out, "/a", None, &Acl::open(), 0, None);
+        multi::encode_header(out, -1, true, -1);
+    });
+    assert_eq!(bed.answer(3, xid), Some(Code::OK));
+    let (_, txn) = bed.nodes[&3].log.last().unwrap();
+    let digest_bytes = 12;
+    assert!(txn[..txn.len() - digest_bytes].ends_with(&WAS_CREATE2));
+}
+
+/// Goal: a server that lacks a required flag neither follows nor leads, the others log why, and
+/// they serve without it.
+///
+/// Method: one flag is removed from everything that server 3 sends. It would win the election.
+#[test]
+fn a_member_without_a_required_flag_is_refused() {
+    for has_leader in [true, false] {
+        let mut bed = TestEnsemble::of(&[1, 2, 3]);
+        bed.edit_sent = |sid, bytes| {
+            if let (3, Some(start)) = (sid, bytes.windows(4).position(|window| window == b"zkag")) {
+                bytes[start + 7] &= !1;
+            }
+        };
+        let restarted: &[Sid] = if has_leader { &[3] } else { &[1, 2, 3] };
+        restarted.iter().for_each(|sid| bed.crash(*sid));
+        bed.advance_time(3_000);
+        restarted.iter().for_each(|sid| bed.start(*sid));
+        bed.advance_time(8_000);
+
+        let serves = [1, 2, 3].map(|sid| bed.nodes[&sid].serves);
+        assert_eq!(serves, [true, true, false], "{}", bed.logs());
+        let reason = "server 3 runs a release of zk-agent that is too old";
+        assert_ne!(bed.count_lines(2, reason), 0, "{}", bed.logs());
+    }
 }
 
 /// Goal: a member that has not been seen yet is assumed to run ZooKeeper, until all voters have

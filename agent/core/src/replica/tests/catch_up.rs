@@ -8,7 +8,6 @@ use crate::event::Event;
 use crate::log_events::{LOOKING, SNAPSHOT_TAKEN};
 use crate::members::{EnsembleMembership, Sid};
 use crate::replica::ZabPhase;
-use crate::zab::extension;
 use crate::zab::packet::{self, kind};
 
 /// Returns the newest zxid on a server's disk, in its log or in a received snapshot.
@@ -524,19 +523,6 @@ fn a_new_leader_notices_a_silent_voter_that_was_writing_its_snapshot() {
     assert!(role_exits(&bed, 4) > exits, "{}", bed.logs());
 }
 
-#[test]
-fn a_voter_of_an_earlier_release_may_wait_silently() {
-    let mut bed = two_need_snapshots();
-    bed.edit_sent = |sid, bytes| {
-        let marker = bytes.windows(4).position(|window| window == b"zkag");
-        if let (3, Some(start)) = (sid, marker) {
-            let flags = extension::supported(&bytes[start..]) & !extension::CONFIRMS;
-            bytes[start + 4..start + 8].copy_from_slice(&flags.to_be_bytes());
-        }
-    };
-    assert!(!steps_down_with_a_silent_voter(&mut bed, SLOW_SECONDS), "{}", bed.logs());
-}
-
 /// Goal: two slow voters do not interrupt each other forever.
 ///
 /// Method: a transfer takes 30 seconds, so it exceeds the limits of 5, 10 and 20 seconds.
@@ -630,7 +616,7 @@ fn a_silent_waiting_learner_does_not_keep_the_leader_serving() {
 
 /// Goal: the progress of a transfer keeps both its receiver and a waiting learner connected.
 ///
-/// Method: like earlier releases, neither learner sends pings before it is serving.
+/// Method: like ZooKeeper, neither learner sends pings before it is serving.
 #[test]
 fn a_serving_leader_keeps_two_learners_during_a_slow_transfer() {
     let mut bed = two_need_snapshots();
@@ -766,7 +752,7 @@ fn the_receiver_of_an_outpaced_transfer_is_disconnected_at_once() {
     assert_eq!(role_exits(&bed, 1), exits + 1, "{}", bed.logs());
 }
 
-/// Method: like an earlier release, the receiver sends no pings during the transfer.
+/// Method: like ZooKeeper, the receiver sends no pings during the transfer.
 #[test]
 fn a_new_leader_does_not_take_the_receiver_of_a_slow_transfer_for_silent() {
     let mut bed = two_need_snapshots();

@@ -218,9 +218,9 @@ fn a_learner_ignores_a_leader_with_an_implausible_epoch_or_other_data_for_a_whil
     for (epoch, id) in [(1 << 30, EnsembleId::default()), (1, other_id)] {
         let (mut bed, leader) = awaiting_epoch();
         let mut info = PROTOCOL.to_be_bytes().to_vec();
-        info.extend_from_slice(b"zkag");
-        info.extend_from_slice(&extension::CLUSTER.to_be_bytes());
-        extension::put_ensemble_id(id, &mut info);
+        if id.agreed {
+            extension::put_marker(id, &mut info);
+        }
         leader.send(&mut bed, kind::LEADERINFO, first_zxid(epoch), Some(&info));
         for (elapsed_ms, serves) in [(9_000, false), (4_000, true)] {
             bed.advance_time(elapsed_ms);

@@ -9,10 +9,9 @@ use super::standalone::StandaloneDriver;
 use super::testbed::{NEW_SESSION, TestEnsemble};
 use crate::config::Config;
 use crate::event::Event;
-use crate::ids::{ConnId, EnsembleId};
+use crate::ids::ConnId;
 use crate::members::Sid;
 use crate::refusal::RefusalCause;
-use crate::zab::extension;
 
 const CLIENT: ConnId = ConnId(1);
 
@@ -27,13 +26,10 @@ fn receives_flags(bed: &mut TestEnsemble, conn: ConnId) -> bool {
     bed.results(1, conn) == [(1, Code::OK)]
 }
 
-/// Removes the `KEEPER` extension from a marker. Use this as [`TestEnsemble::edit_sent`].
+/// Makes every server look like ZooKeeper. Use this as [`TestEnsemble::edit_sent`].
 fn hide_support(_: Sid, bytes: &mut Vec<u8>) {
-    let mut marker = Vec::new();
-    extension::put_marker(EnsembleId::default(), &mut marker);
-    if let Some(start) = bytes.windows(4).position(|window| *window == marker[..4]) {
-        let flags = extension::supported(&bytes[start..]) & !extension::KEEPER;
-        bytes.splice(start + 4..start + 8, flags.to_be_bytes());
+    if let Some(start) = bytes.windows(4).position(|window| window == b"zkag") {
+        bytes[start] = 0;
     }
 }
 
@@ -47,15 +43,13 @@ fn a_server_without_the_setting_withholds_the_flags_and_logs_that_once() {
 }
 
 #[test]
-fn a_leader_without_support_ends_only_the_keeper_connections() {
-    let ordinary = ConnId(2);
+fn a_zookeeper_leader_ends_the_keeper_connections() {
     let mut bed = with_features();
     assert!(receives_flags(&mut bed, CLIENT));
-    bed.open_session(1, ordinary, 20_000);
     bed.edit_sent = hide_support;
     bed.crash(3);
     bed.advance_time(500);
-    assert_eq!([CLIENT, ordinary].map(|conn| bed.client(1, conn).closed), [true, false]);
+    assert!(bed.client(1, CLIENT).closed);
     assert!(!receives_flags(&mut bed, ConnId(3)));
     assert_eq!(bed.count_lines(1, "keeper_features_withheld"), 1);
 }

@@ -29,7 +29,7 @@ const ACTIVE_MS: i64 = 1_000;
 /// The progress of distributing the ensemble ID to one learner.
 #[derive(Debug)]
 pub(super) struct EnsembleIdState {
-    /// The ID that the learner has stored, or `None` if it does not support ensemble IDs.
+    /// The ID that the learner has stored, or `None` if it runs ZooKeeper.
     stored: Option<EnsembleId>,
     /// An ID that was sent in a ping, and the number of ping replies until it is confirmed.
     in_flight: Option<(EnsembleId, usize)>,
@@ -51,7 +51,7 @@ impl EnsembleIdState {
 
 /// Returns whether a learner has sent a packet recently.
 pub(super) fn is_active(replica: &RoleContext, learner: &LearnerHandler) -> bool {
-    let window_ms = if learner.supports(extension::PINGS) {
+    let window_ms = if learner.runs_agent {
         ACTIVE_MS
     } else {
         // ZooKeeper learners are pinged only twice per tick.
@@ -85,13 +85,12 @@ impl Leader {
         replica: &mut RoleContext,
         peer: PeerId,
         sid: Sid,
-        extensions: u32,
     ) -> PacketResult {
         let older = self.peers_where(|learner| learner.sid == sid && sid >= 0);
         let is_connected = older.iter().any(|other| is_active(replica, &self.learners[other]));
         let is_duplicate = replica.check_for_duplicate(sid, self.learners[&peer].process);
         if sid == self.me || is_connected || is_duplicate {
-            if extensions & extension::DUPLICATES != 0 {
+            if self.learners[&peer].runs_agent {
                 let mut data = PROTOCOL.to_be_bytes().to_vec();
                 extension::put_refusal(&mut data);
                 replica.cx.send_packet(peer, kind::LEADERINFO, Zxid::ZERO, Some(&data));

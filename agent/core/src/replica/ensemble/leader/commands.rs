@@ -9,7 +9,6 @@ use crate::leader_command::{LeaderCommand, LeaderCommandResult};
 use crate::log_events::HANDING_OVER;
 use crate::members::{EnsembleMembership, LENIENT_RULES, Sid};
 use crate::replica::ensemble::context::{RoleContext, RoleResult, leave_routinely};
-use crate::zab::extension;
 use crate::zab::message::ExtensionMessage;
 
 /// How long a server may store none of its pending proposals and still count as healthy. A server
@@ -99,7 +98,7 @@ impl Leader {
         self.check_idle(replica)?;
         if let Some(sid) = replica.peers.members.legacy_voter() {
             return Err(format!(
-                "server {sid} runs ZooKeeper or an earlier release; upgrade it, or edit the \
+                "server {sid} runs ZooKeeper; migrate it, or edit the \
                  server lines on all members and restart them one at a time"
             ));
         }
@@ -145,9 +144,7 @@ impl Leader {
         let problem = match successor {
             _ if sid == self.me => return Ok(()),
             _ if !electorate.is_voter(sid) || electorate.weight(sid) == 0 => "has no vote",
-            Some(learner) if !learner.supports(extension::PROVENANCE) => {
-                "runs ZooKeeper or an earlier release"
-            }
+            Some(learner) if !learner.runs_agent => "runs ZooKeeper",
             Some(learner) if is_healthy(replica, learner) => return Ok(()),
             _ => "is not up to date",
         };

@@ -12,7 +12,6 @@ use super::{Leader, LearnerHandler};
 use crate::bugs::{self, PlantedBug};
 use crate::ids::PeerId;
 use crate::replica::ensemble::context::{RoleContext, RoleResult};
-use crate::zab::extension;
 use crate::zab::message::{DigestComparison, ExtensionMessage};
 
 /// How long a learner has to reconnect after the leader requests a repair.
@@ -129,10 +128,7 @@ impl Leader {
         };
         let agreeing = self.ids_with_leader(|learner| learner.digest.latest.is_some_and(agrees));
         let no_repair_running = replica.now_ms() >= self.repairs.next_allowed_ms
-            && self
-                .learners
-                .values()
-                .all(|learner| learner.is_settled() || !learner.supports(extension::PROVENANCE));
+            && self.learners.values().all(|learner| learner.is_settled() || !learner.runs_agent);
         let is_outvoted = replica.peers.electorate().is_quorum(&agreeing);
         if may_repair
             && no_repair_running

@@ -18,7 +18,7 @@ use crate::log_events::LEADING;
 use crate::members::{Electorate, KnownMemberships, Sid};
 use crate::replica::ensemble::context::{PacketResult, RoleContext, RoleResult, leave, refuse};
 use crate::zab::epoch::{first_zxid, is_plausible};
-use crate::zab::extension;
+use crate::zab::extension::Marker;
 use crate::zab::message::read_claim;
 use crate::zab::packet::{PROTOCOL, QuorumPacket, kind};
 
@@ -282,7 +282,7 @@ impl Leader {
                 let lineage = self.offered_lineage(replica);
                 self.empty_disks.on_quorum_promised(replica, &self.quorums.promised, &lineage);
                 let previous_epoch = lineage.epoch_before(epoch);
-                replica.clients.on_leader_keeper_support(&mut replica.cx, true);
+                replica.clients.on_leader_keeper_support(true);
                 replica.clients.on_epoch(
                     &mut replica.cx,
                     epoch,
@@ -359,15 +359,15 @@ impl Leader {
         replica.peers.certificates.forget(peer);
 
         let mut membership_version = reader.long("LearnerInfo.configVersion").unwrap_or(0);
-        let extensions = extension::supported(reader.rest());
-        let id = extension::ensemble_id(reader.rest());
+        let marker = Marker::decode(reader.rest())
+            .map_err(|_| replica.peers.reject_unsupported(replica.cx.now, sid))?;
+        let id = marker.map(|marker| marker.ensemble_id);
         replica.peers.check_epoch(replica.cx.now, sid, accepted)?;
         self.check_ensemble(replica, peer, sid, id.unwrap_or_default())?;
 
-        self.learner_mut(peer).extensions = extensions;
-        if let Some((version, claim)) =
-            extension::after_marker(reader.rest()).map(read_claim).transpose()?
-        {
+        self.learner_mut(peer).runs_agent = marker.is_some();
+        if let Some(marker) = marker {
+            let (version, claim) = read_claim(marker.records)?;
             membership_version = version;
             self.check_claim(replica, peer, sid, &claim)?;
         }
@@ -378,8 +378,8 @@ impl Leader {
             ));
         }
 
-        self.check_duplicate(replica, peer, sid, extensions)?;
-        replica.peers.implementations.record(sid, extensions & extension::PINGS != 0);
+        self.check_duplicate(replica, peer, sid)?;
+        replica.peers.implementations.record(sid, marker.is_some());
         let learner = self.learner_mut(peer);
         learner.sid = sid;
         learner.ensemble_id = EnsembleIdState::new(id);

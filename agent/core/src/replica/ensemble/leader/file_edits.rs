@@ -35,9 +35,7 @@ impl ReportedMembership {
         status: ListStatus,
         version: i64,
     ) -> ReportedMembership {
-        // Earlier releases send no origin, and expect every edit to count like a reload.
-        let assumed = ListOrigin { version, is_reloaded: true, is_foreign: false };
-        let mut origin = status.origin.unwrap_or(assumed);
+        let mut origin = status.origin.unwrap_or_default();
         if bugs::on(PlantedBug::LateReportCounts) {
             origin.version = version;
         }
@@ -183,7 +181,7 @@ impl Leader {
         let active = &members.known().committed;
         let own =
             ReportedMembership::new(members.file().clone(), members.list_status(), active.version);
-        // A settled learner without a report runs ZooKeeper or an earlier release.
+        // A settled learner without a report runs ZooKeeper.
         let reporting = self.learners.values().filter(|learner| {
             learner.stage != LearnerStage::Connected
                 && (learner.file.members().is_some() || !learner.is_settled())

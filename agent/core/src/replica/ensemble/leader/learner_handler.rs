@@ -7,7 +7,6 @@ use crate::bugs::{self, PlantedBug};
 use crate::ids::PeerId;
 use crate::members::EnsembleMembership;
 use crate::replica::ensemble::report::LearnerStatus;
-use crate::zab::extension;
 
 /// A learner's progress in joining the leader. See `synchronize.rs` for the state diagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,16 +86,12 @@ impl LearnerHandler {
         }
     }
 
-    pub fn supports(&self, extension: u32) -> bool {
-        self.extensions & extension != 0
-    }
-
     pub fn serves(&self) -> bool {
         self.stage == LearnerStage::Serving
     }
 
     pub fn accepts_messages(&self) -> bool {
-        self.serves() && self.supports(extension::PROVENANCE)
+        self.serves() && self.runs_agent
     }
 
     /// Returns whether the learner is serving, is not repairing itself and has not been demoted.

@@ -114,12 +114,12 @@ impl Leader {
         lineage: Lineage,
     ) -> Vec<u8> {
         let mut data = PROTOCOL.to_be_bytes().to_vec();
-        if learner.supports(extension::PINGS) {
+        if learner.runs_agent {
             let flags = if self.resumes.is_logging() { extension::RESUMES } else { 0 };
             extension::put_marker_with(flags, replica.peers.id, &mut data);
             let is_binding = replica.peers.members.legacy_voter().is_none();
             let membership = is_binding.then(|| replica.peers.known().committed.text.clone());
-            JoinTerms { verdict: learner.verdict, membership, lineage, leader: Some(self.me) }
+            JoinTerms { verdict: learner.verdict, membership, lineage, leader: self.me }
                 .encode(&mut data);
         }
         data
@@ -178,7 +178,7 @@ impl Leader {
         let learner = self.learner_mut(peer);
         let lineage = replica.peers.provenance.lineage();
         let zxid = learner.position;
-        if learner.supports(extension::PROVENANCE) || zxid <= Zxid::ZERO {
+        if learner.runs_agent || zxid <= Zxid::ZERO {
             return Ok(());
         }
 

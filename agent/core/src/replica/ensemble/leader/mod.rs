@@ -94,8 +94,8 @@ pub struct LearnerHandler {
     /// Whether a reconfig has turned this follower into an observer. The follower closes the
     /// connection when it learns of the change.
     is_demoted: bool,
-    /// The `zab::extension` flags that the learner supports, or 0 if it runs ZooKeeper.
-    extensions: u32,
+    /// Whether the learner runs zk-agent rather than ZooKeeper.
+    runs_agent: bool,
     /// The result of comparing the learner's history with the leader's.
     verdict: SyncVerdict,
     process: ProcessIdentity,
@@ -129,7 +129,7 @@ impl LearnerHandler {
             stage: LearnerStage::Connected,
             observer: false,
             is_demoted: false,
-            extensions: 0,
+            runs_agent: false,
             verdict: SyncVerdict::Continues,
             process: ProcessIdentity::default(),
             membership_version: 0,

@@ -220,9 +220,7 @@ impl Leader {
             self.clock.next_check_ms = now_ms + extension::PING_MS;
             if self.serves() {
                 self.check_disk(replica)?;
-                self.ping(&mut replica.cx, replica.pipeline, |learner| {
-                    learner.supports(extension::PINGS)
-                });
+                self.ping(&mut replica.cx, replica.pipeline, |learner| learner.runs_agent);
                 self.send_confirmations(replica);
                 self.renew_revalidating_sessions(replica);
                 self.agree_on_id(replica);

@@ -186,7 +186,7 @@ impl Leader {
     /// transaction from the session's new connection.
     pub fn announce_move(&self, cx: &mut StepContext, session: i64, to: Option<PeerId>) {
         for (peer, learner) in &self.learners {
-            if Some(*peer) != to && learner.serves() && learner.supports(extension::MOVES) {
+            if Some(*peer) != to && learner.serves() && learner.runs_agent {
                 cx.send_message(*peer, &ExtensionMessage::Moved(session));
             }
         }

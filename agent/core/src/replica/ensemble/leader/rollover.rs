@@ -24,7 +24,6 @@ use crate::members::Sid;
 use crate::replica::ensemble::context::{PacketResult, RoleContext, RoleResult, leave, refuse};
 use crate::replica::pipeline::CommitPipeline;
 use crate::zab::epoch::first_zxid;
-use crate::zab::extension;
 use crate::zab::packet::{QuorumPacket, kind};
 
 /// How long a follower may take to acknowledge the transactions of the old epoch.
@@ -105,9 +104,8 @@ impl Leader {
     /// be serving, and no other rollover may be in progress.
     pub(super) fn begin_rollover(&mut self, replica: &mut RoleContext, epoch: i64) -> bool {
         let is_ready = |learner: &LearnerHandler| {
-            let can_follow = learner.supports(extension::EPOCHS)
-                && learner.serves()
-                && learner.entered_epoch == self.epoch;
+            let can_follow =
+                learner.runs_agent && learner.serves() && learner.entered_epoch == self.epoch;
             can_follow || learner.stage <= LearnerStage::Introduced
         };
         let is_busy = replica.peers.known().proposed.is_some() || replica.peers.stopping;

@@ -14,7 +14,6 @@ use crate::members::Sid;
 use crate::replica::clients::LeaderContact;
 use crate::replica::ensemble::context::RoleContext;
 use crate::replica::ensemble::peers::PeerState;
-use crate::zab::extension;
 use crate::zab::message::ExtensionMessage;
 
 /// The leader's state for resuming sessions and confirming its quorum to the learners.
@@ -95,8 +94,7 @@ impl Leader {
         self.resumes.confirmed_ms = confirmed_ms;
         replica.clients.on_leader_confirmed(&replica.cx, confirmed_ms);
 
-        let can_hold =
-            |learner: &LearnerHandler| learner.serves() && learner.supports(extension::HOLDS);
+        let can_hold = |learner: &LearnerHandler| learner.serves() && learner.runs_agent;
         for (peer, learner) in self.learners.iter().filter(|(_, learner)| can_hold(learner)) {
             let at_ms = match learner.resumes.last_report {
                 Some((learner_ms, arrived_ms)) if has_advanced => {
@@ -123,7 +121,7 @@ impl Leader {
     /// Determines the ID under which a newly introduced learner owns sessions.
     pub(super) fn register_session_owner(&mut self, peer: PeerId) {
         let learner = &self.learners[&peer];
-        if self.resumes.is_logging && learner.supports(extension::HOLDS) {
+        if self.resumes.is_logging && learner.runs_agent {
             let first_peer = *self.resumes.first_peers.entry(learner.sid).or_insert(peer);
             self.learner_mut(peer).resumes.first_peer = Some(first_peer);
         }
@@ -144,7 +142,7 @@ impl Leader {
     pub(super) fn on_resumed_at(&mut self, replica: &mut RoleContext, peer: PeerId, session: i64) {
         let upstream = &mut LeaderHandle { leader: self, peers: replica.peers };
         replica.pipeline.log_resume(&mut replica.cx, upstream, session);
-        if self.learner_mut(peer).supports(extension::MOVES) {
+        if self.learner_mut(peer).runs_agent {
             self.answer_revalidate(&mut replica.cx, peer, session, true);
             return;
         }
@@ -161,7 +159,7 @@ impl Leader {
     /// Tells a learner that a session has ended. If the session is still closing, the reply waits
     /// until the close has been applied.
     pub(super) fn refuse_resume(&mut self, replica: &mut RoleContext, peer: PeerId, session: i64) {
-        if !self.learner_mut(peer).supports(extension::MOVES) {
+        if !self.learner_mut(peer).runs_agent {
             self.resumes.revalidations.push_back(PendingRevalidation {
                 zxid: Zxid::ZERO,
                 peer,

@@ -8,7 +8,6 @@ use super::{Leader, LeaderPhase, LearnerHandler};
 use crate::ids::PeerId;
 use crate::replica::ensemble::context::RoleContext;
 use crate::replica::ensemble::peers::QuorumTimeouts;
-use crate::zab::extension;
 use crate::zab::packet::kind;
 
 impl Leader {
@@ -60,7 +59,7 @@ impl Leader {
         let limits = replica.peers.limits;
         for peer in self.peers_where(|learner| replica.peers.electorate().counts(learner.sid)) {
             let learner = self.learner_mut(peer);
-            let Some(limit_ms) = silence_ms_max(learner, limits) else { continue };
+            let limit_ms = silence_ms_max(learner, limits);
             if learner.pings.count_silence() > 2 * (limit_ms / limits.tick_ms) {
                 self.drop_learner(replica, peer, "the learner is lagging or not responding");
             }
@@ -73,19 +72,15 @@ impl Leader {
         let learner = &self.learners[&peer];
         let is_idle = learner.stage.awaits_leader() || learner.stage == LearnerStage::Offered;
         // ZooKeeper does not expect a ping before UPTODATE.
-        if is_idle && learner.supports(extension::PINGS) {
+        if is_idle && learner.runs_agent {
             replica.cx.send_packet(peer, kind::PING, replica.pipeline.logged(), None);
             self.extend_timeout(replica.peers.limits, peer);
         }
     }
 }
 
-/// Returns how long a new leader lets a voter stay silent, or `None` if there is no limit.
-fn silence_ms_max(learner: &LearnerHandler, limits: QuorumTimeouts) -> Option<i64> {
-    let is_pinged = learner.stage.awaits_leader() && learner.supports(extension::PINGS);
-    if !is_pinged {
-        return Some(limits.init_ms);
-    }
-    // Earlier releases keep waiting while they are pinged, but do not answer.
-    learner.supports(extension::CONFIRMS).then_some(limits.sync_ms.min(limits.init_ms))
+/// Returns how long a new leader lets a voter stay silent.
+fn silence_ms_max(learner: &LearnerHandler, limits: QuorumTimeouts) -> i64 {
+    let is_pinged = learner.stage.awaits_leader() && learner.runs_agent;
+    if is_pinged { limits.sync_ms.min(limits.init_ms) } else { limits.init_ms }
 }

@@ -29,7 +29,6 @@ use crate::replica::ensemble::context::RoleContext;
 use crate::replica::ensemble::peers::PeerState;
 use crate::replica::pipeline::CommitPipeline;
 use crate::zab::epoch::first_zxid;
-use crate::zab::extension;
 use crate::zab::packet::{self, kind};
 
 enum SyncMethod {
@@ -167,7 +166,7 @@ impl Leader {
         // A serving leader sends a proposed membership later, with its transaction after UPTODATE.
         let known = replica.peers.known();
         let members = if self.serves() { &known.committed } else { known.newest() };
-        let members = if self.learners[&peer].supports(extension::PROVENANCE) {
+        let members = if self.learners[&peer].runs_agent {
             members
         } else {
             &replica.peers.members.for_legacy_peer(members)

@@ -6,9 +6,9 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Zxid};
 
+use super::LeaderHandle;
 use super::learner_handler::LearnerStage;
 use super::requests::SyncRequestOrigin;
-use super::{LeaderHandle, LearnerHandler};
 use crate::config::Config;
 use crate::ids::{ClientHandle, PeerId};
 use crate::members::EnsembleMembership;
@@ -18,7 +18,6 @@ use crate::replica::context::StepContext;
 use crate::replica::ensemble::zookeeper_peers;
 use crate::replica::pipeline::{CommitPipeline, TxnRole, TxnSequencer};
 use crate::txn::TxnHeader;
-use crate::zab::extension;
 
 impl TxnSequencer for LeaderHandle<'_> {
     fn txn_role(&self) -> TxnRole {
@@ -46,22 +45,15 @@ impl TxnSequencer for LeaderHandle<'_> {
     fn can_split_session_close(&self) -> bool {
         let mut learners =
             self.leader.learners.values().filter(|learner| learner.stage > LearnerStage::Connected);
-        !self.has_zookeeper_member()
-            && learners.all(|learner| learner.supports(extension::OPERATIONS))
+        !self.has_zookeeper_member() && learners.all(|learner| learner.runs_agent)
     }
 
     /// Returns whether a `create2` in a multi is logged as a plain `create`.
     ///
     /// This applies even if all members run zk-agent, because a member may be rolled back to
-    /// ZooKeeper and then receive the transaction in a DIFF. It does not apply during an upgrade,
-    /// because earlier zk-agent releases would reply without the stat.
+    /// ZooKeeper and then receive the transaction in a DIFF.
     fn hides_create2(&self, config: &Config) -> bool {
-        let is_earlier_release = |learner: &LearnerHandler| {
-            learner.supports(extension::PINGS) && !learner.supports(extension::PROVENANCE)
-        };
-        let is_upgrade =
-            !self.has_zookeeper_member() && self.leader.learners.values().any(is_earlier_release);
-        !config.create2_in_multi && !is_upgrade
+        !config.create2_in_multi
     }
 
     fn check_size(&mut self, cx: &mut StepContext, body_bytes: usize) -> Option<Code> {

@@ -179,7 +179,7 @@ impl Learner {
     /// Replies to a ping with the recently active sessions. A ping from a zk-agent leader may also
     /// carry the ensemble ID.
     fn on_ping(&mut self, replica: &mut RoleContext, packet: &QuorumPacket<'_>) -> PacketResult {
-        if let Some(id) = packet.data.and_then(extension::read_ensemble_id)
+        if let Some((id, _)) = packet.data.and_then(extension::split_ensemble_id)
             && replica.peers.id.yields_to(id)
         {
             replica.peers.save_id(&mut replica.cx, id);
@@ -225,7 +225,7 @@ impl Learner {
 
     /// Returns whether this server accepts memberships from its leader.
     pub(super) fn accepts_memberships(&self, replica: &RoleContext) -> bool {
-        replica.cx.config.reconfig_enabled || self.terms.is_some()
+        replica.cx.config.reconfig_enabled || self.leader_runs_agent()
     }
 
     /// Stores the membership that a reconfig proposes. This must happen before the transaction is

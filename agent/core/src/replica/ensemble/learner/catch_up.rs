@@ -70,7 +70,7 @@ impl Learner {
         let kind = packet.kind;
         let zxid = packet.zxid;
         let logged = replica.pipeline.logged();
-        let is_verified = self.terms.is_some() || self.sets_aside;
+        let is_verified = self.leader_runs_agent() || self.sets_aside;
         if kind != kind::DIFF && zxid < replica.peers.provenance.floor() && !is_verified {
             return self.leave_diverged(replica);
         }
@@ -213,7 +213,7 @@ impl Learner {
     /// Only a zk-agent leader accepts this ping, and only after it has sent NEWLEADER.
     pub(super) fn report_snapshot_progress(&mut self, replica: &mut RoleContext) {
         if matches!(self.phase, LearnerPhase::Flushing)
-            && self.extensions & extension::PINGS != 0
+            && self.leader_runs_agent()
             && replica.pipeline.is_writing_received_snapshot()
         {
             self.report_progress(replica);
@@ -224,7 +224,7 @@ impl Learner {
     /// so it cannot see that part's progress.
     pub(super) fn report_transfer_progress(&mut self, replica: &mut RoleContext) {
         if matches!(self.phase, LearnerPhase::Receiving(..) | LearnerPhase::Syncing)
-            && self.may_ping_early()
+            && self.leader_runs_agent()
         {
             self.report_progress(replica);
         }

@@ -1,6 +1,6 @@
 //! The learner's discovery phase: connecting to the leader and promising to follow its epoch.
 
-use zk_wire::{DecodeError, Writer, Zxid};
+use zk_wire::{Writer, Zxid};
 
 use super::{Learner, LearnerPhase};
 use crate::effect::Effect;
@@ -13,7 +13,7 @@ use crate::replica::ensemble::context::{
 };
 use crate::replica::ensemble::peers::PeerState;
 use crate::zab::epoch::first_zxid;
-use crate::zab::extension;
+use crate::zab::extension::{self, Marker, MarkerError};
 use crate::zab::message::{JoinTerms, put_claim};
 use crate::zab::packet::{PROTOCOL, QuorumPacket, kind};
 
@@ -58,12 +58,6 @@ fn claim(replica: &RoleContext) -> LearnerDataClaim {
     let history =
         replica.peers.provenance.claim(replica.pipeline, replica.peers.epochs.saved.current);
     LearnerDataClaim { process: replica.peers.voting.trailer.process, ..history }
-}
-
-/// Decodes the leader's terms from a LEADERINFO packet, if the packet contains any.
-pub(super) fn decode_terms(packet: &QuorumPacket<'_>) -> Result<Option<JoinTerms>, DecodeError> {
-    let marker = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
-    extension::after_marker(marker).map(JoinTerms::decode).transpose()
 }
 
 impl Learner {
@@ -166,33 +160,17 @@ impl Learner {
         replica: &mut RoleContext,
         packet: &QuorumPacket<'_>,
     ) -> PacketResult {
+        let marker = self.check_marker(replica, packet)?;
+        self.terms = marker.map(|marker| JoinTerms::decode(marker.records)).transpose()?;
         let peers = &mut *replica.peers;
-        let now = replica.cx.now;
         let leader = self.leader;
-        self.terms = decode_terms(packet)?;
         // Following under the wrong ID would make this server name the wrong leader to the others.
-        if let Some(actual) = self.terms.as_ref().and_then(|terms| terms.leader)
-            && actual != leader
+        if let Some(terms) = &self.terms
+            && terms.leader != leader
         {
-            return refuse(wrong_address_message(leader, actual));
+            return refuse(wrong_address_message(leader, terms.leader));
         }
         peers.attempts.hangups = 0;
-        let marker = packet.data.and_then(|data| data.get(4..)).unwrap_or_default();
-        if extension::supported(marker) & extension::DUPLICATE != 0 {
-            let pause_ms =
-                peers.back_off(now, leader, DUPLICATE_BACKOFF_MS.0, DUPLICATE_BACKOFF_MS.1);
-            let reason = format!("the leader, server {leader}, refuses this server");
-            return refuse(format!(
-                "{reason}: {}; retrying in {pause_ms} ms",
-                duplicate_id_message(peers.me)
-            ));
-        }
-        if let Err(reason) =
-            peers.check_id(now, leader, extension::ensemble_id(marker).unwrap_or_default())
-        {
-            peers.provenance.on_diverged(&mut replica.cx, leader, replica.pipeline.logged());
-            return refuse(reason);
-        }
 
         self.sets_aside = match self.terms.as_ref().map(|terms| terms.verdict) {
             Some(SyncVerdict::Diverged) => return self.leave_diverged(replica),
@@ -214,17 +192,15 @@ impl Learner {
                 saved.accepted
             ));
         }
-        peers.check_epoch(now, leader, epoch)?;
+        peers.check_epoch(replica.cx.now, leader, epoch)?;
 
         self.epoch = epoch;
-        self.extensions = extension::supported(marker);
-        peers.implementations.record(leader, self.extensions & extension::PINGS != 0);
+        self.logs_resumes = marker.is_some_and(|marker| marker.has(extension::RESUMES));
+        peers.implementations.record(leader, self.leader_runs_agent());
         let previous_epoch =
             self.terms.as_ref().and_then(|terms| terms.lineage.epoch_before(epoch));
-        let logs_resumes = self.extensions & extension::RESUMES != 0;
-        replica.clients.on_epoch(&mut replica.cx, epoch, previous_epoch, logs_resumes);
-        let supports_keeper = self.extensions & extension::KEEPER != 0;
-        replica.clients.on_leader_keeper_support(&mut replica.cx, supports_keeper);
+        replica.clients.on_epoch(&mut replica.cx, epoch, previous_epoch, self.logs_resumes);
+        replica.clients.on_leader_keeper_support(self.leader_runs_agent());
 
         if epoch > saved.accepted {
             self.phase = LearnerPhase::Promising;
@@ -235,6 +211,37 @@ impl Learner {
             self.promise(replica, -1);
         }
         Ok(())
+    }
+
+    /// Returns the marker in a LEADERINFO packet, or `None` if the leader runs ZooKeeper.
+    ///
+    /// # Errors
+    /// Returns the reason why this server cannot follow that leader.
+    pub(super) fn check_marker<'a>(
+        &self,
+        replica: &mut RoleContext,
+        packet: &QuorumPacket<'a>,
+    ) -> Result<Option<Marker<'a>>, String> {
+        let peers = &mut *replica.peers;
+        let now = replica.cx.now;
+        let leader = self.leader;
+        match Marker::decode(packet.data.and_then(|data| data.get(4..)).unwrap_or_default()) {
+            Ok(marker) => {
+                let theirs = marker.map(|marker| marker.ensemble_id).unwrap_or_default();
+                peers.check_id(now, leader, theirs)?;
+                Ok(marker)
+            }
+            Err(MarkerError::Unsupported) => Err(peers.reject_unsupported(now, leader)),
+            Err(MarkerError::Duplicate) => {
+                peers.attempts.hangups = 0;
+                let pause_ms =
+                    peers.back_off(now, leader, DUPLICATE_BACKOFF_MS.0, DUPLICATE_BACKOFF_MS.1);
+                Err(format!(
+                    "the leader, server {leader}, refuses this server: {}; retrying in {pause_ms} ms",
+                    duplicate_id_message(peers.me)
+                ))
+            }
+        }
     }
 
     /// Leaves a leader that lacks transactions which this server must not discard. The server tries

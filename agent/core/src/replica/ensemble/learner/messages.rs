@@ -18,9 +18,9 @@ pub(super) struct RepairProgress {
 
 impl Learner {
     /// Sends a message to the leader. Returns false if this server is not serving yet or the leader
-    /// does not support messages.
+    /// runs ZooKeeper.
     pub fn send_message(&self, replica: &mut RoleContext, message: &ExtensionMessage) -> bool {
-        let can_send = self.serves() && self.terms.is_some();
+        let can_send = self.serves() && self.leader_runs_agent();
         if can_send {
             replica.cx.send_message(self.peer, message);
         }

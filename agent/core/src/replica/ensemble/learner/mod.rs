@@ -27,7 +27,6 @@ use crate::event::Event;
 use crate::ids::PeerId;
 use crate::members::Sid;
 use crate::replica::clients::ClientEventContext;
-use crate::zab::extension;
 use crate::zab::message::JoinTerms;
 use crate::zab::packet::{QuorumPacket, kind};
 use crate::zab::snapshot_stream::SnapshotReceiver;
@@ -99,9 +98,9 @@ pub struct Learner {
     phase: LearnerPhase,
     /// The leader's epoch, or -1 until it is known.
     epoch: i64,
-    /// The `zab::extension` flags that the leader supports, or 0 if it runs ZooKeeper.
-    extensions: u32,
-    /// The leader's reply to this server's claim. ZooKeeper and earlier releases do not send one.
+    /// Whether the leader logs every session resume.
+    logs_resumes: bool,
+    /// The leader's reply to this server's claim, or `None` if the leader runs ZooKeeper.
     terms: Option<JoinTerms>,
     /// Whether the local files may contain a different history, and must be set aside when a
     /// snapshot replaces them.
@@ -130,7 +129,7 @@ impl Learner {
             observer: replica.peers.members.is_observer(),
             phase: LearnerPhase::Dialing,
             epoch: -1,
-            extensions: 0,
+            logs_resumes: false,
             terms: None,
             sets_aside: false,
             dialing: discovery::LeaderDialState::new(replica, designated),
@@ -197,18 +196,16 @@ impl Learner {
         self.timeout.deadline_ms().min(self.dialing.deadline_ms())
     }
 
-    /// Returns whether the leader accepts pings at any time after ACKEPOCH. ZooKeeper and earlier
-    /// releases do not.
-    fn may_ping_early(&self) -> bool {
-        self.extensions & extension::CONFIRMS != 0
+    /// Returns whether the leader runs zk-agent. This is false until its epoch is known.
+    pub fn leader_runs_agent(&self) -> bool {
+        self.terms.is_some()
     }
 
     /// Restarts the timeout for hearing from the leader.
     fn restart_timeout(&mut self, replica: &RoleContext) {
         let QuorumTimeouts { init_ms, sync_ms, .. } = replica.peers.limits;
-        let pings_often = self.extensions & extension::PINGS != 0;
         let silence_ms = replica.peers.voting.leader_silence.limit_ms(self.epoch, replica.now_ms());
-        let serving_ms = if pings_often { silence_ms } else { sync_ms };
+        let serving_ms = if self.leader_runs_agent() { silence_ms } else { sync_ms };
         let timeout_ms = if self.serves() { serving_ms } else { init_ms };
         self.timeout.restart(replica.now_ms(), timeout_ms);
     }
@@ -355,7 +352,7 @@ impl Learner {
             (LearnerPhase::Syncing, kind::NEWLEADER) => self.on_new_leader(replica, packet),
             (LearnerPhase::Offered, kind::UPTODATE) => self.on_up_to_date(replica),
             (LearnerPhase::Promised | LearnerPhase::Offered, kind::PING)
-                if self.may_ping_early() =>
+                if self.leader_runs_agent() =>
             {
                 // The leader is keeping this server waiting, and checks that it is still running.
                 replica.cx.send_packet(self.peer, kind::PING, packet.zxid, None);

@@ -119,12 +119,8 @@ impl UpstreamRole for LearnerHandle<'_> {
         self.forward(cx, request, 0, &[], &path);
     }
 
-    fn leader_supports_extensions(&self) -> bool {
-        self.learner.extensions & extension::OPERATIONS != 0
-    }
-
-    fn leader_announces_moves(&self) -> bool {
-        self.learner.leader_announces_moves()
+    fn leader_runs_agent(&self) -> bool {
+        self.learner.leader_runs_agent()
     }
 
     fn unconfirmed_syncs(&self) -> usize {
@@ -166,12 +162,6 @@ impl UpstreamRole for LearnerHandle<'_> {
 }
 
 impl Learner {
-    /// Returns whether the leader announces moved sessions. Every such leader also has a quorum
-    /// confirm each sync.
-    pub fn leader_announces_moves(&self) -> bool {
-        self.extensions & extension::MOVES != 0
-    }
-
     fn keeps_history(&self) -> bool {
         self.serves() || !bugs::on(PlantedBug::Zk4925)
     }
@@ -206,7 +196,7 @@ impl Learner {
     /// serving under a leader that logs resumes.
     pub fn contact(&self) -> Option<LeaderContact> {
         let contact = LeaderContact { epoch: self.epoch, confirmed_ms: self.confirmation.at_ms };
-        (self.serves() && self.extensions & extension::RESUMES != 0).then_some(contact)
+        (self.serves() && self.logs_resumes).then_some(contact)
     }
 
     pub fn into_unanswered(self) -> ForwardedWrites {
@@ -217,8 +207,7 @@ impl Learner {
     /// renewed their sessions and answered a sync.
     pub(super) fn serve_clients(&mut self, replica: &mut RoleContext) {
         self.confirmation.at_ms = replica.now_ms();
-        let leader_confirms = self.extensions & (extension::RESUMES | extension::CONFIRMS) != 0;
-        replica.clients.begin_lease(&replica.cx, leader_confirms);
+        replica.clients.begin_lease(&replica.cx, self.leader_runs_agent());
         if replica.clients.on_joined(&mut replica.cx, replica.pipeline, self.epoch) {
             let active = replica.clients.begin_synced_report(&replica.cx, replica.pipeline);
             LearnerHandle { learner: self, peers: replica.peers }

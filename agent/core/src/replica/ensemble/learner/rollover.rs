@@ -1,10 +1,10 @@
 //! Moves a serving learner into its leader's next epoch. See `leader/rollover.rs` for the protocol.
 
-use super::discovery::decode_terms;
 use super::{Learner, LearnerPhase};
 use crate::effect::LogLevel;
 use crate::log_events::FOLLOWING;
 use crate::replica::ensemble::context::{PacketResult, RoleContext, refuse};
+use crate::zab::message::JoinTerms;
 use crate::zab::packet::{QuorumPacket, kind};
 
 /// A learner's current step in a rollover. Each variant contains the next epoch.
@@ -30,7 +30,8 @@ impl Learner {
         let epoch = packet.zxid.epoch();
         match (packet.kind, &self.phase) {
             (kind::LEADERINFO, LearnerPhase::Serving(None)) if epoch > epochs.accepted => {
-                self.terms = decode_terms(packet)?;
+                let marker = self.check_marker(replica, packet)?;
+                self.terms = marker.map(|marker| JoinTerms::decode(marker.records)).transpose()?;
                 self.phase = LearnerPhase::Serving(Some(LearnerRollover::Promising(epoch)));
                 replica.save_epochs(epoch, epochs.current);
             }

@@ -76,7 +76,7 @@ impl MembershipState {
                  again, or change members and addresses with `zkctl reconfig` or `zkctl cluster`"
             }
             Some(_) if !self.is_binding() => {
-                "a voter runs ZooKeeper or an earlier release of zk-agent, so restart this server \
+                "a voter runs ZooKeeper, so restart this server \
                  to apply the change"
             }
             Some(_) => {
