@@ -1,5 +1,7 @@
 //! Parses and matches the rules of the `ip` ACL scheme: addresses with an optional prefix length.
 
+use std::net::Ipv6Addr;
+
 /// An IP address in network byte order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IpBytes {
@@ -25,6 +27,7 @@ pub fn parse_address(text: &str) -> Option<IpBytes> {
     }
 }
 
+/// Unlike the standard parser, this accepts leading zeros, which stored ACLs may contain.
 fn parse_v4(text: &str) -> Option<[u8; 4]> {
     let mut bytes = [0u8; 4];
     let mut parts = text.split('.');
@@ -39,35 +42,8 @@ fn parse_v4(text: &str) -> Option<[u8; 4]> {
 }
 
 fn parse_v6(text: &str) -> Option<[u8; 16]> {
-    let groups = |text: &str| -> Option<Vec<u16>> {
-        if text.is_empty() {
-            return Some(Vec::new());
-        }
-        text.split(':')
-            .map(|group| {
-                let is_hex = !group.is_empty() && group.len() <= 4;
-                let is_hex = is_hex && group.bytes().all(|byte| byte.is_ascii_hexdigit());
-                if is_hex { u16::from_str_radix(group, 16).ok() } else { None }
-            })
-            .collect()
-    };
-    let all = match text.split_once("::") {
-        None => groups(text)?,
-        Some((left, right)) => {
-            let left = groups(left)?;
-            let right = groups(right)?;
-            let gap = 8usize.checked_sub(left.len() + right.len()).filter(|gap| *gap >= 1)?;
-            [left, vec![0; gap], right].concat()
-        }
-    };
-    if all.len() != 8 {
-        return None;
-    }
-    let mut bytes = [0u8; 16];
-    for (pair, group) in bytes.chunks_exact_mut(2).zip(all) {
-        pair.copy_from_slice(&group.to_be_bytes());
-    }
-    Some(bytes)
+    let address: Ipv6Addr = text.parse().ok()?;
+    (!text.contains('.')).then(|| address.octets())
 }
 
 fn parse_rule(text: &str) -> Option<(IpBytes, u32)> {
