@@ -70,12 +70,6 @@ pub fn from_view(view: &ServerView<'_>) -> MemberStatus {
 }
 
 fn diagnostics(view: &ServerView<'_>) -> MemberDiagnostics {
-    let mut warnings = view.warnings();
-    // Earlier releases of zkctl read no failed checks. A serving server reports its disk to them
-    // through `srvr`.
-    if view.lacks_quorum() {
-        warnings.extend(view.disk_failure());
-    }
     let failed_checks = health::run_checks(view)
         .into_iter()
         .filter_map(|check| Some((check.name.to_owned(), check.failure?)));
@@ -88,7 +82,7 @@ fn diagnostics(view: &ServerView<'_>) -> MemberDiagnostics {
     MemberDiagnostics {
         enforces_quota: view.core.config().enforce_quota,
         admin_https_port: view.info.admin_https_port,
-        warnings,
+        warnings: view.warnings(),
         has_private_warnings: !view.private_warnings().is_empty(),
         failed_checks: failed_checks.collect(),
         dial_failures: dial_failures.collect(),

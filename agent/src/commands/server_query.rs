@@ -60,7 +60,7 @@ pub fn report_backup(settings: &OfflineToolSettings) {
 }
 
 /// Asks for the last applied zxid on the admin socket, which needs no certificate. This fails for
-/// an older server, and for any user other than root and the server's user.
+/// any user other than root and the server's user.
 fn query_admin_socket(settings: &OfflineToolSettings, backup_token: Option<i64>) -> Option<Zxid> {
     let directory = DirectoryId::read(&DataPaths::new(&settings.data_dir, None))?.public_id();
     let report = backup_token.map(|token| format!("&backup_token={token}")).unwrap_or_default();
@@ -83,14 +83,8 @@ fn is_served_on_port(settings: &OfflineToolSettings, paths: &DataPaths) -> bool 
     }
     let Some(response) = query(settings, b"self") else { return false };
     let Some(status) = MemberStatus::parse(&response) else { return false };
-    match status.directory {
-        Some(served) => {
-            DirectoryId::read(paths).is_some_and(|directory| directory.public_id() == served)
-        }
-        // An older release, which may still be running during an upgrade, does not report its
-        // directory.
-        None => true,
-    }
+    DirectoryId::read(paths)
+        .is_some_and(|directory| status.directory == Some(directory.public_id()))
 }
 
 fn query(settings: &OfflineToolSettings, request: &[u8]) -> Option<String> {

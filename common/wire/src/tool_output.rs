@@ -1,6 +1,6 @@
 //! Defines and parses the parts of zk-agent's output that zkctl depends on.
 //!
-//! Either program may be from an earlier release, so these markers are a stable interface and must
+//! Either program may be from the previous release, so these markers are a stable interface and must
 //! never be reworded. Only this module searches for them. The surrounding text may change freely.
 
 use std::path::Path;
@@ -15,8 +15,6 @@ pub const VERIFIED_GOOD: &str = "good";
 pub const HISTORY_END: &str = "one history up to ";
 /// Follows the path of a snapshot that cannot be loaded.
 pub const SNAPSHOT_SKIPPED: &str = " is skipped";
-/// The first release's form of [`SNAPSHOT_SKIPPED`].
-const SNAPSHOT_PASSED_OVER: &str = " is passed over";
 /// Precedes the newest zxid in the output of `export`.
 pub const EXPORTED_ZXID: &str = "exported zxid=";
 /// Precedes the directory in which `set-aside` and `recover` keep the old data.
@@ -53,11 +51,9 @@ pub struct VerifyReport {
 impl VerifyReport {
     /// Parses the piped output of `verify`. Unrecognized lines are treated as problems.
     pub fn parse(output: &str) -> VerifyReport {
-        let problems = output.lines().filter(|line| {
-            !line.starts_with(VERIFIED_GOOD)
-                || line.contains(SNAPSHOT_SKIPPED)
-                || line.contains(SNAPSHOT_PASSED_OVER)
-        });
+        let problems = output
+            .lines()
+            .filter(|line| !line.starts_with(VERIFIED_GOOD) || line.contains(SNAPSHOT_SKIPPED));
         VerifyReport {
             history_end: output.rsplit_once(HISTORY_END).and_then(|(_, rest)| leading_zxid(rest)),
             problems: problems.map(str::to_owned).collect(),
@@ -156,12 +152,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn verify_is_understood_in_every_released_form() {
-        let problems = [
-            "skip snapshot.9: bad checksum",
-            "good snapshot snapshot.8 is passed over: no root",
-            "good snapshot snapshot.7 is skipped: no root",
-        ];
+    fn verify_is_understood() {
+        let problems =
+            ["skip snapshot.9: bad checksum", "good snapshot snapshot.7 is skipped: no root"];
         let report = VerifyReport::parse(&format!(
             "good snapshot.5: good, 4 znodes\n{}\ngood version-2 makes one history up to 0x1f\n",
             problems.join("\n")

@@ -29,7 +29,7 @@ status() {
         exit 1
     fi
     # The report of a TLS-only server lists its health checks instead of its mode.
-    echo "$report" | awk -F '\t' '$2 == "well" { print "Mode: " $3; next } { print }'
+    echo "$report" | awk -F '\t' '$2 == "healthy" { print "Mode: " $3; next } { print }'
 }
 
 if [ "${1-}" = --config ] && [ $# -ge 2 ]; then

@@ -74,6 +74,7 @@ fn dispatch(ctx: &mut CommandContext<'_>, command: &CliCommand) -> Result<()> {
         CliCommand::Ensemble(command) => ensemble::run(ctx, command),
         CliCommand::Demo(command) => demo::run(ctx, command),
         CliCommand::Migrate(command) => migrate::run(ctx, command),
+        CliCommand::Tls(tls::TlsCommand::Enable(args)) => ensemble::enable_tls::run(ctx, args),
         CliCommand::Tls(command) => tls::run(ctx, command),
         CliCommand::SafeToStop(args) => safe_to_stop::safe_to_stop(ctx, args),
         CliCommand::User(command) => user::run(ctx, command),

@@ -17,8 +17,8 @@ use crate::base::host::{
 use crate::base::quoting::sh_quoted;
 use crate::commands::tls;
 use crate::ensemble::demo_server::HEADING;
+use crate::ensemble::member_probe::WAITING_FOR_QUORUM;
 use crate::output::printer::print_notice;
-use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{Endpoint, ask_uninterrupted};
 use crate::session::server_condition::classify;
@@ -418,13 +418,13 @@ fn show(ctx: &mut CommandContext<'_>, servers: &[DemoServer]) -> Result<()> {
     let rows = servers.iter().map(|server| {
         let state = match (server.process().is_some(), server.mode()) {
             (_, Some(mode)) => mode.to_string(),
-            (true, None) => StatusLabel::NotServing.script_text().to_owned(),
+            (true, None) => WAITING_FOR_QUORUM.to_owned(),
             (false, None) => "down".to_owned(),
         };
         vec![json!(server.id), json!(server.address), json!(state), json!(server.dir)]
     });
     let rows = rows.collect();
-    ctx.printer.rows(&["id", "client", "mode", "folder"], rows)
+    ctx.printer.rows(&["id", "client", "mode", "directory"], rows)
 }
 
 fn down(args: &DemoDownArgs) -> Result<()> {

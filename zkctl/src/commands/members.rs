@@ -8,7 +8,6 @@ use crate::ensemble::member_probe::ServingState;
 use crate::ensemble::member_states::{member_prober, role, states, target_description};
 use crate::ensemble::servers::configuration;
 use crate::output::printer::OutputFormat;
-use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
 
 pub fn members(ctx: &mut CommandContext<'_>) -> Result<()> {
@@ -31,7 +30,7 @@ pub fn members(ctx: &mut CommandContext<'_>) -> Result<()> {
             ServingState::Serving { mode, .. } => mode.to_string(),
             ServingState::Faulty(fault) => fault.label(),
             ServingState::Unreachable(_) if member.address.is_none() => {
-                StatusLabel::NoClientAddress.script_text().to_owned()
+                "unknown: no client address".to_owned()
             }
             ServingState::Unreachable(_) => "not reached".to_owned(),
         };

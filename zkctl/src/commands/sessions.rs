@@ -13,26 +13,15 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::commands::ephemerals::parse_session_id;
 use crate::ensemble::admin::AdminClient;
 use crate::ensemble::admin::client::escape_strings;
+use crate::ensemble::connections::{FIELDS, from_admin_port, from_client_port};
 use crate::ensemble::diagnostics;
 use crate::ensemble::servers::servers;
-use crate::output::printer::{OutputFormat, cell, hex, print_error, print_notice, printable};
+use crate::output::printer::{OutputFormat, cell, hex, print_error, print_notice};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{
-    FourLetterResponse, ask, connections, ephemerals, forbidden_message,
-};
+use crate::session::four_letter::{FourLetterResponse, ask, ephemerals, forbidden_message};
 
 /// The default timeout for `--end`. The server may take up to 20 seconds to respond.
 const END_TIMEOUT: Duration = Duration::from_secs(25);
-
-/// The columns that describe a connection, with their field names in `cons` and in the admin API.
-const FIELDS: [(&str, &str, &str); 6] = [
-    ("timeout_ms", "to", "session_timeout"),
-    ("queued", "queued", "outstanding_requests"),
-    ("received", "recved", "packets_received"),
-    ("sent", "sent", "packets_sent"),
-    ("last_op", "lop", "last_operation"),
-    ("latency_max_ms", "maxlat", "max_latency"),
-];
 
 /// The columns that only an administrator can see. They match the fields of [`DETAILS_PATH`].
 ///
@@ -89,25 +78,7 @@ fn row<T>(first: [T; 3], ephemerals: T, fields: [T; 6]) -> Vec<T> {
 
 /// Lists the sessions with four-letter words. Returns `None` if `cons` is forbidden.
 fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Option<Vec<Vec<Value>>>> {
-    let failed =
-        |code, reason: &str| Err(CommandFailure::new(code, format!("sessions {server}: {reason}")));
-    let text = match ask(&ctx.target.endpoint(server), "cons") {
-        FourLetterResponse::Text(text) if is_refusal(&text) => {
-            return failed(exit::FAILED, &printable(text.trim_end()));
-        }
-        FourLetterResponse::Text(text) => text,
-        FourLetterResponse::Forbidden => return Ok(None),
-        FourLetterResponse::NotServing => {
-            return failed(exit::UNREACHABLE, "the server is not serving requests");
-        }
-        FourLetterResponse::Unreachable(reason) => {
-            return failed(
-                exit::UNREACHABLE,
-                &format!("cannot reach the server: {reason}; choose another with -s"),
-            );
-        }
-    };
-
+    let Some(connections) = from_client_port(&ctx.target, server)? else { return Ok(None) };
     let owned = match ask(&ctx.target.endpoint(server), "dump") {
         FourLetterResponse::Text(text) if is_refusal(&text) => {
             print_notice(&format!(
@@ -119,55 +90,20 @@ fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Option<Ve
         _ => Default::default(),
     };
 
-    let rows = connections(&text).into_iter().filter_map(|connection| {
-        // Connections without a session, such as this one, are not listed.
-        let id = connection.fields.get("sid")?;
-        let fields = FIELDS.map(|(_, name, _)| match connection.fields.get(name) {
-            Some(text) => text.parse::<i64>().map_or_else(|_| json!(text), |number| json!(number)),
-            None => Value::Null,
-        });
-        let first = [json!(id), json!(connection.client), json!(server)];
-        Some(row(first, json!(owned.get(id).unwrap_or(&0)), fields))
+    let rows = connections.into_iter().map(|connection| {
+        let count = *owned.get(&hex(connection.session_id)).unwrap_or(&0);
+        row(connection.first_cells(server), json!(count), connection.statistics)
     });
     Ok(Some(rows.collect()))
 }
 
-/// A connection that has a session, as listed by the admin port.
-pub struct SessionConnection {
-    pub session_id: i64,
-    /// The client's address.
-    pub client: Value,
-    /// The timeout, the queued, received and sent packets, the last operation and the peak latency.
-    pub statistics: [Value; 6],
-}
-
-/// Lists a server's connections through its admin port.
-pub fn query_connections(client: &AdminClient, server: &str) -> Result<Vec<SessionConnection>> {
-    let listed = client.json("GET", "/commands/connections")?;
-    if let Some(reason) = listed["error"].as_str() {
-        let message = format!("sessions {server}: {}", printable(reason));
-        return Err(CommandFailure::new(exit::UNREACHABLE, message));
-    }
-
-    let lists = ["connections", "secure_connections"].map(|name| listed[name].as_array());
-    let connections = lists.into_iter().flatten().flatten().filter_map(|connection| {
-        Some(SessionConnection {
-            session_id: connection["session_id"].as_i64().filter(|id| *id != 0)?,
-            client: connection["remote_socket_address"].clone(),
-            statistics: FIELDS.map(|(.., name)| connection[name].clone()),
-        })
-    });
-    Ok(connections.collect())
-}
-
 fn query_admin_port(client: &AdminClient, server: &str) -> Result<Vec<Vec<Value>>> {
-    let connections = query_connections(client, server)?;
+    let connections = from_admin_port(client, server)?;
     let dump = client.json("GET", "/commands/dump")?;
     let rows = connections.into_iter().map(|connection| {
         let id = connection.session_id;
         let owned = dump["session_id_to_ephemeral_paths"][id.to_string()].as_array();
-        let first = [json!(hex(id)), connection.client, json!(server)];
-        row(first, json!(owned.map_or(0, Vec::len)), connection.statistics)
+        row(connection.first_cells(server), json!(owned.map_or(0, Vec::len)), connection.statistics)
     });
     Ok(rows.collect())
 }

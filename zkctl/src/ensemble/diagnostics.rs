@@ -8,7 +8,7 @@ use crate::session::connect_diagnosis::with_short_timeout;
 use crate::session::four_letter::{Endpoint, FourLetterResponse, ask};
 
 /// The reason why a running server reports no diagnostics.
-pub const UNSUPPORTED: &str = "it runs ZooKeeper or an earlier release of zk-agent";
+pub const UNSUPPORTED: &str = "it runs ZooKeeper";
 
 /// Returns a server's response to `self`, or `None` if it is unreachable or runs ZooKeeper.
 pub fn query_status(server: &Endpoint) -> Option<MemberStatus> {

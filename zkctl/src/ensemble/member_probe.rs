@@ -17,11 +17,13 @@ use zkclient::Tls;
 use crate::base::failure::Result;
 use crate::base::parallel::in_parallel;
 use crate::ensemble::client_addresses::ClientAddressResolver;
-use crate::output::table_labels::StatusLabel;
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{FourLetterError, FourLetterResponse, ask};
 use crate::session::server_condition::{ServerCondition, classify};
+
+/// The mode that is shown for a server that runs but does not serve.
+pub const WAITING_FOR_QUORUM: &str = "running, waiting for a quorum";
 
 /// The maximum time to wait for a response. A slower server is treated as unreachable.
 const RESPONSE_TIMEOUT_MS_MAX: u64 = 3000;
@@ -105,9 +107,9 @@ impl ServerFault {
     /// Returns the short form for a table cell.
     pub fn label(&self) -> String {
         match self {
-            ServerFault::NotServing => StatusLabel::NotServing.script_text().to_owned(),
+            ServerFault::NotServing => WAITING_FOR_QUORUM.to_owned(),
             ServerFault::SrvrForbidden => "forbids srvr".to_owned(),
-            ServerFault::NoMode => "does not say its mode".to_owned(),
+            ServerFault::NoMode => "does not report its mode".to_owned(),
             ServerFault::InMode(mode) => mode.to_string(),
             ServerFault::Unhealthy(trouble) => format!("unhealthy: {trouble}"),
             ServerFault::NotSynced => "not in sync with the leader".to_owned(),
@@ -118,8 +120,8 @@ impl ServerFault {
 impl fmt::Display for ServerFault {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verb = match self {
-            ServerFault::NotServing | ServerFault::SrvrForbidden | ServerFault::NoMode => "",
-            ServerFault::InMode(_) | ServerFault::Unhealthy(_) | ServerFault::NotSynced => "is ",
+            ServerFault::SrvrForbidden | ServerFault::NoMode => "",
+            _ => "is ",
         };
         write!(out, "{verb}{}", self.label())
     }

@@ -181,6 +181,13 @@ impl RemoteConfig {
         Ok(())
     }
 
+    /// Writes `text` to another file, with the owner and mode of the configuration file.
+    pub fn write_copy(&self, path: &str, text: &PropertiesDocument) -> Result<()> {
+        let prepare = &format!("cp -p {} \"$n\"", sh_quoted(&self.path));
+        let replacement = Replacement { path: &sh_quoted(path), prepare, accept: None };
+        self.remote.replace_file(&replacement, &text.bytes())
+    }
+
     /// Writes a certificate and key that only the owner of the `data` directory can read.
     pub fn write_key(&self, path: &str, data: &str, bytes: &[u8]) -> Result<()> {
         let replacement = Replacement {

@@ -1,7 +1,6 @@
 //! Output formatting for tables, JSON, znode data, progress bars and full-screen views.
 
 pub mod style;
-pub mod table_labels;
 pub mod printer;
 pub mod encoding;
 pub mod acl_text;

@@ -13,7 +13,6 @@ pub use zk_wire::wording::{printable, printable_multiline};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::interrupt;
 use crate::output::style::{TextStyle, has_colors, padded, width};
-use crate::output::table_labels::reword_table;
 
 /// The number of bytes to write to a terminal between checks for an interrupt.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -174,7 +173,7 @@ impl<'a> OutputPrinter<'a> {
     }
 
     /// Prints rows as a table, as tab-separated lines, or as a JSON array of objects.
-    pub fn rows(&mut self, columns: &[&str], mut rows: Vec<Vec<Value>>) -> Result<()> {
+    pub fn rows(&mut self, columns: &[&str], rows: Vec<Vec<Value>>) -> Result<()> {
         match self.output {
             OutputFormat::Json => {
                 let object = |row: Vec<Value>| -> Value {
@@ -186,10 +185,7 @@ impl<'a> OutputPrinter<'a> {
                 let line = |row: &Vec<Value>| row.iter().map(cell).collect::<Vec<_>>().join("\t");
                 self.text(&rows.iter().map(|row| line(row) + "\n").collect::<String>())
             }
-            OutputFormat::Table => {
-                let headings = reword_table(columns, &mut rows);
-                self.write(format_table(&headings, &rows, self.colors).as_bytes())
-            }
+            OutputFormat::Table => self.write(format_table(columns, &rows, self.colors).as_bytes()),
         }
     }
 }
@@ -294,8 +290,7 @@ fn omit_columns(
         let mut measured_columns = columns.clone();
         let mut measured_rows = rows.to_vec();
         remove_column(&mut measured_columns, &mut measured_rows, "remark");
-        let headings = reword_table(&measured_columns, &mut measured_rows);
-        if table(&headings, &measured_rows).lines().all(|line| width(line) <= width_max) {
+        if table(&measured_columns, &measured_rows).lines().all(|line| width(line) <= width_max) {
             return;
         }
         remove_column(columns, rows, name);

@@ -46,9 +46,9 @@ impl TextStyle {
     pub fn for_cell(column: &str, text: &str) -> TextStyle {
         match (column, text) {
             (_, "-") => TextStyle::Plain,
-            ("health", "healthy" | "ok") | ("role", "leader") => TextStyle::Good,
-            ("role", "follower" | "observer" | "standalone") => TextStyle::Plain,
-            ("health" | "role", _) => TextStyle::Bad,
+            ("health", "healthy" | "ok") | ("mode", "leader") => TextStyle::Good,
+            ("mode", "follower" | "observer" | "standalone") => TextStyle::Plain,
+            ("health" | "mode", _) => TextStyle::Bad,
             ("remark", _) | ("kind", "ephemeral") => TextStyle::Notice,
             _ => TextStyle::Plain,
         }

@@ -21,7 +21,7 @@ use crate::tree::walk;
 /// The number of znodes whose data and ACL requests are pipelined.
 const READ_BATCH: usize = 64;
 
-/// The last line of a failed export. Older releases also reject it, because it has no path.
+/// The last line of a failed export.
 pub const INCOMPLETE_LINE: &str = r#"{"error":"this export is incomplete"}"#;
 
 /// The information needed to recreate a znode.

@@ -194,7 +194,7 @@ fn the_checks_name_the_store_that_is_wrong() {
         let mut zkctl = Command::new(zkctl_binary());
         let rows = zkctl.args(["-o", "json", "tls", "check"]).arg(&file).output().unwrap().stdout;
         let rows: Vec<serde_json::Value> = serde_json::from_slice(&rows).unwrap();
-        let faulty = rows.iter().filter(|row| row["state"] != "well");
+        let faulty = rows.iter().filter(|row| row["state"] != "ok");
         let faulty: Vec<_> = faulty.map(|row| row["what"].as_str().unwrap().to_owned()).collect();
         let output = String::from_utf8([server.stdout, server.stderr].concat()).unwrap();
         let warnings = output.lines().filter(|line| !line.starts_with("ssl."));

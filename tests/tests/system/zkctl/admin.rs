@@ -107,7 +107,7 @@ fn health_lists_the_checks_by_each_kind_of_address() {
         assert!(live.contains("\tloop\twell\t-\n") && !live.contains("quorum"), "{live}");
     }
     let json = good(&server, &["health", "--admin", &port, "-o", "json"]);
-    assert!(json.contains(r#""check":"loop","health":"well","remark":null}"#), "{json}");
+    assert!(json.contains(r#""check":"loop","health":"ok","remark":null}"#), "{json}");
     bad(&server, 2, &["health", "--admin", &port, "--synced"]);
     let nobody = free_address().to_string();
     assert!(bad(&server, 7, &["health", "--admin", &nobody]).contains("admin.enableServer=true"));

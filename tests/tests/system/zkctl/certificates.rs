@@ -65,7 +65,7 @@ fn one_command_makes_certificates_that_work() {
     let own = file("client.pem").display().to_string();
     let check = |what: &str| alone(&["tls", "check", what, "--ca", &ca, "--cert", &own]);
     let well = check(&at("localhost"));
-    assert!(well.exit == 0 && well.out.contains("\twell"), "{well:?}");
+    assert!(well.exit == 0 && well.out.contains("\tok"), "{well:?}");
     // It names no other host.
     let strange = check(&at("127.0.0.2"));
     assert!(strange.exit == 10 && strange.out.contains("does not match"), "{strange:?}");
@@ -142,13 +142,13 @@ fn settings_are_checked_up_to_the_other_members() {
         alone(&["tls", "check", &path.display().to_string()])
     };
     let well = check("zk1.pem");
-    assert_eq!((well.exit, well.out.matches("\twell").count()), (0, 3), "{well:?}");
+    assert_eq!((well.exit, well.out.matches("\tok").count()), (0, 3), "{well:?}");
     assert!(well.out.contains("server.3=127.0.0.3:") && well.out.contains("CN=zk3"), "{well:?}");
     let standalone = scratch.path().join("standalone.cfg");
     let lines = Vec::from_iter(text.lines().filter(|line| !line.starts_with("server.")));
     std::fs::write(&standalone, lines.join("\n")).unwrap();
     let ran = alone(&["tls", "check", &standalone.display().to_string()]);
-    assert_eq!((ran.exit, ran.out.matches("\twell").count()), (0, 1), "{ran:?}");
+    assert_eq!((ran.exit, ran.out.matches("\tok").count()), (0, 1), "{ran:?}");
     let name = "web".to_owned();
     let hosts = vec!["127.0.0.1".to_owned()];
     ca.issue(CertificateSpec { name, hosts, usage: (true, false), ..CertificateSpec::default() });

@@ -17,7 +17,7 @@ pub fn check(server: &TestServer) {
     assert!(health.starts_with(&start), "{health}");
     let json = good(server, &["health", "-o", "json"]);
     assert!(
-        json.contains("\"health\":\"well\",\"mode\":\"standalone\",\"version\":\"3."),
+        json.contains("\"health\":\"healthy\",\"mode\":\"standalone\",\"version\":\"3."),
         "{json}"
     );
     let table = zkctl(server.address(), &["health", "-o", "table"]);

@@ -31,9 +31,6 @@ const PROMISES: CheckedGuarantees = CheckedGuarantees {
     expiry_slack_ms: Some(4_000),
 };
 
-/// The comment in a file whose server has to be restarted.
-const MARK: &str = "has to be restarted";
-
 /// Runs a command as on a host: HOST COMMAND.
 const SSH: &str = "#!/bin/sh
 cd \"TOP/hosts/$1\" && HOST=$1 PATH=\"TOP:BIN:$PATH\" exec sh -c \"$2\"
@@ -108,6 +105,11 @@ impl Hosts {
 
     fn settings(&self, at: usize) -> String {
         std::fs::read_to_string(self.ensemble.servers[at].home().join("zoo.cfg")).expect("a file")
+    }
+
+    /// Returns whether a server's file has been changed, but its restart has not been confirmed.
+    fn is_interrupted(&self, at: usize) -> bool {
+        self.ensemble.servers[at].home().join("zoo.cfg.before-restart").exists()
     }
 
     /// `tls init` for these hosts.
@@ -206,15 +208,16 @@ fn an_ensemble_gets_tls_and_nobody_notices() {
     let load = load(&hosts.ensemble);
 
     // In the first row, and in the second.
-    for (killed, row) in [(1, 2), (2, 3)] {
+    for (killed, round) in [(1, "accept TLS"), (2, "connect to the members")] {
         let (_, restarted) =
             hosts.enable(&[], |at| if at == killed { Fault::Killed } else { Fault::Done });
         let ahead = restarted[killed];
         let text = hosts.settings(ahead);
-        assert!(text.contains(MARK), "{text}");
+        assert!(hosts.is_interrupted(ahead), "{text}");
         let (shown, none) = hosts.enable(&["--dry-run"], |_| unreachable!("it changes nothing"));
-        let line = format!("row {row} of 4, server {} ({}): restart\n", ahead + 1, host(ahead));
-        assert!(shown.exit == 0 && shown.out.contains(&line) && none.is_empty(), "{shown:?}");
+        let line = format!("{}: {round}", host(ahead));
+        let first = shown.out.lines().find(|line| line.ends_with("restart")).unwrap_or_default();
+        assert!(shown.exit == 0 && first.starts_with(&line) && none.is_empty(), "{shown:?}");
         assert_eq!(hosts.settings(ahead), text);
     }
     let (ran, restarted) = hosts.enable(&[], |_| Fault::Done);
@@ -222,7 +225,7 @@ fn an_ensemble_gets_tls_and_nobody_notices() {
     assert!(ran.error.contains("the plaintext client port is still open"), "{ran:?}");
     assert!(restarted.len() > 3 && ran.out.contains("TLS is on."), "{ran:?}");
     for at in 0..3 {
-        assert!(!hosts.settings(at).contains(MARK), "{}", hosts.settings(at));
+        assert!(!hosts.is_interrupted(at), "{}", hosts.settings(at));
         let mut plain = TcpStream::connect(hosts.ensemble.members[at].quorum).expect("it listens");
         plain.write_all(&[0; 40]).expect("it has been accepted");
         let output = || hosts.ensemble.servers[at].output();
@@ -256,7 +259,7 @@ fn by_tls_from_any(hosts: &Hosts) {
     assert!(ran.exit == 0 && ran.out.contains("2 of 3 voters stay"), "{ran:?}");
 }
 
-/// Goal: a server that does not come back stops the command with the cause; the others keep their settings, and
+/// Goal: a server that does not come back stops the command with the cause; all servers keep their settings, and
 /// the ensemble works.
 #[test]
 fn a_server_that_stays_away_stops_it() {
@@ -279,10 +282,11 @@ fn a_server_that_stays_away_stops_it() {
     hosts.certify(&[host(0), host(1), host(2)]);
 
     let (ran, restarted) = hosts.enable(&[], |_| Fault::Failed);
-    assert!(ran.exit == 1 && restarted.len() == 1, "{ran:?}");
+    // The second restart is the attempt to go back to the previous file.
+    assert!(ran.exit == 10 && restarted == [restarted[0]; 2], "{ran:?}");
     let name = host(restarted[0]);
     assert!(ran.error.contains(&format!("{name}: Job for zk-agent.service failed;")), "{ran:?}");
-    assert_eq!(unchanged(&hosts), 2);
+    assert_eq!(unchanged(&hosts), 3);
     hosts.ensemble.wait_serving(2);
     let others: Vec<usize> = (0..3).filter(|at| *at != restarted[0]).collect();
     hosts.ensemble.first_write(&others, "/works");
@@ -290,11 +294,13 @@ fn a_server_that_stays_away_stops_it() {
     std::fs::remove_file(hosts.file("fails")).expect("it is there");
     let away = hosts.spawn(&["--wait", "5"]);
     let asked = hosts.file("asked").join(&name);
-    wait::until("the same server is wanted", || asked.exists());
-    std::fs::remove_file(&asked).expect("it is there");
+    for _ in 0..2 {
+        wait::until("the same server is wanted", || asked.exists());
+        std::fs::remove_file(&asked).expect("it is there");
+    }
     let ran = finish(away);
     assert!(ran.exit == 10 && ran.error.contains("did not come back"), "{ran:?}");
-    assert_eq!(unchanged(&hosts), 2);
+    assert_eq!(unchanged(&hosts), 3);
 }
 
 /// Goal: a standalone server gets a TLS port with one confirmed restart; an ensemble of two is

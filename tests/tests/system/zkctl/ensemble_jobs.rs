@@ -232,9 +232,6 @@ fn a_revocation_succeeds_only_once_the_certificate_is_disconnected() {
     has(&hosts.job(1, "revoke billing"), "the unrecorded serial number abc123");
     hosts.ok("zkctl tls init --dir other localhost && cat other/ca.pem >> @2/etc/ca.pem");
     has(&hosts.job(0, "revoke billing"), "presumably from another trusted CA");
-    // Release 0.2.0 reports no certificates.
-    report(r#"{"login":["x509:CN=billing"]}"#);
-    has(&hosts.job(0, "revoke billing"), "does not report which certificate billing");
 }
 
 #[test]
@@ -426,7 +423,7 @@ fn tls_is_enabled_on_a_member_that_lists_itself_with_a_wildcard() {
     hosts.ok("sed -i s/^server.1=@1/server.1=0.0.0.0/ @1/etc/zoo.cfg && zkctl tls init @1 @2 @3");
     hosts.on_all("systemctl start zk-agent");
     hosts.wait_until_synced();
-    has(&hosts.ok("zkctl -s @1:$PORT tls enable --ssh ./ssh --dry-run"), "server 1 (127.0.0.1)");
+    has(&hosts.ok("zkctl -s @1:$PORT tls enable --ssh ./ssh --dry-run"), "127.0.0.1: accept TLS");
 }
 
 #[test]

@@ -153,7 +153,7 @@ fn an_election_without_writes_does_not_count_as_newer_data() {
         hosts.until(1, &format!("zkctl cluster move-leader {leader}"), 0);
     }
     (1..=2).for_each(|n| hosts.stop(n));
-    hosts.until(3, "zkctl health --admin ./admin.sock | grep quorum.sick", 0);
+    hosts.until(3, "zkctl health --admin ./admin.sock | grep quorum.failed", 0);
     has(hosts.job(1, "recover --yes", 0), "the previous files are kept in");
     assert_eq!(hosts.znodes(1), "a");
 }
@@ -392,7 +392,7 @@ fn root_needs_no_certificate_and_no_login() {
 fn recover_with_tls_and_logins(hosts: &Hosts, alice: &str) {
     hosts.until(1, "zkctl cluster status && zkctl cluster move-leader 3", 0);
     (2..=3).for_each(|n| hosts.stop(n));
-    hosts.until(1, "zkctl health --admin ./admin.sock | grep quorum.sick", 0);
+    hosts.until(1, "zkctl health --admin ./admin.sock | grep quorum.failed", 0);
     hosts.job(1, "recover @1 @2 @3 --id 1 --yes", 0);
     // Server 2 joins like a new host, first with the package's settings and then with TLS only.
     hosts.ends(2, "cp zoo.cfg whole; sed -i '/^ssl/d; /^se[cs]/d; /^sasl/d' zoo.cfg", 0);

@@ -101,7 +101,6 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
     for warning in report.iter().flat_map(|report| &report.warnings) {
         print_notice(warning);
     }
-    // The jobs of earlier releases take any line without this prefix for one of those warnings.
     for finding in findings(&all, membership.as_ref(), report.as_ref()) {
         print_notice(&format!("cluster: {}: {finding}", finding.severity()));
     }

@@ -16,7 +16,6 @@ use crate::base::duration;
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::host::file_failure;
 use crate::base::suggest::nearest;
-use crate::output::printer::print_notice;
 use crate::session::client_session::addresses;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -60,20 +59,12 @@ pub const KEYS: [(&str, ValueKind); 17] = [
 const JOB_KEYS: [(&str, ValueKind); 3] =
     [("ssh", ValueKind::Text), ("sudo", ValueKind::Switch), ("dir", ValueKind::Path)];
 
-/// Precedes an entry with one of the [`JOB_KEYS`]. Release 0.2.0 rejects a file with an unknown key,
-/// but reads such a line as a comment.
+/// May precede an entry with one of the [`JOB_KEYS`], in files that releases up to 0.4.0 have written.
 const JOB_PREFIX: &str = "#:";
 
 /// Returns whether `key` is one of the [`JOB_KEYS`].
 pub fn is_job_key(key: &str) -> bool {
     JOB_KEYS.iter().any(|(job_key, _)| *job_key == key)
-}
-
-/// Returns whether a comment has the form `#: WORD =`, with any spacing.
-fn resembles_job_entry(comment: &str) -> bool {
-    let entry = comment.strip_prefix('#').and_then(|rest| rest.trim_start().strip_prefix(':'));
-    let key = entry.and_then(|entry| entry.split_once('=')).map(|(key, _)| key);
-    key.is_some_and(|key| key.split_whitespace().count() == 1)
 }
 
 /// A `key = value` line.
@@ -96,8 +87,6 @@ pub struct ContextSection {
     pub line_index: usize,
     /// The context's options, which always include `servers`.
     pub entries: Vec<ContextEntry>,
-    /// The zero-based numbers of the comment lines that look like a mistyped job option.
-    pub mistyped_lines: Vec<usize>,
 }
 
 /// A parsed contexts file.
@@ -174,12 +163,11 @@ pub fn check_value(key: &str, value: &str) -> std::result::Result<(), String> {
 
 /// Formats a `key = value` line, quoting the value if necessary.
 pub fn format_entry(key: &str, value: &str) -> String {
-    let entry = if unquoted(value.trim()) == Ok(value) {
+    if unquoted(value.trim()) == Ok(value) {
         format!("{key} = {value}")
     } else {
         format!("{key} = \"{value}\"")
-    };
-    if is_job_key(key) { format!("{JOB_PREFIX} {entry}") } else { entry }
+    }
 }
 
 impl ContextsFile {
@@ -245,12 +233,6 @@ impl ContextsFile {
         });
         let line = job_entry.unwrap_or(line);
         if line.is_empty() || line.starts_with(['#', ';']) {
-            if resembles_job_entry(line)
-                && !self.is_in_disabled_context(line_index)
-                && let Some(section) = self.sections.last_mut()
-            {
-                section.mistyped_lines.push(line_index);
-            }
             return Ok(());
         }
 
@@ -267,7 +249,6 @@ impl ContextsFile {
                 name: name.to_owned(),
                 line_index,
                 entries: Vec::new(),
-                mistyped_lines: Vec::new(),
             });
             return Ok(());
         }
@@ -321,18 +302,6 @@ impl ContextsFile {
         self.sections.last().is_some_and(|section| {
             section.get("servers").is_some() && (section.end()..line_index).any(is_disabled_heading)
         })
-    }
-
-    /// Warns about the lines of a context that were probably not meant as comments.
-    pub fn warn_of_mistyped_lines(&self, section: &ContextSection) {
-        for line_index in &section.mistyped_lines {
-            print_notice(&format!(
-                "warning: {}:{}: this line is ignored; only `#: ssh`, `#: sudo` and `#: dir` are \
-                 options, so correct it, or begin it with ## to keep it as a comment",
-                self.path.display(),
-                line_index + 1
-            ));
-        }
     }
 
     /// Looks up a context by name. If it does not exist, the error suggests a similar name.
@@ -490,10 +459,10 @@ mod tests {
     }
 
     #[test]
-    fn job_options_are_comments_for_earlier_releases() {
+    fn a_job_option_with_the_prefix_is_read() {
         let entry = format_entry("ssh", "ssh -l deploy");
-        assert_eq!(entry, "#: ssh = ssh -l deploy");
-        let text = format!("#: dir = x\n[a]\n{entry}\n#: a note\n#: ca = x\nservers = h");
+        assert_eq!(entry, "ssh = ssh -l deploy");
+        let text = format!("#: dir = x\n[a]\n#: {entry}\n#: a note\n#: ca = x\nservers = h");
         let file = parse(text.as_bytes()).unwrap();
         assert_eq!(file.sections[0].entries.len(), 2);
         assert_eq!(file.sections[0].get("ssh").unwrap().value, "ssh -l deploy");
@@ -506,20 +475,12 @@ mod tests {
         let section = &parse(text.as_bytes()).unwrap().sections[0];
         let values = Vec::from_iter(section.entries.iter().map(|entry| &entry.value));
         assert_eq!(values, ["true", "h", "a"]);
-        assert!(section.mistyped_lines.is_empty());
     }
 
     #[test]
     fn a_bracketed_title_keeps_the_job_options_below_it() {
         let text = "[a]\nservers = h\n# [jobs]\n#: sudo = true\n[b]\nservers = i";
         assert!(parse(text.as_bytes()).unwrap().sections[0].get("sudo").is_some());
-    }
-
-    #[test]
-    fn mistyped_job_options_are_noticed() {
-        let text =
-            "[a]\n#: SSH = x\n# : ssh = x\n#: directory=x\n##: ssh = x\n#: see a = b\nservers = h";
-        assert_eq!(parse(text.as_bytes()).unwrap().sections[0].mistyped_lines, [1, 2, 3]);
     }
 
     #[test]

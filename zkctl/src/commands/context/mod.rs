@@ -100,24 +100,13 @@ pub fn load_context(name: Option<&str>) -> Result<Option<(String, ContextOptions
         (entry.key.clone(), value)
     };
     let section = file.section(name)?;
-    file.warn_of_mistyped_lines(section);
     Ok(Some((name.to_owned(), section.entries.iter().map(option).collect())))
 }
 
 /// Returns the `--dir` for a job whose context has the directory `saved`.
-///
-/// `ensemble create` saves even the default directory. Scripts for release 0.2.0 do not know that,
-/// and expect a job to use the one in the current directory.
 pub fn job_directory(saved: &str) -> &str {
     let path = Path::new(saved);
     if path.ends_with(DEFAULT_CA_DIR) && has_local_ca() && !is_local_ca_dir(path) {
-        if !path.exists() {
-            print_notice(&format!(
-                "warning: the context's directory {saved} does not exist, so this job uses \
-                 ./{DEFAULT_CA_DIR}"
-            ));
-            return DEFAULT_CA_DIR;
-        }
         print_notice(&format!(
             "warning: this job uses the context's directory {saved}, not ./{DEFAULT_CA_DIR}; to \
              choose, add --dir to the job or to zkctl context set"
@@ -216,9 +205,6 @@ fn is_current(file: &ContextsFile, name: &str) -> bool {
 
 /// Lists the contexts. Values other than `servers` are omitted, because they may be passwords.
 fn list(ctx: &mut CommandContext<'_>, file: &ContextsFile) -> Result<()> {
-    for section in &file.sections {
-        file.warn_of_mistyped_lines(section);
-    }
     let rows = file.sections.iter().map(|section| {
         let keys = section.entries.iter().map(|entry| &entry.key).filter(|key| *key != "servers");
         vec![
@@ -301,13 +287,9 @@ fn changed_lines(file: &ContextsFile, args: &SetContextArgs) -> Result<Vec<Strin
         _ => path.to_owned(),
     };
     let mut added = Vec::new();
-    // These go right below the heading. Release 0.2.0 removes a context only up to its last ordinary
-    // entry, and any later lines would become part of the previous context.
-    let mut added_for_jobs = Vec::new();
     for (key, value) in &args.options {
         file::check_value(key, value).map_err(usage_error)?;
-        let entries = if is_job_key(key) { &mut added_for_jobs } else { &mut added };
-        entries.push(file::format_entry(key, &map_path(key, value, absolute)));
+        added.push(file::format_entry(key, &map_path(key, value, absolute)));
     }
 
     let is_given = |key: &str| args.option(key).is_some();
@@ -330,15 +312,12 @@ fn changed_lines(file: &ContextsFile, args: &SetContextArgs) -> Result<Vec<Strin
                     lines.remove(entry.line_index);
                 }
             }
-            let below_heading = section.line_index + 1;
-            lines.splice(below_heading..below_heading, added_for_jobs);
         }
         None => {
             if lines.last().is_some_and(|last| !last.is_empty()) {
                 lines.push(String::new());
             }
             lines.push(format!("[{}]", args.name));
-            lines.extend(added_for_jobs);
             lines.extend(added);
         }
     }

@@ -2,15 +2,18 @@
 //!
 //! Every change must be made in [`EnsembleJob::step`], which a dry run skips.
 
+use std::time::{Duration, Instant};
+
 use serde_json::json;
 
 use super::args::JobArgs;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::ask_confirmation;
 use crate::ensemble::remote_config::RemoteConfig;
-use crate::ensemble::rollout::RolloutWait;
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A running `zkctl ensemble` command.
 pub struct EnsembleJob<'a, 'b> {
@@ -167,20 +170,22 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
         target: &str,
         mut attempt: impl FnMut(&Self) -> Result<T>,
     ) -> Result<T> {
-        let mut wait = RolloutWait::new(self.args.wait);
+        let deadline = Instant::now() + Duration::from_secs(self.args.wait.into());
+        let mut reported = String::new();
         loop {
             let failure = match attempt(self) {
                 Ok(value) => return Ok(value),
                 Err(failure) => failure,
             };
             self.ctx.check_interrupt()?;
-            if wait.has_expired() {
+            if Instant::now() >= deadline {
                 return Err(failure);
             }
-            if wait.is_new_reason(&failure.message) {
+            if failure.message != reported {
                 self.report(target, &format!("waiting ({failure})"))?;
+                reported = failure.message;
             }
-            wait.pause();
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }

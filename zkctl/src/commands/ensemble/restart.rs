@@ -1,9 +1,4 @@
-//! Restarts the members one at a time, and reverts a change that a server does not survive.
-//!
-//! A host keeps its old configuration in `zoo.cfg.before-restart` until its server has passed the
-//! checks, so that a repeated job can still revert the change of an interrupted one.
-
-use std::collections::BTreeMap;
+//! Implements `ensemble restart`, and the rolling restart of the packaged service.
 
 use zk_config::keys::{self, is_membership_key};
 use zk_config::names::{
@@ -15,11 +10,11 @@ use zk_wire::properties::{PropertiesDocument, is_secret};
 use super::args::RestartArgs;
 use super::checks;
 use super::job::{EnsembleJob, refuse};
-use super::members::{self, ListedMember, ManagedMember, command_line, zkctl};
+use super::members::{self, ListedMember, ManagedMember, zkctl};
+use super::rolling_change::{ConfiguredServer, RollingChange};
 use crate::base::failure::{CommandFailure, Result};
 use crate::commands::safe_to_stop::CANNOT_REJOIN_FIELD;
 use crate::ensemble::remote_config::RemoteConfig;
-use crate::ensemble::rollout::restart_rank;
 use crate::ensemble::servers::CONFIG_ZNODE;
 use crate::output::printer::print_notice;
 use crate::session::client_session::ClientSession;
@@ -109,8 +104,15 @@ impl SettingChanges {
     }
 }
 
-/// Returns a member's new settings. Applying it to its own result must change nothing.
-pub type SettingsEdit<'a> = &'a dyn Fn(&ManagedMember, &PropertiesDocument) -> PropertiesDocument;
+impl ConfiguredServer for ManagedMember {
+    fn id(&self) -> i64 {
+        self.listed.id
+    }
+
+    fn conf(&self) -> &RemoteConfig {
+        &self.conf
+    }
+}
 
 /// A rolling restart that has passed its checks.
 pub struct RollingRestart<'a> {
@@ -172,138 +174,12 @@ impl<'a> RollingRestart<'a> {
         self.apply(job, Vec::from_iter(self.members), &self.changes.describe_restart(), &edit)
     }
 
-    /// Restarts some of the members, with `edit` in place of the prepared changes.
-    pub fn apply(
-        &self,
-        job: &mut EnsembleJob<'_, '_>,
-        members: Vec<&ManagedMember>,
-        description: &str,
-        edit: SettingsEdit<'_>,
-    ) -> Result<()> {
-        let mut interrupted = BTreeMap::new();
-        for member in &members {
-            if let Some(previous) = interrupted_change(member, edit)? {
-                interrupted.insert(member.listed.id, previous);
-            }
-        }
-        let first_ids = Vec::from_iter(interrupted.keys().copied());
-        self.for_each_of(job, members, &first_ids, description, |job, member| {
-            self.change(job, member, edit, interrupted.remove(&member.listed.id))
-        })
-    }
-
-    /// Runs a step for one member at a time, as soon as that member is safe to stop. The members
-    /// that may be down come first, including `first_ids`, and the leader comes last.
-    pub fn for_each(
-        &self,
-        job: &mut EnsembleJob<'_, '_>,
-        first_ids: &[i64],
-        description: &str,
-        change: impl FnMut(&mut EnsembleJob<'_, '_>, &ManagedMember) -> Result<()>,
-    ) -> Result<()> {
-        self.for_each_of(job, Vec::from_iter(self.members), first_ids, description, change)
-    }
-
-    fn for_each_of(
-        &self,
-        job: &mut EnsembleJob<'_, '_>,
-        mut remaining: Vec<&ManagedMember>,
-        first_ids: &[i64],
-        description: &str,
-        mut change: impl FnMut(&mut EnsembleJob<'_, '_>, &ManagedMember) -> Result<()>,
-    ) -> Result<()> {
-        while !remaining.is_empty() {
-            let leader_id = job.retry("ensemble", |job| self.leader(job))?.id;
-            remaining.sort_by_key(|member| {
-                let ListedMember { id, is_serving, .. } = member.listed;
-                let may_be_down =
-                    !is_serving || first_ids.contains(&id) || self.unreachable_ids.contains(&id);
-                restart_rank(may_be_down, id == leader_id)
-            });
-            let member = remaining.remove(0);
-            job.step(member.name(), description, |job| {
-                self.wait_until_safe(job, member)?;
-                change(job, member)
-            })?;
-        }
-        Ok(())
-    }
-
     fn leader(&self, job: &EnsembleJob<'_, '_>) -> Result<ListedMember> {
         let hosts: Vec<_> = self.members.iter().map(|member| member.name().to_owned()).collect();
         match members::list_from(job, &hosts)?.into_iter().find(|member| member.is_leader) {
             Some(leader) => Ok(leader),
             None => refuse("there is no leader"),
         }
-    }
-
-    fn change(
-        &self,
-        job: &mut EnsembleJob<'_, '_>,
-        member: &ManagedMember,
-        edit: SettingsEdit<'_>,
-        previous: Option<PropertiesDocument>,
-    ) -> Result<()> {
-        let is_resumed = previous.is_some();
-        let mut conf = member.conf.read_again()?;
-        let previous = previous.unwrap_or_else(|| conf.document.clone());
-        let next = edit(member, &conf.document);
-        if next == previous {
-            wait_until_able_to_rejoin(job, member)?;
-            return self.restart_server(job, member);
-        }
-
-        let backup = backup_path(&conf);
-        let remove_backup = command_line(&["rm", "-f", &backup]);
-        member.remote().install(&backup, &previous.bytes())?;
-        conf.write(&next)?;
-        // The new file decides, because the change may remove the obstacle. After an interruption,
-        // the server may already use that file, and must be able to reach the rollback below.
-        if !is_resumed && let Err(failure) = wait_until_able_to_rejoin(job, member) {
-            conf.write(&previous)?;
-            member.remote().execute(&remove_backup)?;
-            return Err(failure);
-        }
-        let Err(failure) = self.restart_server(job, member) else {
-            return member.remote().execute(&remove_backup);
-        };
-
-        job.ctx.check_interrupt()?;
-        job.report(member.name(), "restore the previous configuration, restart")?;
-        let reverted = conf.write(&previous).and_then(|()| {
-            self.wait_until_safe(job, member)?;
-            self.restart_server(job, member)?;
-            member.remote().execute(&remove_backup)
-        });
-        refuse(match reverted {
-            Ok(()) => {
-                format!("{failure}; {} is running with its previous configuration", member.name())
-            }
-            Err(second) => format!("{failure}; reverting to {backup} also failed: {second}"),
-        })
-    }
-
-    /// Waits until the other members can keep a quorum without this one.
-    pub fn wait_until_safe(
-        &self,
-        job: &mut EnsembleJob<'_, '_>,
-        member: &ManagedMember,
-    ) -> Result<()> {
-        if !self.can_keep_quorum {
-            return Ok(());
-        }
-        let check = zkctl(&["safe-to-stop", "--wait=2", &format!("--id={}", member.listed.id)]);
-        job.retry(member.name(), |job| {
-            job.args.remote.host(&self.leader(job)?.host)?.execute(&check)
-        })
-        .or_else(|failure| {
-            refuse(format!("restarting {} could break the quorum: {failure}", member.name()))
-        })
-    }
-
-    fn restart_server(&self, job: &mut EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<()> {
-        members::control_server(member.remote(), "restart")?;
-        self.confirm_back(job, member)
     }
 
     /// Waits until a restarted member is in sync and accepts the job's login.
@@ -323,56 +199,50 @@ impl<'a> RollingRestart<'a> {
     }
 }
 
-/// Waits while a serving member finds that it could not rejoin with its current files, which the
-/// leader cannot see. Release 0.2.0 does not make this check, and so never delays the restart.
-pub fn wait_until_able_to_rejoin(
-    job: &mut EnsembleJob<'_, '_>,
-    member: &ManagedMember,
-) -> Result<()> {
-    job.retry(member.name(), |_| {
-        let verdict = members::own_stop_verdict(member.remote())?;
-        if verdict[CANNOT_REJOIN_FIELD] == true {
-            let reason = verdict["reason"].as_str().unwrap_or_default();
-            return refuse(format!("{} is not safe to restart: {reason}", member.name()));
-        }
-        Ok(())
-    })
-}
+impl RollingChange for RollingRestart<'_> {
+    type Member = ManagedMember;
 
-/// Returns the members whose servers are not yet known to run with the result of `edit`.
-pub fn members_to_advance<'a>(
-    members: &'a [ManagedMember],
-    edit: SettingsEdit<'_>,
-) -> Result<Vec<&'a ManagedMember>> {
-    let mut outdated = Vec::new();
-    for member in members {
-        let settings = &member.conf.document;
-        if edit(member, settings) != *settings
-            || interrupted_change(member, edit)?.is_some_and(|previous| previous != *settings)
-        {
-            outdated.push(member);
-        }
+    fn leader_id(&self, job: &mut EnsembleJob<'_, '_>) -> Result<Option<i64>> {
+        Ok(Some(job.retry("ensemble", |job| self.leader(job))?.id))
     }
-    Ok(outdated)
-}
 
-/// Returns whether a job was interrupted while it changed a member's settings.
-pub fn was_interrupted(member: &ManagedMember) -> Result<bool> {
-    member.remote().has_file(&backup_path(&member.conf))
-}
+    fn may_be_down(&self, member: &ManagedMember) -> bool {
+        !member.listed.is_serving || self.unreachable_ids.contains(&member.listed.id)
+    }
 
-/// Returns the configuration that an interrupted run of the same edit has replaced.
-fn interrupted_change(
-    member: &ManagedMember,
-    edit: SettingsEdit<'_>,
-) -> Result<Option<PropertiesDocument>> {
-    let bytes = member.remote().read_file(&backup_path(&member.conf))?;
-    let previous = PropertiesDocument::parse(&bytes).ok();
-    Ok(previous.filter(|previous| edit(member, previous).bytes() == member.conf.document.bytes()))
-}
+    fn wait_until_safe(&self, job: &mut EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<()> {
+        if !self.can_keep_quorum {
+            return Ok(());
+        }
+        let check = zkctl(&["safe-to-stop", "--wait=2", &format!("--id={}", member.listed.id)]);
+        job.retry(member.name(), |job| {
+            job.args.remote.host(&self.leader(job)?.host)?.execute(&check)
+        })
+        .or_else(|failure| {
+            refuse(format!("restarting {} could break the quorum: {failure}", member.name()))
+        })
+    }
 
-fn backup_path(conf: &RemoteConfig) -> String {
-    format!("{}.before-restart", conf.path)
+    fn restart_server(&self, job: &mut EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<()> {
+        members::control_server(member.remote(), "restart")?;
+        self.confirm_back(job, member)
+    }
+
+    /// Asks the member itself, because the leader cannot see its files.
+    fn wait_until_able_to_rejoin(
+        &self,
+        job: &mut EnsembleJob<'_, '_>,
+        member: &ManagedMember,
+    ) -> Result<()> {
+        job.retry(member.name(), |_| {
+            let verdict = members::own_stop_verdict(member.remote())?;
+            if verdict[CANNOT_REJOIN_FIELD] == true {
+                let reason = verdict["reason"].as_str().unwrap_or_default();
+                return refuse(format!("{} is not safe to restart: {reason}", member.name()));
+            }
+            Ok(())
+        })
+    }
 }
 
 /// Logs in to one member, and returns whether the session has an administrator's rights.

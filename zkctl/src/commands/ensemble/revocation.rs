@@ -280,16 +280,6 @@ impl<'a> Revocation<'a> {
                     None => {}
                 }
             }
-            // An earlier release neither reports the serial number nor closes the connection.
-            let logins =
-                session["login"].as_array().into_iter().flatten().filter_map(Value::as_str);
-            let names = logins.filter_map(|login| login.strip_prefix("x509:CN="));
-            for name in names.filter(|name| certificate.is_null() && self.names.contains(*name)) {
-                warnings.insert(format!(
-                    "this release does not report which certificate {name} is connected with; to \
-                     close a revoked connection, run zkctl ensemble restart"
-                ));
-            }
         }
         for warning in warnings {
             checks::warn(member.name(), &warning);

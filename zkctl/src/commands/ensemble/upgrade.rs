@@ -9,7 +9,8 @@ use super::args::UpgradeArgs;
 use super::checks;
 use super::job::{EnsembleJob, refuse};
 use super::members;
-use super::restart::{RollingRestart, SettingChanges, wait_until_able_to_rejoin};
+use super::restart::{RollingRestart, SettingChanges};
+use super::rolling_change::RollingChange;
 use crate::base::failure::{CommandFailure, Result};
 use crate::ensemble::remote::RemoteHost;
 
@@ -76,7 +77,7 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
 
     let mut versions = BTreeSet::new();
     let mut has_new_version = false;
-    restart.for_each(job, &[], "install the packages", |job, member| {
+    restart.for_each(job, Vec::from_iter(&members), &[], "install the packages", |job, member| {
         let remote = member.remote();
         let before = InstalledVersion::read(remote)?;
         remote.run_with_files(&args.files, &install)?;
@@ -86,7 +87,7 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
                 failure.with_context("the installed version rejects the configuration")
             })?;
             restart.wait_until_safe(job, member)?;
-            wait_until_able_to_rejoin(job, member)?;
+            restart.wait_until_able_to_rejoin(job, member)?;
             members::control_server(remote, "restart")?;
         }
         restart.confirm_back(job, member)?;

@@ -15,7 +15,6 @@ use crate::ensemble::admin::report::local_report;
 use crate::ensemble::member_tls::{TlsConnectTarget, with_route};
 use crate::ensemble::servers::request_timeout;
 use crate::output::printer::printable;
-use crate::output::table_labels::StatusLabel;
 use crate::session::client_session::DEFAULT_SERVERS;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::connect;
@@ -170,11 +169,7 @@ fn print_checks(
             }
         }
         let row = |(name, reason): (&str, Option<&str>)| {
-            vec![
-                json!(name),
-                json!(StatusLabel::from_health(reason.is_none()).script_text()),
-                json!(reason),
-            ]
+            vec![json!(name), json!(if reason.is_none() { "ok" } else { "failed" }), json!(reason)]
         };
         Ok(checks.into_iter().map(row).collect())
     });

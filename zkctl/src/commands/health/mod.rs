@@ -20,7 +20,6 @@ use crate::ensemble::member_probe::ObservedMember;
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{LocatedServers, locate_members};
 use crate::output::printer::{self, OutputFormat};
-use crate::output::table_labels::StatusLabel;
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::forbidden_message;
@@ -144,10 +143,10 @@ fn assess(
         },
         ServerCondition::DataProblem(problem) => (HealthState::Unhealthy, problem),
         ServerCondition::NoQuorum => {
-            (HealthState::NoQuorum, StatusLabel::NoQuorum.script_text().to_owned())
+            (HealthState::NoQuorum, "running but not serving: it has no quorum".to_owned())
         }
         ServerCondition::NoMode => {
-            (HealthState::Unhealthy, StatusLabel::NoRole.script_text().to_owned())
+            (HealthState::Unhealthy, "it does not report its mode".to_owned())
         }
         ServerCondition::ReadOnly => {
             (HealthState::NoQuorum, "read-only: it has no quorum".to_owned())
@@ -289,7 +288,7 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
         let version = status.version.as_deref().and_then(|text| text.split(',').next());
         let mut row = vec![
             json!(finding.server),
-            json!(StatusLabel::from_health(passes(finding.state)).script_text()),
+            json!(if passes(finding.state) { "healthy" } else { "unhealthy" }),
             json!(status.mode.map(ServerMode::name)),
             json!(version.map(|text| if is_table { short_version(text) } else { text })),
             json!(status.zxid.map(|zxid| zxid.to_string())),

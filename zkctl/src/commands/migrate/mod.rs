@@ -110,7 +110,7 @@ fn print_plan(ctx: &mut CommandContext<'_>, plan: &MigrationPlan) -> Result<()> 
         vec![json!(row.key), value, json!(row.disposition.name()), or_null(&row.remark)]
     });
     let rows = rows.collect();
-    ctx.printer.rows(&["key", "value", "fate", "remark"], rows)?;
+    ctx.printer.rows(&["key", "value", "result", "remark"], rows)?;
     ctx.printer.flush()
 }
 

@@ -12,7 +12,6 @@ use super::{check_config, crl, rejections};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::tls_stores;
 use crate::output::printer::print_notice;
-use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
 
 const DEFAULT_CA: &str = "zk-tls/ca.pem";
@@ -63,7 +62,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &TlsCheckArgs) -> Result<()> {
             cell(|info| certificate::printable(&info.subject)),
             cell(|info| certificate::format_date(info.not_after)),
             cell(names),
-            text(Some(fault.unwrap_or_else(|| StatusLabel::Healthy.script_text().to_owned()))),
+            text(Some(fault.unwrap_or_else(|| "ok".to_owned()))),
         ]);
     }
 

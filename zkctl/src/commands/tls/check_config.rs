@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use zk_config::names::DATA_DIR;
 use zk_config::packaged_unit::CONFIG_DIR;
 use zk_config::tls_stores::{
     CLIENT_KEY_STORE, KEY_STORE, MemberNameCheck, TRUST_STORE, TlsDirection, member_name_check,
@@ -16,9 +17,9 @@ use zk_secure::tls::{
 use zk_secure::trust::TlsPeerRole;
 use zk_wire::properties::PropertiesDocument;
 
+use super::config_state::{CLIENT_PORT_KEY_STORE, QUORUM_KEY_STORE, QuorumTlsStep, has_client_tls};
 use super::probe::{self, CertificateCheck, with_expiry_check};
 use super::rejections;
-use super::steps::{QuorumTlsStep, TlsConfigState};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::read_access::ServerUser;
 use crate::base::zoo_cfg;
@@ -35,18 +36,18 @@ struct CheckedConfig(ServerConfig);
 pub fn check(path: &Path) -> Result<Vec<(String, CertificateCheck)>> {
     let document = zoo_cfg::read(path)?;
     let file = CheckedConfig(ServerConfig::of_document(path, &document));
-    let state = TlsConfigState::from_config(&document);
-    file.warn_of_unreadable(path, &state);
+    let step = QuorumTlsStep::of(&document);
+    file.warn_of_unreadable(path, &document);
 
     let mut results = Vec::new();
-    if state.has_client_tls || state.client_key_store.is_some() {
+    if has_client_tls(&document) || document.path(CLIENT_PORT_KEY_STORE).is_some() {
         results.push((format!("{CLIENT_PREFIX}keyStore"), file.check_for_clients()));
         if file.has_client_key_store(CLIENT_PREFIX) {
             results.push((format!("{CLIENT_PREFIX}{CLIENT_KEY_STORE}"), file.check_for_tools()));
         }
     }
-    if state.step != QuorumTlsStep::Plain || state.quorum_key_store.is_some() {
-        results.extend(file.check_members(path, &state)?);
+    if step != QuorumTlsStep::Plain || document.path(QUORUM_KEY_STORE).is_some() {
+        results.extend(file.check_members(path, step)?);
     }
 
     let refused = find_rejected_certificates(&document)
@@ -73,9 +74,8 @@ pub fn check(path: &Path) -> Result<Vec<(String, CertificateCheck)>> {
 /// key and an explanation for each. Unreadable stores are left to the server's startup checks.
 pub fn find_rejected_certificates(settings: &PropertiesDocument) -> Vec<(String, String)> {
     let file = CheckedConfig(ServerConfig::of_document(Path::new("zoo.cfg"), settings));
-    let state = TlsConfigState::from_config(settings);
-    let clients = state.has_client_tls || settings.is_on("client.portUnification");
-    let families = [(CLIENT_PREFIX, clients), (QUORUM_PREFIX, state.step != QuorumTlsStep::Plain)];
+    let has_quorum_tls = QuorumTlsStep::of(settings) != QuorumTlsStep::Plain;
+    let families = [(CLIENT_PREFIX, has_client_tls(settings)), (QUORUM_PREFIX, has_quorum_tls)];
     let mut problems = Vec::new();
     for (family, _) in families.into_iter().filter(|(_, is_used)| *is_used) {
         // Each certificate is verified with the trust store of the opposite direction.
@@ -159,11 +159,12 @@ impl CheckedConfig {
     ///
     /// The check is advisory, because a systemd drop-in may add the server to other groups. It is
     /// skipped if it cannot run.
-    fn warn_of_unreadable(&self, conf: &Path, state: &TlsConfigState) {
+    fn warn_of_unreadable(&self, conf: &Path, settings: &PropertiesDocument) {
         if !conf.canonicalize().is_ok_and(|conf| conf.starts_with(CONFIG_DIR)) {
             return;
         }
-        let data = Path::new(state.data_dir.as_deref().unwrap_or_default());
+        let data_dir = settings.path(DATA_DIR).unwrap_or_default();
+        let data = Path::new(&data_dir);
         let Some(server_user) = ServerUser::find(data, true, data) else {
             return;
         };
@@ -216,7 +217,7 @@ impl CheckedConfig {
     fn check_members(
         &self,
         path: &Path,
-        state: &TlsConfigState,
+        step: QuorumTlsStep,
     ) -> Result<Vec<(String, CertificateCheck)>> {
         let label =
             |direction| format!("{QUORUM_PREFIX}{}", self.names(QUORUM_PREFIX, direction)[0]);
@@ -258,7 +259,7 @@ impl CheckedConfig {
             let fault = rejection.map(|(_, reason)| reason).or(mismatch);
             results.push((label(direction), with_expiry_check(info, fault)));
         }
-        if state.step == QuorumTlsStep::Plain {
+        if step == QuorumTlsStep::Plain {
             return Ok(results);
         }
 

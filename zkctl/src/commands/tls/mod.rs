@@ -1,21 +1,20 @@
-//! Implements `zkctl tls`, which issues certificates offline and enables TLS on servers.
+//! Implements `zkctl tls`, which issues and checks certificates offline.
 //!
 //! One directory holds a CA, its key, its revocation list and all certificates that it has issued.
 //! Only `renew` and `host --replace` overwrite certificates. Hosts and clients receive copies of
-//! their own files, but never the CA's key. `enable` is the only subcommand that changes servers.
+//! their own files, but never the CA's key. `enable` changes servers, so it is implemented
+//! with the `ensemble` jobs.
 
 mod args;
 pub mod serials;
 pub mod authority;
 pub mod crl;
 pub mod revoke;
-pub mod steps;
+pub mod config_state;
 mod probe;
 mod rejections;
 mod check_config;
-mod check;
-mod members;
-mod enable;
+pub mod check;
 
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
@@ -27,10 +26,11 @@ use crate::base::failure::{CommandFailure, Result};
 use crate::output::printer::print_notice;
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
-use args::{ClientCertificateArgs, HostArgs, RenewArgs, RevokeArgs, TlsEnableArgs, TlsInitArgs};
+use args::{ClientCertificateArgs, HostArgs, RenewArgs, RevokeArgs, TlsInitArgs};
 use authority::{CertificateAuthority, CertificateSubject};
 use crl::CrlFile;
 
+pub use args::TlsEnableArgs;
 pub use check_config::find_rejected_certificates;
 
 /// The subcommands that manage TLS certificates.
@@ -55,7 +55,7 @@ pub enum TlsCommand {
 pub fn run(ctx: &mut CommandContext<'_>, command: &TlsCommand) -> Result<()> {
     match command {
         TlsCommand::Init(args) => init(ctx, args),
-        TlsCommand::Enable(args) => enable::run(ctx, args),
+        TlsCommand::Enable(_) => unreachable!("tls enable is dispatched as an ensemble job"),
         TlsCommand::Host(args) => host(ctx, args),
         TlsCommand::Client(args) => client(ctx, args),
         TlsCommand::Renew(args) => renew(ctx, args),
@@ -220,7 +220,7 @@ fn renew(ctx: &mut CommandContext<'_>, args: &RenewArgs) -> Result<()> {
             json!(new_expiry),
         ]);
     }
-    ctx.printer.rows(&["file", "ended", "ends"], rows)
+    ctx.printer.rows(&["file", "old_expiry", "new_expiry"], rows)
 }
 
 /// Checks that a name can be used as a file name.

@@ -30,7 +30,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &RevokeArgs) -> Result<()> {
     ctx.printer.rows(&["revoked", "serial"], rows)?;
     print_notice(&format!(
         "install {} on every server as ssl.crlFile and ssl.quorum.crlFile; a server then closes \
-         the revoked clients' connections, unless it runs release 0.2.0 or earlier",
+         the revoked clients' connections",
         path.display()
     ));
     print_notice("a connection from before a CA rotation stays open until its server restarts");

@@ -12,6 +12,7 @@ use zk_wire::status::{ServerMode, ServerStatus};
 use crate::base::failure::{Result, exit};
 use crate::commands::top::views::TopView;
 use crate::ensemble::admin::AdminClient;
+use crate::ensemble::member_probe::WAITING_FOR_QUORUM;
 use crate::ensemble::servers::servers;
 use crate::output::printer::{OutputFormat, print_error, print_notice};
 use crate::output::screen::{
@@ -19,7 +20,6 @@ use crate::output::screen::{
     StyledLine,
 };
 use crate::output::style::{TextStyle, supports_escapes};
-use crate::output::table_labels::StatusLabel;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{Endpoint, FourLetterResponse, ask, fields};
 use crate::session::server_condition::{ServerCondition, query_status};
@@ -42,7 +42,7 @@ const COLUMNS: [&str; 11] = [
 /// The column headings on a terminal. On a narrow screen, the highest ranks are hidden first.
 pub const SCREEN_COLUMNS: [ColumnSpec; 11] = [
     ("server", 0),
-    ("role", 0),
+    ("mode", 0),
     ("recv/s", 2),
     ("sent/s", 9),
     ("writes/s", 3),
@@ -107,9 +107,7 @@ impl ServerSample {
             | ServerCondition::NoMode
             | ServerCondition::DataProblem(_) => {}
             ServerCondition::Forbidden => sample.remark = Some("srvr is forbidden"),
-            ServerCondition::NoQuorum => {
-                sample.remark = Some(StatusLabel::NotServing.script_text())
-            }
+            ServerCondition::NoQuorum => sample.remark = Some(WAITING_FOR_QUORUM),
             ServerCondition::Unreachable(reason) => {
                 sample.remark = Some("not reached");
                 sample.connect_error = Some(reason.to_string());

@@ -96,12 +96,10 @@ impl TopView {
             TopView::Slow if answer["threshold_ms"] == 0 => {
                 Some("does not record slow requests; set agent.slowRequestMs")
             }
-            TopView::Clients if output == OutputFormat::Table => {
-                match answer["shows_logins"].as_bool() {
-                    Some(true) => None,
-                    Some(false) => Some("shows logins only to an administrator"),
-                    None => Some("runs an earlier release, which reports no logins or bytes"),
-                }
+            TopView::Clients
+                if output == OutputFormat::Table && answer["shows_logins"] == false =>
+            {
+                Some("shows logins only to an administrator")
             }
             _ => None,
         }

@@ -3,37 +3,35 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
-use zk_wire::wording::{is_refusal, printable};
+use serde_json::json;
 
-use crate::base::failure::Result;
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::commands::health::short_version;
-use crate::commands::sessions::{SessionConnection, query_connections};
 use crate::commands::top::{self, ServerSample};
 use crate::ensemble::admin::AdminClient;
 use crate::ensemble::admin::client::escape_strings;
+use crate::ensemble::connections::{SessionConnection, from_admin_port, from_client_port};
 use crate::ensemble::member_probe::MemberProber;
 use crate::ensemble::servers::parse_config;
-use crate::output::printer::{cell, hex};
 use crate::output::screen::{ColumnSpec, PollResult, ServerTable, SortableTable};
-use crate::output::table_labels::operation_name;
 use crate::session::client_session::{ClientSession, ConnectOptions};
-use crate::session::four_letter::{
-    FourLetterResponse, ListedConnection, ask, connections, forbidden_message,
-};
+use crate::session::four_letter::forbidden_message;
 
 /// The sessions page refreshes less often, because the output of `cons` is large on a busy server.
 const ENSEMBLE_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 const SESSIONS_REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The statistics columns of the sessions page, each with its field name in `cons`.
-const FIELDS: [(ColumnSpec, &str); 6] = [
-    (("timeout_ms", 5), "to"),
-    (("queued", 4), "queued"),
-    (("received", 2), "recved"),
-    (("sent", 8), "sent"),
-    (("last_op", 6), "lop"),
-    (("max_ms", 7), "maxlat"),
+/// The columns of the sessions page.
+const SESSION_COLUMNS: [ColumnSpec; 9] = [
+    ("session", 0),
+    ("client", 1),
+    ("server", 3),
+    ("timeout_ms", 5),
+    ("queued", 4),
+    ("received", 2),
+    ("sent", 8),
+    ("last_op", 6),
+    ("max_ms", 7),
 ];
 
 /// The columns that the ensemble page shows in addition to `top`'s columns.
@@ -95,10 +93,8 @@ pub fn sessions(
     target: &ConnectOptions,
     local_socket: Option<&AdminClient>,
 ) -> Result<ServerTable> {
-    let first: [ColumnSpec; 3] = [("session", 0), ("client", 1), ("server", 3)];
-    let columns = [&first[..], &FIELDS.map(|(column, _)| column)].concat();
     let mut server_table =
-        ServerTable::new(SortableTable::new(&columns, 0), SESSIONS_REFRESH_INTERVAL);
+        ServerTable::new(SortableTable::new(&SESSION_COLUMNS, 0), SESSIONS_REFRESH_INTERVAL);
     for member in members {
         let mut source = SessionSource {
             server: member.address.clone(),
@@ -123,21 +119,38 @@ struct SessionSource {
 
 impl SessionSource {
     fn poll(&mut self) -> PollResult {
-        if let Some(admin) = self.admin.take()
-            && let Ok(result) = self.poll_admin_port(admin)
-        {
-            return result;
-        }
-        let response = ask(&self.target.endpoint(&self.server), "cons");
-        if matches!(response, FourLetterResponse::Forbidden)
-            && let Some(admin) = self.find_admin_port()
-        {
-            return self.poll_admin_port(admin).unwrap_or_else(|failure| PollResult {
+        match self.list() {
+            Ok(connections) => {
+                let rows = connections.into_iter().map(|connection| {
+                    let first = connection.first_cells(&self.server);
+                    first.into_iter().chain(connection.statistics).map(escape_strings).collect()
+                });
+                PollResult { rows: rows.collect(), ..PollResult::default() }
+            }
+            Err(failure) => PollResult {
+                rows: Vec::new(),
+                is_unreachable: failure.exit_code == exit::UNREACHABLE,
                 remark: Some(failure.message),
-                ..PollResult::default()
-            });
+            },
         }
-        sessions_from_cons(&self.server, response)
+    }
+
+    fn list(&mut self) -> Result<Vec<SessionConnection>> {
+        if let Some(admin) = self.admin.take()
+            && let Ok(connections) = self.list_through(admin)
+        {
+            return Ok(connections);
+        }
+        if let Some(connections) = from_client_port(&self.target, &self.server)? {
+            return Ok(connections);
+        }
+        let admin = self.find_admin_port().ok_or_else(|| {
+            CommandFailure::new(
+                exit::FAILED,
+                format!("{}: {}", self.server, forbidden_message("cons")),
+            )
+        })?;
+        self.list_through(admin)
     }
 
     fn find_admin_port(&self) -> Option<AdminClient> {
@@ -147,46 +160,9 @@ impl SessionSource {
         }
     }
 
-    fn poll_admin_port(&mut self, admin: AdminClient) -> Result<PollResult> {
-        let connections = query_connections(&admin, &self.server)?;
+    fn list_through(&mut self, admin: AdminClient) -> Result<Vec<SessionConnection>> {
+        let connections = from_admin_port(&admin, &self.server)?;
         self.admin = Some(admin);
-        let rows = connections.into_iter().map(|connection| admin_row(&self.server, connection));
-        Ok(PollResult { rows: rows.collect(), ..PollResult::default() })
+        Ok(connections)
     }
-}
-
-fn admin_row(server: &str, connection: SessionConnection) -> Vec<Value> {
-    let SessionConnection { session_id, client, mut statistics } = connection;
-    let [.., last_operation, _] = &mut statistics;
-    *last_operation = json!(operation_name(&cell(last_operation)));
-    let first = [json!(hex(session_id)), client, json!(server)];
-    first.into_iter().chain(statistics).map(escape_strings).collect()
-}
-
-fn sessions_from_cons(server: &str, response: FourLetterResponse) -> PollResult {
-    let (reason, is_unreachable) = match response {
-        FourLetterResponse::Text(text) if is_refusal(&text) => (printable(text.trim_end()), false),
-        FourLetterResponse::Text(text) => {
-            let rows = connections(&text)
-                .iter()
-                .filter_map(|connection| row(server, connection))
-                .collect();
-            return PollResult { rows, ..PollResult::default() };
-        }
-        FourLetterResponse::Forbidden => (forbidden_message("cons"), false),
-        FourLetterResponse::NotServing => ("running, but has no quorum".to_owned(), false),
-        FourLetterResponse::Unreachable(reason) => (format!("unreachable: {reason}"), true),
-    };
-    PollResult { rows: Vec::new(), remark: Some(format!("{server}: {reason}")), is_unreachable }
-}
-
-/// Returns the row for a connection, or `None` if the connection has no session.
-fn row(server: &str, connection: &ListedConnection) -> Option<Vec<Value>> {
-    let field = |name: &str| match connection.fields.get(name) {
-        Some(text) if name == "lop" => json!(operation_name(text)),
-        Some(text) => text.parse::<i64>().map_or_else(|_| json!(text), |number| json!(number)),
-        None => Value::Null,
-    };
-    let first = [json!(connection.fields.get("sid")?), json!(connection.client), json!(server)];
-    Some(first.into_iter().chain(FIELDS.map(|(_, name)| field(name))).collect())
 }

@@ -50,7 +50,7 @@ pub struct EnsembleReport {
     pub warnings: Vec<String>,
     /// The voters that the server cannot connect to, with the cause.
     pub unreachable: BTreeMap<i64, String>,
-    /// The server's response to `self`, which earlier releases omit.
+    /// The server's response to `self`.
     pub own_status: Option<MemberStatus>,
 }
 

@@ -14,7 +14,8 @@ use crate::commands::ensemble::credentials::ADMINISTRATOR;
 use crate::commands::ensemble::job::{EnsembleJob, refuse};
 use crate::commands::ensemble::members::ManagedMember;
 use crate::commands::ensemble::new_host::{self, ADMIN_ADDRESS, ADMIN_SWITCH};
-use crate::commands::ensemble::restart::{self, RollingRestart, SettingChanges};
+use crate::commands::ensemble::restart::{RollingRestart, SettingChanges};
+use crate::commands::ensemble::rolling_change::{RollingChange, members_to_advance};
 use crate::commands::ensemble::secured_setup::{
     self, ACCESS_SETTINGS, PLAINTEXT_KEYS, PROTECTED_ZNODES,
 };
@@ -77,7 +78,7 @@ pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Resul
 
 /// Returns the members that need a restart. A plaintext port may be defined only in the membership.
 fn outdated_members(members: &[ManagedMember]) -> Result<Vec<&ManagedMember>> {
-    let changed = restart::members_to_advance(members, &with_access_control)?;
+    let changed = members_to_advance(members, &with_access_control)?;
     let is_changed = |id| changed.iter().any(|member| member.listed.id == id);
     let outdated = members
         .iter()

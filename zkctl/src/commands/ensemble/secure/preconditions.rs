@@ -10,7 +10,7 @@ use crate::commands::ensemble::certificates::X509_SUPERUSER;
 use crate::commands::ensemble::credentials::ADMINISTRATOR;
 use crate::commands::ensemble::job::{EnsembleJob, refuse};
 use crate::commands::ensemble::members::{self, ENVIRONMENT_FILE, ManagedMember};
-use crate::commands::ensemble::restart;
+use crate::commands::ensemble::rolling_change;
 use crate::commands::ensemble::secured_setup::{AUTH_SCHEMES, CLIENT_AUTH};
 use crate::commands::ensemble::stores::{self, KEY_STORE, TRUST_STORE};
 use crate::commands::ensemble::users;
@@ -93,7 +93,11 @@ fn check_running(member: &ManagedMember) -> Result<()> {
         return Ok(());
     };
     // The restart that follows an interruption brings the member back.
-    if restart::was_interrupted(member)? { Ok(()) } else { refuse(format!("{name} {problem}")) }
+    if rolling_change::was_interrupted(&member.conf)? {
+        Ok(())
+    } else {
+        refuse(format!("{name} {problem}"))
+    }
 }
 
 /// Fails if the unit's environment contains a setting that the other checks would not see.

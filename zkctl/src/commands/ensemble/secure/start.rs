@@ -15,22 +15,15 @@ use crate::commands::ensemble::args::SecureEnsembleArgs;
 use crate::commands::ensemble::issued_record::IssuedRecord;
 use crate::commands::ensemble::job::{EnsembleJob, refuse};
 use crate::commands::ensemble::members::ManagedMember;
-use crate::commands::ensemble::restart::{self, RollingRestart, SettingChanges};
+use crate::commands::ensemble::restart::{RollingRestart, SettingChanges};
+use crate::commands::ensemble::rolling_change::members_to_advance;
 use crate::commands::ensemble::secured_setup::{self, TLS_FILES};
-use crate::commands::ensemble::stores::{self, KEY_STORE, TRUST_STORE};
+use crate::commands::ensemble::stores::{self, TRUST_STORE};
+use crate::commands::ensemble::tls_rounds;
 use crate::commands::ensemble::{checks, new_host};
-use crate::commands::tls::steps::{
-    DesiredTlsSettings, QuorumTlsStep, advance_config, without_restart_marker,
-};
+use crate::commands::tls::config_state::QuorumTlsStep;
 use crate::ensemble::client_addresses::join_host_port;
 use crate::session::client_session::ClientSession;
-
-/// The rolling restarts. The members can reach each other while any one of them is under way.
-const ROUNDS: [(QuorumTlsStep, &str); 3] = [
-    (QuorumTlsStep::AcceptsTls, "accept TLS from clients and members, restart"),
-    (QuorumTlsStep::ConnectsWithTls, "connect to the members with TLS, restart"),
-    (QuorumTlsStep::TlsOnly, "require TLS from the members, restart"),
-];
 
 pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result<()> {
     let dir = &args.issuer.dir;
@@ -68,19 +61,11 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
         })?;
     }
     if let Some(restart) = restart {
-        let mut must_all_restart = false;
-        for (step, description) in ROUNDS {
-            let edit = |member: &_, settings: &_| with_tls(member, settings, step, args.port);
-            let outdated = if must_all_restart {
-                Vec::from_iter(&members)
-            } else {
-                restart::members_to_advance(&members, &edit)?
-            };
-            restart.apply(job, outdated, description, &edit)?;
-            // This needs the administrator's TLS port, and takes effect in the next round.
-            must_all_restart = step == QuorumTlsStep::AcceptsTls
-                && advertised::withdraw(job, &members, dir, &servers)?;
-        }
+        let edit = |member: &_, settings: &_, step| with_tls(member, settings, step, args.port);
+        // This needs the administrator's TLS port, and takes effect in the next round.
+        let withdraw =
+            |job: &mut EnsembleJob<'_, '_>| advertised::withdraw(job, &members, dir, &servers);
+        tls_rounds::run(job, &restart, &members, edit, withdraw)?;
     }
     if !job.args.dry_run {
         for (name, address) in names.iter().zip(&servers) {
@@ -104,7 +89,7 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
 /// Returns whether every member runs with the settings of all rounds.
 pub fn is_complete(members: &[ManagedMember], port: u16) -> Result<bool> {
     let edit = |member: &_, settings: &_| with_tls(member, settings, QuorumTlsStep::TlsOnly, port);
-    Ok(restart::members_to_advance(members, &edit)?.is_empty())
+    Ok(members_to_advance(members, &edit)?.is_empty())
 }
 
 /// Returns a member's TLS port, or `new_port` if it has none yet.
@@ -175,6 +160,6 @@ fn with_tls(
             next.set(&key, &value);
         }
     }
-    let target = DesiredTlsSettings { port, key_store: path(KEY_STORE), ca: path(TRUST_STORE) };
-    without_restart_marker(&advance_config(&next, Some(step), &target))
+    tls_rounds::advance(&mut next, step);
+    next
 }

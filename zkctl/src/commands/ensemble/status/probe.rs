@@ -3,13 +3,11 @@
 //! The script prints `TAG TEXT` lines, and never fails. It must work with the packages of every
 //! release, and on a host that has none.
 
-use std::collections::BTreeMap;
-
 use serde_json::Value;
 use zk_config::names::{DATA_DIR, DATA_LOG_DIR};
 use zk_config::packaged_unit::SERVICE_SOCKET;
 use zk_wire::diagnosis::{HostFacts, MemberFacts, MemberState, TimerState, UnitState, VolumeFacts};
-use zk_wire::status::phrases::{FILES_REMOVED, UNREACHABLE_FROM_PEER};
+use zk_wire::status::phrases::FILES_REMOVED;
 use zk_wire::status::{MemberStatus, ServerMode};
 use zk_wire::tool_output::CERTIFICATE_REFUSED;
 
@@ -75,15 +73,12 @@ pub fn script(conf: Option<&RemoteConfig>, listed: &[ListedMember]) -> String {
         "exec 2> /dev/null; tag() { sed \"s/^/$1 /\"; echo; }".to_owned(),
         "zk-agent --version | tag version".to_owned(),
         UNIT_SCRIPT.to_owned(),
-        // With the zkctl or the server of an earlier release, `debug self` exits with code 2.
         format!(
             "s={socket}; h=$({} 2>&1); e=$?; echo \"health_exit $e\"; printf %s \"$h\" | \
              tag health; \
-             if [ $e != {TIMED_OUT} ]; then r=$({}); [ $? != 2 ] || {} | tag cluster; \
-             printf %s \"$r\" | tag self; fi",
+             [ $e = {TIMED_OUT} ] || {} | tag self",
             ask(&["--timeout=60", "health"]),
             ask(&["debug", "self"]),
-            ask(&["cluster", "status"]),
         ),
         format!(
             "n={SERVICE_CONFIG}; r=$({CHECK_SCRIPT} 2>&1 > /dev/null); \
@@ -152,7 +147,6 @@ impl<'a> ProbeOutput<'a> {
         member
             .warnings
             .extend(warnings.filter_map(|line| Some(line.split_once(": ")?.1.to_owned())));
-        member.unreachable = self.unreachable_in_cluster_status(member.id);
         if let Some(report) = MemberStatus::parse(&Vec::from_iter(self.lines("self")).join("\n")) {
             member.add_report(report);
         }
@@ -170,17 +164,6 @@ impl<'a> ProbeOutput<'a> {
             _ => MemberState::NotServing,
         };
         member.host = Some(Ok(self.host_facts(now_s)));
-    }
-
-    /// Returns the peers that an earlier release names as unreachable from server `id`.
-    fn unreachable_in_cluster_status(&self, id: Option<i64>) -> BTreeMap<i64, String> {
-        let start = format!("{UNREACHABLE_FROM_PEER} {} (", id.unwrap_or_default());
-        let rows = self.json_rows("cluster");
-        let failures = rows.iter().filter_map(|row| {
-            let (cause, _) = row["remark"].as_str()?.strip_prefix(&start)?.rsplit_once(')')?;
-            Some((row["id"].as_i64()?, cause.to_owned()))
-        });
-        failures.collect()
     }
 
     fn host_facts(&self, now_s: i64) -> HostFacts {

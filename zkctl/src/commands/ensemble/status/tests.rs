@@ -92,29 +92,3 @@ fn every_recorded_sickness_is_named_and_no_healthy_member_is_blamed() {
         assert_eq!(blamed, [""; 0], "{name}: {findings:#?}");
     }
 }
-
-#[test]
-fn an_earlier_release_is_diagnosed_from_its_health_checks_and_remarks() {
-    let host = |id: u8, mode: &str, health: &str, remark: &str| {
-        format!(
-            "\n== {id} zk{id} {mode}\nversion zk-agent 0.3.0\nunit ActiveState=active\nhealth [{health}]\n\
-             cluster [{{\"id\":1,\"remark\":\"{remark}\"}}]"
-        )
-    };
-    let well = r#"{"check":"quorum","remark":null}"#;
-    let remark = "cannot be reached by server 2 (quorum port: timeout), so check its address";
-    let full =
-        r#"{"check":"quorum","remark":"no quorum"},{"check":"disk","remark":"full; free some"}"#;
-    let causes = |first: String, remark| {
-        let recording = [first, host(2, "leader", well, remark), host(3, "follower", well, remark)];
-        let findings = diagnose(&facts_in(&recording.concat()));
-        Vec::from_iter(
-            findings.into_iter().filter(|finding| finding.is_problem).map(|finding| finding.cause),
-        )
-    };
-
-    assert_eq!(causes(host(1, "follower", well, ""), ""), [""; 0]);
-    assert_eq!(causes(host(1, "not serving", full, ""), ""), ["zk1 cannot write: full"]);
-    let unreachable = causes(host(1, "follower", well, remark), remark);
-    assert!(unreachable[0].starts_with("zk1 cannot be reached by zk2 (quorum port 2888: timeout)"));
-}

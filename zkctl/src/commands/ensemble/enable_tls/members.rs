@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::ensemble::{Ensemble, MemberSpec, is_wildcard};
 
-use super::args::TlsEnableArgs;
-use super::authority::{self, now_s};
-use super::steps::{DesiredTlsSettings, TlsConfigState};
+use super::settings::DesiredTlsSettings;
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::commands::ensemble::job::refuse;
+use crate::commands::ensemble::rolling_change::ConfiguredServer;
+use crate::commands::tls::TlsEnableArgs;
+use crate::commands::tls::authority::{self, now_s};
+use crate::commands::tls::config_state::{CLIENT_PORT_KEY_STORE, QUORUM_KEY_STORE, has_client_tls};
 use crate::ensemble::member_probe::{MemberProber, ObservedMember};
-use crate::ensemble::remote::RemoteHost;
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
@@ -20,7 +22,6 @@ use crate::session::four_letter::{forbidden_message, host};
 use crate::session::server_condition::{ServerCondition, query_status};
 
 /// A server on which TLS is being enabled.
-#[derive(Clone, Debug)]
 pub struct RolloutMember {
     /// The server ID, or 0 for a standalone server.
     pub id: i64,
@@ -31,6 +32,16 @@ pub struct RolloutMember {
     pub target: DesiredTlsSettings,
     /// The local certificate and key file, if it still has to be copied to the host.
     pub certificate_to_copy: Option<PathBuf>,
+}
+
+impl ConfiguredServer for RolloutMember {
+    fn id(&self) -> i64 {
+        self.id
+    }
+
+    fn conf(&self) -> &RemoteConfig {
+        &self.conf
+    }
 }
 
 /// All servers of the ensemble, or the standalone server.
@@ -104,12 +115,12 @@ impl RolloutMember {
         hosts: &[&str],
         all_hosts: &[String],
     ) -> Result<RolloutMember> {
-        let remote = RemoteHost::new(hosts[0], args.remote.ssh.as_deref(), args.remote.sudo)?;
+        let remote = args.remote.host(hosts[0])?;
         let conf = RemoteConfig::read(&remote, &args.conf)?;
-        let state = TlsConfigState::from_config(&conf.document);
-        let needs_quorum_certificate = state.quorum_key_store.is_none() && id != 0;
-        let needs_certificate =
-            needs_quorum_certificate || !state.has_client_tls && state.client_key_store.is_none();
+        let settings = &conf.document;
+        let needs_quorum_certificate = settings.path(QUORUM_KEY_STORE).is_none() && id != 0;
+        let needs_certificate = needs_quorum_certificate
+            || !has_client_tls(settings) && settings.path(CLIENT_PORT_KEY_STORE).is_none();
         let name = match find_certificate(&args.dir, hosts, all_hosts) {
             Ok(name) => name,
             Err(failure) if needs_certificate => return Err(failure),
@@ -128,11 +139,6 @@ impl RolloutMember {
             certificate_to_copy,
         })
     }
-}
-
-/// Prefixes a failure with the host on which it occurred.
-pub fn at_host(remote: &RemoteHost, failure: &CommandFailure) -> CommandFailure {
-    CommandFailure { message: format!("{}: {}", remote.name, failure.message), ..failure.clone() }
 }
 
 /// Returns the distinct hosts in a member's `server.N` line. The first is used to run commands.
@@ -157,11 +163,10 @@ fn replace_wildcards(ctx: &CommandContext<'_>, ensemble: &mut Ensemble) -> Resul
         session.close()?;
         let known = parse_config(&data.unwrap_or_default())?.unwrap_or_default().servers.remove(id);
         let Some(known) = known.filter(|known| !has_wildcard(known)) else {
-            let message = format!(
+            return refuse(format!(
                 "tls enable: the other members have no address for server {id}; put its host name \
                  in their server.{id} lines"
-            );
-            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+            ));
         };
         server.addresses = known.addresses;
     }
@@ -192,12 +197,11 @@ pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<Rol
 
     let voters = ensemble.voters().count();
     if voters < 3 {
-        let message = format!(
+        return refuse(format!(
             "tls enable: the ensemble has {voters} voters, so restarting one would break the \
              quorum; add a voter with zkctl cluster join, or enable TLS manually (see \
              docs/reference/manual-security-setup.md)"
-        );
-        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+        ));
     }
 
     replace_wildcards(ctx, &mut ensemble)?;
@@ -228,25 +232,20 @@ pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<Rol
 /// Fails if only some servers have their own quorum certificates, because those servers would
 /// reject the certificates issued by this CA.
 fn check_stores(list: &[RolloutMember]) -> Result<()> {
-    let key_stores: Vec<_> = list
-        .iter()
-        .map(|member| TlsConfigState::from_config(&member.conf.document).quorum_key_store)
-        .collect();
+    let key_stores: Vec<_> =
+        list.iter().map(|member| member.conf.document.path(QUORUM_KEY_STORE)).collect();
     let custom = list.iter().zip(&key_stores).find(|(member, key_store)| {
         key_store.as_ref().is_some_and(|key_store| *key_store != member.target.key_store)
     });
     let unconfigured = list.iter().zip(&key_stores).find(|(_, key_store)| key_store.is_none());
     match (custom, unconfigured) {
-        (Some((custom, key_store)), Some((unconfigured, _))) => {
-            let message = format!(
-                "tls enable: server {} has ssl.quorum.keyStore.location={} and server {} has \
+        (Some((custom, key_store)), Some((unconfigured, _))) => refuse(format!(
+            "tls enable: server {} has ssl.quorum.keyStore.location={} and server {} has \
                  none; configure certificates from the same CA on all servers, or on none",
-                custom.id,
-                key_store.as_deref().unwrap_or_default(),
-                unconfigured.id
-            );
-            Err(CommandFailure::new(exit::CHECK_FAILED, message))
-        }
+            custom.id,
+            key_store.as_deref().unwrap_or_default(),
+            unconfigured.id
+        )),
         _ => Ok(()),
     }
 }
