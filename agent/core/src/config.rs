@@ -16,6 +16,9 @@ pub const ZOOKEEPER_REQUEST_BYTES_MAX: usize = 0xf_ffff;
 pub struct Config {
     /// The top byte of new session IDs. As in ZooKeeper, a standalone server uses 1.
     pub session_tag: u8,
+    /// The secret that makes the other bytes of new session IDs unpredictable. It is read only at
+    /// startup.
+    pub session_id_key: u128,
     /// The seed for hash tables and snapshot timing. It does not have to be hidden from operators.
     pub seed: u64,
     /// The length of a tick, which is also the granularity of session expiry.
@@ -159,6 +162,7 @@ impl Default for Config {
     fn default() -> Config {
         Config {
             session_tag: 1,
+            session_id_key: 0,
             seed: 0,
             tick_ms: 3000,
             session_timeout_min_ms: 6000,

@@ -74,6 +74,9 @@ pub fn recover(
 
     let LoadedState { tree, epochs, .. } = &recovered;
     stored.configure(&mut config);
+    config.session_id_key = DirectoryIdentity::generate(server_id, wall_ms)
+        .map_err(system_error("generate a key for session IDs"))?
+        .directory_id;
     if let Some(ensemble) = &mut config.ensemble {
         let is_empty = tree.last_zxid() == Zxid::ZERO && *epochs == StoredEpochs::default();
         if is_empty && take_initialize(&settings.log_dir)? {

@@ -236,6 +236,8 @@ impl ComparedServer {
         }
         if handshake.session == SessionChoice::Own
             && let Some(mut old) = self.slots[slot].raw.take()
+            // After a wrong password, only ZooKeeper closes the connection, so the test closes it.
+            && handshake.password == PasswordChoice::Right
         {
             let result = old.frame_within(DEADLINE);
             responses.lines.push(format!("older connection ended: {}", result == Ok(None)));

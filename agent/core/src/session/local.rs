@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::ids::{ClientHandle, ConnId};
 use crate::session::SessionTable;
-use crate::time::Now;
 
 /// The number of ended sessions to remember. Late requests from such a session can arrive only
 /// while the leader stays the same.
@@ -28,8 +27,8 @@ pub struct LocalSessionTable {
 
 impl LocalSessionTable {
     /// Creates an empty table whose expiry buckets are `tick_ms` wide.
-    pub fn new(tick_ms: i32, now: Now) -> LocalSessionTable {
-        let table = SessionTable::new(tick_ms, 0, now);
+    pub fn new(tick_ms: i32) -> LocalSessionTable {
+        let table = SessionTable::new(tick_ms);
         LocalSessionTable {
             table,
             upgrading: BTreeMap::new(),
@@ -101,7 +100,7 @@ mod tests {
 
     #[test]
     fn the_latest_ends_are_kept_in_mind() {
-        let mut locals = LocalSessionTable::new(100, Now::default());
+        let mut locals = LocalSessionTable::new(100);
         for session in (0..ENDED_MAX as i64 + 2).chain([7]) {
             locals.record_ended(session);
         }
@@ -110,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_session_on_its_way_up_is_known_until_it_has_arrived() {
-        let mut locals = LocalSessionTable::new(100, Now::default());
+        let mut locals = LocalSessionTable::new(100);
         locals.table.add(7, 1000);
         locals.table.find_mut(7).unwrap().owner = Some(ConnId(3));
         assert_eq!((locals.contains(7), locals.owner(7)), (true, Some(ConnId(3))));
@@ -123,7 +122,7 @@ mod tests {
 
     #[test]
     fn an_upgrade_ends_with_the_other_local_sessions() {
-        let mut locals = LocalSessionTable::new(100, Now::default());
+        let mut locals = LocalSessionTable::new(100);
         locals.table.add(7, 1000);
         locals.begin_upgrade(7, ClientHandle { conn: ConnId(3), serial: 1 });
         locals.clear();

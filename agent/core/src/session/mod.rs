@@ -1,5 +1,6 @@
 //! Sessions, their timeouts, and the identities and permissions of clients.
 
+pub mod ids;
 pub mod table;
 pub mod local;
 pub mod x500;

@@ -85,16 +85,13 @@ pub struct SessionTable {
     stall_max_ms: i64,
     clock_ms: i64,
     last_mono_ms: Option<i64>,
-    next_id: i64,
     /// The slots touched since the last report to the leader. Only learners collect them.
     touches: Option<Vec<u32>>,
 }
 
 impl SessionTable {
-    /// Creates an empty table. The first session ID is derived from `tag` and the wall clock.
-    pub fn new(tick_ms: i32, tag: u8, now: Now) -> SessionTable {
-        let stamp = ((now.wall_ms as u64) << 24) >> 8;
-        let next_id = (stamp | (u64::from(tag) << 56)) as i64;
+    /// Creates an empty table.
+    pub fn new(tick_ms: i32) -> SessionTable {
         SessionTable {
             slots: SlotTable::default(),
             by_id: BTreeMap::new(),
@@ -105,7 +102,6 @@ impl SessionTable {
             stall_max_ms: (i64::from(tick_ms) * 3 / 4).clamp(3, STALL_MAX_MS),
             clock_ms: 0,
             last_mono_ms: None,
-            next_id: if next_id == i64::MIN { next_id + 1 } else { next_id },
             touches: None,
         }
     }
@@ -140,17 +136,6 @@ impl SessionTable {
         }
         let last = self.last_mono_ms?;
         Some(last + self.stall_max_ms * 2 / 3)
-    }
-
-    /// Allocates an unused session ID.
-    pub fn allocate_id(&mut self) -> i64 {
-        loop {
-            let id = self.next_id;
-            self.next_id = self.next_id.wrapping_add(1);
-            if id != 0 && !self.by_id.contains_key(&id) {
-                return id;
-            }
-        }
     }
 
     fn expiry_bucket_ms(&self, timeout_ms: i32) -> i64 {
@@ -454,7 +439,7 @@ mod tests {
 
     #[test]
     fn expiry_comes_within_a_tick_and_a_touch_defers_it() {
-        let mut table = SessionTable::new(100, 1, at(0));
+        let mut table = SessionTable::new(100);
         let slot = table.add(7, 250);
         run_clock(&mut table, 0, 240);
         assert!(table.touch(slot, 7, 250));
@@ -471,7 +456,7 @@ mod tests {
 
     #[test]
     fn a_session_whose_timeout_changed_expires_once() {
-        let mut table = SessionTable::new(100, 1, at(0));
+        let mut table = SessionTable::new(100);
         for timeout_ms in [450, 150, 450] {
             table.add(7, timeout_ms);
         }
@@ -481,7 +466,7 @@ mod tests {
 
     #[test]
     fn a_stall_of_our_own_expires_nobody() {
-        let mut table = SessionTable::new(100, 1, at(0));
+        let mut table = SessionTable::new(100);
         table.advance(at(0));
         table.add(7, 100);
         table.advance(at(20));
@@ -491,7 +476,7 @@ mod tests {
 
     #[test]
     fn a_session_counts_once_its_txn_is_applied() {
-        let mut table = SessionTable::new(100, 1, at(0));
+        let mut table = SessionTable::new(100);
         table.renew(7, 250);
         table.renew(7, 250);
         assert!(table.find(7).is_some() && table.iter().next().is_none());
@@ -506,25 +491,16 @@ mod tests {
 
     #[test]
     fn a_late_report_does_not_shorten_a_deadline() {
-        let mut table = SessionTable::new(100, 1, at(0));
+        let mut table = SessionTable::new(100);
         table.add(7, 950);
         table.touch_reported(vec![(7, 150)]);
         assert_eq!(table.find(7).unwrap().deadline_ms, 1_000);
     }
 
-    #[test]
-    fn ids_carry_the_tag_and_are_not_used_twice() {
-        let mut table = SessionTable::new(100, 3, at(0));
-        let first = table.allocate_id();
-        assert_eq!(first >> 56, 3);
-        table.add(first + 1, 10);
-        assert_eq!(table.allocate_id(), first + 2);
-    }
-
     /// Returns a table at 200 ms, when its `count` sessions are due. Each session's slot equals its
     /// ID.
     fn many(count: i64, at_150_ms: impl FnOnce(&mut SessionTable)) -> SessionTable {
-        let mut table = SessionTable::new(100, 1, at(0));
+        let mut table = SessionTable::new(100);
         for id in 0..count {
             assert_eq!(table.add(id, 150), id as u32);
         }
@@ -591,7 +567,7 @@ mod tests {
 
     #[test]
     fn a_touch_with_a_shorter_timeout_moves_the_expiry_forward() {
-        let mut table = SessionTable::new(1_000, 1, Now { mono_ms: 0, wall_ms: 0 });
+        let mut table = SessionTable::new(1_000);
         let slot = table.add(1, 20_000);
         table.touch(slot, 1, 2_000);
         assert_eq!(table.next_due_ms(), Some(3_000));
@@ -616,7 +592,7 @@ mod tests {
 
     #[test]
     fn adding_a_session_again_replaces_its_deadline() {
-        let mut table = SessionTable::new(100, 1, at(0));
+        let mut table = SessionTable::new(100);
         for (timeout_ms, due_ms) in [(450, 500), (150, 200)] {
             table.add(7, timeout_ms);
             assert_eq!(table.next_due_ms(), Some(due_ms));

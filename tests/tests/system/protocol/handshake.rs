@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use zk_tests::fixture::RawSession;
 use zk_tests::raw::{RawConnection, framed, new_session, request};
+use zk_tests::server::ServerKind;
 use zk_tests::{fixture, record};
 use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
 use zk_wire::{Code, Op};
@@ -196,7 +197,7 @@ fn a_closed_session_is_refused() {
     assert!(refused(&again.session));
 }
 
-/// A16: a reattach closes the session's older connection, even if its password is wrong.
+/// A16: a reattach closes the session's older connection.
 #[test]
 fn a_reattach_closes_the_older_connection() {
     let server = fixture::server();
@@ -205,18 +206,26 @@ fn a_reattach_closes_the_older_connection() {
         RawSession::reattach(server.address(), &first.session, 30_000).expect("an answer");
     first.raw.assert_closed();
     second.ok(Op::SYNC, &record::path("/"));
-    let wrong = ConnectRequest {
-        session_id: second.session.session_id,
-        password: Some(&[1; 16]),
-        ..new_session(30_000)
-    };
-    assert!(refused(
-        &RawSession::with_handshake(server.address(), &wrong).expect("an answer").session
-    ));
-    second.raw.assert_closed();
-    let mut third =
-        RawSession::reattach(server.address(), &second.session, 30_000).expect("an answer");
-    third.ok(Op::SYNC, &record::path("/"));
+}
+
+/// A reattach with a wrong password closes the owner's connection only in ZooKeeper.
+#[test]
+fn a_wrong_password_does_not_disturb_the_owner() {
+    let server = fixture::server();
+    let mut owner = RawSession::open(server.address());
+    for password in [Some(&[1; 16][..]), Some(&[]), None] {
+        let session_id = owner.session.session_id;
+        let wrong = ConnectRequest { session_id, password, ..new_session(30_000) };
+        let stranger = RawSession::with_handshake(server.address(), &wrong).expect("an answer");
+        assert!(refused(&stranger.session));
+    }
+    if ServerKind::from_env() == ServerKind::Ours {
+        owner.ok(Op::SYNC, &record::path("/"));
+    } else {
+        owner.raw.assert_closed();
+    }
+    let again = RawSession::reattach(server.address(), &owner.session, 30_000);
+    again.expect("an answer").ok(Op::SYNC, &record::path("/"));
 }
 
 /// A18: requests that came with the handshake are answered after it.

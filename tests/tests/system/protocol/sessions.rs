@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use zk_tests::fixture::RawSession;
 use zk_tests::raw::{RawConnection, framed, new_session, request};
+use zk_tests::server::ServerKind;
 use zk_tests::server::{NO_SYNC, TestServer};
 use zk_tests::{fixture, record, wait};
 use zk_wire::{Code, Op};
@@ -102,13 +103,15 @@ fn a_session_survives_the_server() {
     assert_eq!(RawSession::open(server.address()).children("/"), ["keep", "zookeeper"]);
 }
 
-/// B11: ids carry the server's number in the top byte, 1 for a standalone server, and count up.
+/// B11: IDs have the server's number in the top byte, which is 1 for a standalone server. Only
+/// ZooKeeper's IDs count up.
 #[test]
-fn ids_count_up_below_the_server_number() {
+fn ids_begin_with_the_server_number() {
     let server = fixture::server();
     let first = RawSession::open(server.address()).session.session_id;
     let second = RawSession::open(server.address()).session.session_id;
-    assert_eq!((first >> 56, second), (1, first + 1));
+    assert_eq!([first >> 56, second >> 56], [1, 1]);
+    assert_eq!(second == first + 1, ServerKind::from_env() != ServerKind::Ours);
 }
 
 /// B12: connections per address.

@@ -114,7 +114,7 @@ fn an_ensemble_that_the_job_would_weaken_is_refused() {
     hosts.ok("cp @2/etc/zoo.cfg unchanged.cfg && echo admin:secret > users");
     hosts.ok("echo 'Server { com.sun.security.auth.module.Krb5LoginModule required; };' > jaas");
     for (setting, reason) in [
-        ("ssl.clientAuth=need", "would change to want"),
+        ("ssl.clientAuth=need", "the secured setup needs want"),
         ("secureClientPort=1", "uses ssl.clientAuth=need"),
         ("sessionRequireClientSASLAuth=true", "requires a SASL login"),
         ("enforce.auth.enabled=true enforce.auth.schemes=sasl", "its own kind of login"),

@@ -106,14 +106,21 @@ impl ClientManager {
         } else if self.uses_local_sessions(server.cx.config) {
             self.open_local(server.cx, server.pipeline, id);
         } else if server.pipeline.has_disk_space() {
+            let session = self.allocate_session_id(server.pipeline);
             let conn = &mut self.conns[id];
-            conn.session = server.pipeline.sessions_mut().allocate_id();
+            conn.session = session;
             conn.phase = ConnPhase::Opening;
             self.create_session(server, id);
         } else {
             let reason = "the disk is full, so no new session can be created";
             self.reject(server.cx, id, RefusalCause::Unavailable, reason);
         }
+    }
+
+    /// Returns an ID that no global or local session has.
+    pub(super) fn allocate_session_id(&mut self, pipeline: &CommitPipeline) -> i64 {
+        let is_used = |id| pipeline.sessions().find(id).is_some() || self.locals.contains(id);
+        self.session_ids.allocate(is_used)
     }
 
     /// Closes a connection and reports why its client was refused.
@@ -145,18 +152,20 @@ impl ClientManager {
             return;
         }
 
-        let existing = server.pipeline.sessions().find(session);
-        let owner =
-            existing.and_then(|existing| existing.owner).or_else(|| self.local_owner(session));
-        if let Some(owner) = owner.filter(|owner| *owner != id) {
-            self.close(server.cx, owner);
-        }
+        // Unlike in ZooKeeper, a wrong password does not close the owner's connection.
         if !has_valid_password(request) {
             let reason =
                 format!("the client sent the wrong password for session {session:#x}").into();
             server.cx.push(Effect::ClientRefused { conn: id, cause: RefusalCause::Auth, reason });
             self.answer_expired(server.cx, id);
             return;
+        }
+
+        let existing = server.pipeline.sessions().find(session);
+        let owner =
+            existing.and_then(|existing| existing.owner).or_else(|| self.local_owner(session));
+        if let Some(owner) = owner.filter(|owner| *owner != id) {
+            self.close(server.cx, owner);
         }
 
         let conn = &mut self.conns[id];

@@ -32,10 +32,7 @@ impl ClientManager {
         pipeline: &mut CommitPipeline,
         id: ConnId,
     ) {
-        let mut session = pipeline.sessions_mut().allocate_id();
-        while self.locals.contains(session) {
-            session = pipeline.sessions_mut().allocate_id();
-        }
+        let session = self.allocate_session_id(pipeline);
         self.attach_local(id, session);
         self.conns[id].phase = ConnPhase::Open;
         self.answer_connect(cx, id, true);

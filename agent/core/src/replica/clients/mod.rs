@@ -46,6 +46,7 @@ use crate::request::listing::IncrementalListing;
 use crate::request::read::ChildrenCache;
 use crate::session::LocalSessionTable;
 use crate::session::auth::certificate_identities;
+use crate::session::ids::SessionIdGenerator;
 use crate::time::Now;
 use crate::tree::WatchTable;
 
@@ -87,6 +88,7 @@ pub struct ClientManager {
     watches: WatchTable,
     /// The local sessions. There are none while the service is off.
     locals: LocalSessionTable,
+    session_ids: SessionIdGenerator,
     /// The requests that are waiting in the throttle. The queue is empty whenever no transaction is
     /// pending.
     throttled: throttle::ThrottleQueue,
@@ -121,7 +123,8 @@ impl ClientManager {
             keeper: keeper::KeeperAvailability::default(),
             conns: ConnTable::default(),
             watches: WatchTable::new(config.seed.rotate_left(32)),
-            locals: LocalSessionTable::new(config.tick_ms, now),
+            locals: LocalSessionTable::new(config.tick_ms),
+            session_ids: SessionIdGenerator::new(config, now),
             throttled: throttle::ThrottleQueue::default(),
             write_window: write_window::WriteWindow::new(),
             large_readers: Vec::new(),

@@ -95,7 +95,7 @@ impl CommitPipeline {
         replayed: u64,
         now: Now,
     ) -> CommitPipeline {
-        let mut sessions = SessionTable::new(config.tick_ms, config.session_tag, now);
+        let mut sessions = SessionTable::new(config.tick_ms);
         sessions.advance(now);
         sessions.replace(recovered_sessions);
 

@@ -134,7 +134,9 @@ fn obstacle_in_settings(member: &ManagedMember) -> Option<String> {
         format!("requires its own kind of login ({}), which this job would replace", AUTH_SCHEMES.0)
     } else if has_default_client_auth || has_other(CLIENT_AUTH, "want") {
         let value = settings.value(CLIENT_AUTH).unwrap_or("need");
-        format!("uses {CLIENT_AUTH}={value}, which this job would change to want")
+        format!(
+            "uses {CLIENT_AUTH}={value}, but the secured setup needs want, so that a client can also log in with a password"
+        )
     } else if settings.is_on(CLIENT_PORT_UNIFICATION) {
         format!("has {CLIENT_PORT_UNIFICATION}, whose TLS clients this job would lock out")
     } else if has_other(X509_SUPERUSER, &format!("CN={ADMINISTRATOR}")) {
