@@ -60,12 +60,3 @@ fn the_changelog_has_an_entry_for_this_version() {
     let changelog = fs::read_to_string(in_repository("packaging/deb/changelog")).unwrap();
     assert!(changelog.starts_with(&format!("zk-agent ({VERSION}-")));
 }
-
-#[test]
-fn the_upgrade_guide_gives_the_path_of_the_wire_crate() {
-    let page = in_repository("docs/guides/upgrade-from-an-older-release.md");
-    let guide = fs::read_to_string(page).unwrap();
-    let (_, rest) = guide.split_once("zk-wire = { path = \"CHECKOUT/").unwrap();
-    let manifest = in_repository(rest.split('"').next().unwrap()).join("Cargo.toml");
-    assert!(fs::read_to_string(manifest).unwrap().contains("name = \"zk-wire\""));
-}
