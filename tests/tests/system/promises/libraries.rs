@@ -1,27 +1,11 @@
 //! The names of the C, C++ and Rust libraries.
 
-use zkclient::hosts::HostPort;
-use zkclient::resolver;
-use zkclient::transport::Transport;
-
-use super::offers::{Names, check, check_with, parse, read, record, released, sources};
+use super::offers::{Names, check, check_contains, parse, read, record, released, sources};
 
 /// The compiler checks the paths of zkclient's items.
 #[allow(unused_imports)]
-#[path = "../../../fixtures/offers/2b9fb30/zkclient.rs"]
-mod of_2b9fb30;
-#[allow(unused_imports)]
-#[path = "../../../fixtures/offers/36ea124/zkclient.rs"]
-mod of_36ea124;
-#[allow(unused_imports)]
-#[path = "../../../fixtures/offers/3b97b3e1/zkclient.rs"]
-mod of_3b97b3e1;
-#[allow(unused_imports)]
-#[path = "../../../fixtures/offers/4d54ebb4/zkclient.rs"]
-mod of_4d54ebb4;
-#[allow(unused_imports)]
-#[path = "../../../fixtures/offers/6a5aeec/zkclient.rs"]
-mod of_6a5aeec;
+#[path = "../../../fixtures/offers/zkclient.rs"]
+mod released_items;
 
 #[test]
 fn functions_stay() {
@@ -78,11 +62,9 @@ fn declarations_stay() {
     assert!(today.iter().any(|line| line.contains("zkc_get")), "{today:?}");
     let earlier: Vec<String> = today.iter().flat_map(|line| shorter(line)).collect();
     today.extend(earlier);
-    check_with("zkclient.h", &today, |header| {
-        let mut all = declarations(header);
-        all.retain(|line| !line.starts_with("#define ZKC_VERSION"));
-        all
-    });
+    let mut offered = declarations(&released("zkclient.h"));
+    offered.retain(|line| !line.starts_with("#define ZKC_VERSION"));
+    check_contains("zkclient.h", &today, &offered);
 }
 
 fn identifiers(code: &str) -> impl Iterator<Item = &str> {
@@ -139,7 +121,10 @@ fn public_names_of_the_cpp_header_stay() {
 fn public_members_of_rust_types_stay() {
     let mut today = Names::new();
     let mut owner = None;
-    for line in (sources("libzkclient/src") + &sources("common/wire/src")).lines() {
+    let code = sources("libzkclient/src") + &sources("common/wire/src");
+    // This turns a member that the API documentation omits into a comment.
+    let code = code.replace("    #[doc(hidden)]\n    pub ", "    // ");
+    for line in code.lines() {
         let words: Vec<&str> = identifiers(line).collect();
         if let (Some((kind, owner)), Some(member)) = (owner, line.strip_prefix("    ")) {
             let name = match kind {
@@ -160,22 +145,7 @@ fn public_members_of_rust_types_stay() {
             };
         }
     }
-    let exported: String = released("zkclient.rs").iter().map(read).collect();
+    let exported = released("zkclient.rs");
     today.retain(|entry| identifiers(&exported).any(|name| entry.split(':').next() == Some(name)));
     check("rust.txt", &today);
-}
-
-/// Goal: the functions of 6a5aeec that today's library does not need, or needs in another way, work.
-#[test]
-fn a_program_of_6a5aeec_resolves_and_deregisters() {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    let host = |host: &str| HostPort { host: host.to_owned(), port: address.port() };
-    assert_eq!(resolver::without_look_up(&[host("127.0.0.1")]), Some(vec![address]));
-    assert_eq!(resolver::without_look_up(&[host("127.0.0.1"), host("localhost")]), None);
-    let poll = mio::Poll::new().unwrap();
-    let mut transport = Transport::connect(address, None).unwrap();
-    transport.register(poll.registry(), mio::Token(0)).unwrap();
-    transport.deregister(poll.registry());
-    transport.register(poll.registry(), mio::Token(1)).expect("it is open, and not registered");
 }

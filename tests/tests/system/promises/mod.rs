@@ -1,7 +1,8 @@
-//! Goal: programs, scripts and files that work with a release keep working.
+//! Goal: programs, scripts and files that follow the previous release's user documentation keep
+//! working.
 //!
-//! Method: `tests/fixtures/offers/RELEASE` lists the names that a release offered. The current
-//! version must offer all of them, and may offer more.
+//! Method: `tests/fixtures/offers` lists the names in that documentation. The current version must
+//! offer all of them, and may offer more.
 
 mod offers;
 

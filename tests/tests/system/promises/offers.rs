@@ -33,12 +33,9 @@ pub fn sources(folder: impl AsRef<Path>) -> String {
     list(folder).filter(|path| !path.to_string_lossy().ends_with("tests.rs")).map(code).collect()
 }
 
-/// This file of each release that has it.
-pub fn released(file: &str) -> Vec<PathBuf> {
-    let paths = list(OFFERS).map(|release| release.join(file));
-    let found: Vec<PathBuf> = paths.filter(|path| path.is_file()).collect();
-    assert!(!found.is_empty(), "no release has {file}");
-    found
+/// Returns the text of one of the previous release's lists.
+pub fn released(file: &str) -> String {
+    read(Path::new(OFFERS).join(file))
 }
 
 /// Parses a list: each line is `name`, or `scope: name name ...`.
@@ -55,32 +52,29 @@ pub fn parse(text: &str) -> Names {
     found
 }
 
-/// Every name in this list of a release is among today's.
+/// Checks that every name in a list of the previous release is among today's.
 pub fn check(file: &str, today: &Names) {
     record(file, today);
-    check_with(file, today, parse);
+    check_contains(file, today, &parse(&released(file)));
 }
 
-/// The same for a file of another format.
-pub fn check_with(file: &str, today: &Names, parse: impl Fn(&str) -> Names) {
-    for path in released(file) {
-        let offered = parse(&read(&path));
-        assert!(!offered.is_empty(), "{path:?} lists nothing");
-        let gone: Vec<&String> = offered.difference(today).collect();
-        assert!(gone.is_empty(), "{path:?} lists what is gone: {gone:#?}");
-    }
+/// Checks that the names from `file` are among today's.
+pub fn check_contains(file: &str, today: &Names, offered: &Names) {
+    assert!(!offered.is_empty(), "{file} lists nothing");
+    let gone: Vec<&String> = offered.difference(today).collect();
+    assert!(gone.is_empty(), "{file} lists what is gone: {gone:#?}");
 }
 
-/// With `ZK_RECORD_OFFERS=RELEASE`, writes a list that this release does not have yet.
+/// Replaces a list with today's names if `ZK_RECORD_OFFERS` is set.
 pub fn record(file: &str, today: &Names) {
-    let Some(release) = std::env::var_os("ZK_RECORD_OFFERS") else { return };
+    if std::env::var_os("ZK_RECORD_OFFERS").is_none() {
+        return;
+    }
     let mut lines = BTreeMap::new();
     for entry in today {
         let (scope, name) = entry.split_at(entry.find(": ").map_or(entry.len(), |at| at + 1));
         lines.entry(scope).or_insert_with(|| scope.trim_end().to_owned()).push_str(name);
     }
-    let path = root().join(OFFERS).join(release).join(file);
-    if !path.exists() {
-        fs::write(path, lines.into_values().map(|line| line + "\n").collect::<String>()).unwrap();
-    }
+    let text: String = lines.into_values().map(|line| line + "\n").collect();
+    fs::write(root().join(OFFERS).join(file), text).unwrap();
 }

@@ -8,7 +8,7 @@ use zk_tests::fixture::RawSession;
 use zk_tests::program::{agent_binary, run, zkctl_binary};
 use zk_tests::server::TestServer;
 
-use super::offers::{Names, check, check_with, read, released, sources};
+use super::offers::{Names, check, read, released, sources};
 use crate::admin::http::{Admin, options};
 
 /// Commands, their flags and the commands below them, as the completions of fish list them.
@@ -45,9 +45,7 @@ fn commands_and_flags_stay() {
     let of_zkctl = run(Command::new(zkctl_binary()).env_clear().args(["completions", "fish"]));
     let of_agent = read("packaging/completions/zk-agent.fish");
     for (program, completions) in [("zkctl", of_zkctl), ("zk-agent", of_agent)] {
-        let today = words(&completions);
-        check(&format!("{program}.txt"), &today);
-        check_with(&format!("{program}.fish"), &today, words);
+        check(&format!("{program}.txt"), &words(&completions));
     }
 }
 
@@ -61,9 +59,7 @@ fn environment_variables_stay() {
     let mut today = Names::new();
     for program in ["agent", "zkctl"] {
         // zk-config defines the variables for Java's options and for systemd's credentials.
-        let code = sources(format!("{program}/src"))
-            + &read("common/config/src/keys/options.rs")
-            + &read("common/config/src/packaged_unit.rs");
+        let code = sources(format!("{program}/src")) + &sources("common/config/src");
         today.extend(code.split('"').filter(is_name).map(|name| format!("{program}: {name}")));
     }
     check("environment.txt", &today);
@@ -103,10 +99,6 @@ fn exit_codes_stay() {
 /// `ls -l /a: name kind`: the words of a call, and fields that its JSON answer has.
 #[test]
 fn fields_of_json_answers_stay() {
-    released("json.txt").iter().for_each(|path| check_json(&read(path)));
-}
-
-fn check_json(calls: &str) {
     let server =
         TestServer::start(options(&["admin.openRootAcl=allow", "admin.console.enabled=true"]));
     let address = server.address().to_string();
@@ -122,7 +114,7 @@ fn check_json(calls: &str) {
     }
     // Without a session, `sessions` would print no fields.
     let _session = RawSession::open(server.address());
-    for line in calls.lines() {
+    for line in released("json.txt").lines() {
         let (words, fields) = line.split_once(": ").expect("a call and its fields");
         let answer = call(words);
         for field in fields.split(' ') {

@@ -5,7 +5,7 @@ use zk_tests::fixture::RawSession;
 use zk_tests::four_letter;
 use zk_tests::server::{ServerKind, TestServer};
 
-use super::offers::{Names, check, check_with, parse, read, record, released};
+use super::offers::{Names, check, parse, released};
 use crate::admin::http::{Admin, PORT_ON, standalone};
 
 #[test]
@@ -16,15 +16,14 @@ fn keys_and_events_stay() {
         .iter()
         .map(|(id, _)| format!("{id:032x}"))
         .collect();
-    record("events.txt", &ids);
-    check_with("events.txt", &ids, |text| parse(&text.replace('_', "").replace("0x", "")));
+    check("events.txt", &ids);
 }
 
 /// Method: a route may refuse a request without arguments or login, but not its path or method.
 #[test]
 fn admin_routes_stay() {
     let (_server, admin, _) = standalone(&["admin.console.enabled=true"]);
-    for route in released("routes.txt").iter().flat_map(|path| parse(&read(path))) {
+    for route in parse(&released("routes.txt")) {
         let answer = admin.call(&route.replace(": ", ""), &[], b"");
         assert!(matches!(answer.status, 200 | 400 | 401 | 403), "{route}: {}", answer.status);
         // Like ZooKeeper, the server answers an unknown command with status 200.
