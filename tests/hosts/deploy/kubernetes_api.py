@@ -25,8 +25,7 @@ TOP = Path(__file__).resolve().parents[3]
 CHART = "packaging/helm/zk-agent"
 TOOLS = Path(os.environ.get("ZKPEER", "/opt/zkpeer"))
 KUBERNETES = TOOLS / "kubernetes/env/bin"
-# This release accepted and ignored unknown values.
-LENIENT_RELEASE = "2b9fb30"
+PREVIOUS_RELEASE = (TOP / "tests/releases.txt").read_text().strip()
 COMPLETED_JOB = {
     "startTime": "2026-01-01T00:00:00Z",
     "completionTime": "2026-01-01T00:00:00Z",
@@ -118,17 +117,11 @@ class Helm3Tests(unittest.TestCase):
         self.assertEqual(len(self.field("configmap/zk-servers", ".data.list").split()), size)
         self.assertEqual(self.field("statefulset/zk", ".spec.replicas"), str(size))
 
-    def use_lenient_chart(self) -> None:
+    def use_previous_chart(self) -> None:
         shutil.rmtree(self.chart)
         archive = SCRATCH / "released.tar"
-        run("git", "-c", f"safe.directory={TOP}", "-C", TOP, "archive", "-o", archive, f"{LENIENT_RELEASE}:{CHART}")
+        run("git", "-c", f"safe.directory={TOP}", "-C", TOP, "archive", "-o", archive, f"{PREVIOUS_RELEASE}:{CHART}")
         shutil.unpack_archive(archive, self.chart)
-
-    def test_pods_of_the_lenient_chart_cannot_be_resized(self) -> None:
-        self.use_lenient_chart()
-        self.helm("install", "zk", self.chart)
-        with self.assertRaisesRegex(CommandError, "older chart"):
-            self.helm("upgrade", "zk", TOP / CHART, "--set", "replicas=5")
 
     def test_flux_suffix(self) -> None:
         metadata = self.chart / "Chart.yaml"
@@ -154,7 +147,7 @@ class Helm3Tests(unittest.TestCase):
             self.kubectl("apply", "--server-side", "--filename=-", stdin=manifests)
             self.assertEqual(self.names("statefulsets"), ["zk"])
 
-        self.use_lenient_chart()
+        self.use_previous_chart()
         sync()
         shutil.rmtree(self.chart)
         shutil.copytree(TOP / CHART, self.chart)

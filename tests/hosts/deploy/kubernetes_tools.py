@@ -14,26 +14,6 @@ import yaml  # type: ignore[import-untyped]
 
 CHART = Path(__file__).resolve().parents[3] / "packaging/helm/zk-agent"
 LOOKUP = re.compile(r'\(lookup "\S+" ("\w+") \S+ (\([^()]*(?:\([^()]*\)[^()]*)?\)|[^()]+)\)')
-RELEASED_TEMPLATES = [
-    "labels",
-    "meta",
-    "jobLabels",
-    "host",
-    "running",
-    "servers",
-    "extra",
-    "tls",
-    "secure",
-    "plain",
-    "pod",
-    "container",
-    "replaced",
-    "smallResources",
-    "folders",
-    "dataMounts",
-    "firstVolumes",
-    "claim",
-]
 Objects = dict[str, dict[str, Any]]
 
 
@@ -132,41 +112,9 @@ class ChartTests(unittest.TestCase):
         self.use_parent("a")
         self.assertEqual(set(self.render()["StatefulSet"]), {"one"})
 
-    def test_templates_of_the_parent_do_not_replace_ours(self) -> None:
-        self.use_parent("a")
-        before = self.render()
-        (self.parent / "templates").mkdir()
-        definitions = ['{{ define "zk.' + name + '" }}other{{ end }}' for name in ("name", *RELEASED_TEMPLATES)]
-        (self.parent / "templates/_helpers.tpl").write_text("".join(definitions))
-        self.assertEqual(self.render(), before)
+    def test_template_names_cannot_collide_with_those_of_a_parent(self) -> None:
         for path in (CHART / "templates").rglob("*.*"):
-            self.assertNotRegex(path.read_text(), r'include "zk\.')
-            if path.name != "_aliases.tpl":
-                self.assertNotRegex(path.read_text(), r'define "(?!zk-agent\.)')
-        self.assertEqual(self.include_in_parent({"host": '"zk.host" .'}), {"host": "other"})
-
-    def test_our_aliases_do_not_replace_the_templates_of_other_dependencies(self) -> None:
-        self.use_parent("a")
-        for directory, name in (("charts/zz", "host"), ("charts/zz/charts/nested", "labels")):
-            other = self.parent / directory
-            (other / "templates").mkdir(parents=True)
-            (other / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": other.name, "version": "1.0.0"}))
-            (other / "templates/_helpers.tpl").write_text('{{ define "zk.' + name + '" }}other{{ end }}')
-            self.assertEqual(self.include_in_parent({name: f'"zk.{name}" .'}), {name: "other"})
-
-    def test_the_parent_can_include_the_released_templates(self) -> None:
-        self.use_parent("a")
-        special = {"host": "(list $context 0)", "replaced": "(list dict dict)", "claim": ".Values.a.data"}
-        for context in (".Subcharts.a", '(dict "Release" .Release "Chart" .Chart "Values" .Values.a)'):
-            arguments = {
-                name: special.get(name, "$context").replace("$context", context) for name in RELEASED_TEMPLATES
-            }
-            released, current = (
-                self.include_in_parent({name: f'"{prefix}.{name}" {value}' for name, value in arguments.items()})
-                for prefix in ("zk", "zk-agent")
-            )
-            self.assertEqual(released, current)
-            self.assertRegex(released["host"], r"^zk-0\.zk-headless\.")
+            self.assertNotRegex(path.read_text(), r'define "(?!zk-agent\.)')
 
     def test_a_context_built_by_the_parent_gives_the_actual_name(self) -> None:
         self.use_parent("a")

@@ -59,16 +59,6 @@
 
 {{- $running := include "zk-agent.running" . | int -}}
 {{- if and $running $replicas (ne $running $replicas) -}}
-{{- $set := include "zk-agent.statefulSet" . | fromYaml -}}
-{{- $pods := list $set.spec.template -}}
-{{- range until $running -}}
-{{- $pods = append $pods (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" (include "zk-agent.name" $) .)) -}}
-{{- end -}}
-{{- range compact $pods -}}
-{{- if not (contains "@/servers/list" (toJson .spec.containers)) -}}
-{{- fail (printf "replicas=%d: pods of an older chart cannot change their members safely; upgrade with replicas=%d, wait until all pods are replaced, and change it then" $replicas $running) -}}
-{{- end -}}
-{{- end -}}
 {{- if not (regexMatch "mntr|[*]" (get (.Values.config | default dict) "4lw.commands.whitelist" | toString)) -}}
 {{- fail "replicas: the chart follows the change by mntr; first add that to 4lw.commands.whitelist in config" -}}
 {{- end -}}
