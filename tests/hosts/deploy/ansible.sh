@@ -113,10 +113,8 @@ without 0
 secure grow only || fail "it did not grow"
 members_are '1 2 3'
 started zk1 | cmp -s - "$work/before.1" || fail "a change of the members has restarted zk1"
-host_exec zk2 sed -i '/^# Protections/d' /etc/zk-agent/zoo.cfg
 secure grown only || fail "it did not run again"
 unchanged grown
-host_exec zk2 grep -q '^# Protections' /etc/zk-agent/zoo.cfg || fail "a file from release 0.3.0 has got no record"
 say "to one member and back after $((SECONDS - began)) s"
 
 writer_ends
@@ -132,11 +130,8 @@ refuses 'reconfigEnabled: a server would rewrite' -e '{"zk_agent_config": {"reco
 host_exec zk2 sed -i '1s/Made/Not made/' /etc/zk-agent/zoo.cfg
 refuses 'would turn off .*sslQuorum'
 host_exec zk2 sed -i '1s/Not made/Made/' /etc/zk-agent/zoo.cfg
-# Only the protection that a job has added counts, not the TLS that this inventory turns off. Files from the role of
-# release 0.3.0 have no record of the inventory's protections.
+# Only the protection that a job has added counts, not the TLS that this inventory turns off.
 host_exec zk2 sed -i.saved '$a enforce.auth.enabled=true' /etc/zk-agent/zoo.cfg
-refuses 'would turn off enforce.auth.enabled=true:'
-host_exec zk2 sed -i '/^# Protections/d' /etc/zk-agent/zoo.cfg
 refuses 'would turn off enforce.auth.enabled=true:'
 host_exec zk2 mv /etc/zk-agent/zoo.cfg{.saved,}
 without 1

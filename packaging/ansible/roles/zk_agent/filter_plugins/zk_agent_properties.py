@@ -25,11 +25,6 @@ PROTECTION = re.compile(
 STRICT_DEFAULTS = {"ssl.clientAuth": "need", "portUnification": "false"}
 # The protections under which those defaults apply.
 DEFAULT_CONDITIONS = {"ssl.clientAuth": "secureClientPort", "portUnification": "sslQuorum"}
-ROLE_STORES = re.compile(r"keyStore[.]location=/etc/zk-agent/server[.]pem\n.*trustStore[.]location=.*\n")
-# Matches a member's line, or the port that a standalone server has in its place.
-MEMBERSHIP = re.compile(
-    r"^server[.][0-9]+=|^clientPort=(?!.*^(?:server[.][0-9]+|clientPort)=)", re.MULTILINE | re.DOTALL
-)
 
 
 def _is_continued(line: str) -> bool:
@@ -88,15 +83,11 @@ def protection_record(text: str) -> str:
 
 
 def _written_protections(text: str) -> dict[str, bool]:
-    """Returns the protections that a file had when the role wrote it."""
+    """Returns the protections that a file had when the role wrote it, according to its record."""
     for line in text.splitlines():
         if line.startswith(RECORD_PREFIX):
             return {key: state == "strict" for key, state in re.findall(r"(\S+)=(strict|lax)", line)}
-    # Up to release 0.3.0, the role kept no record, but a job adds a new setting at the end. The role's last settings
-    # were its TLS stores and then the membership. A job may have moved the membership to the end since.
-    before_members = MEMBERSHIP.split(text)[0]
-    end = max((stores.end() for stores in ROLE_STORES.finditer(before_members)), default=None)
-    return _protections(properties(before_members[:end]))
+    return {}
 
 
 def ended_protections(current: str, wanted: str) -> dict[str, str]:

@@ -60,10 +60,7 @@
 
 # The package also postpones a restart if the new version refuses the configuration.
 - name: Check the configuration before a restart
-  ansible.builtin.command:
-    cmd: /usr/lib/zk-agent/check-unit-config zk-agent.service
-    # Packages before 0.1.1 lack the script.
-    removes: /usr/lib/zk-agent/check-unit-config
+  ansible.builtin.command: /usr/lib/zk-agent/check-unit-config zk-agent.service
   register: zk_agent_checked
   failed_when: zk_agent_checked.rc == 78
   changed_when: false

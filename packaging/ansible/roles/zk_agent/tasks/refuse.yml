@@ -57,7 +57,6 @@
       /etc/zk-agent/zoo.cfg to the inventory (zk_agent_config, or the zk_agent_tls variables), or remove them from that file
     quiet: true
 
-# Without the record, a line that a job has changed in place looks like one that the inventory has changed.
 - name: Show the protections that the inventory turns off
   vars:
     ended: "{{ zk_agent_is.settings | b64decode | zk_agent_ended_protections(zk_agent_inventory_settings) }}"

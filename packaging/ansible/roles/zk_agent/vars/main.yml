@@ -6,11 +6,7 @@ zk_agent_new_packages: >-
   {{ zk_agent_is.installed.split() | length < 2 or zk_agent_package_state == 'latest' or zk_agent_copied is changed
      or zk_agent_is.wanted.split() | difference(zk_agent_is.installed.split()) | length > 0 }}
 zk_agent_inventory_settings: "{{ lookup('ansible.builtin.template', 'settings.j2') }}"
-# A file that only lacks the record of the protections is no reason for a restart.
-zk_agent_new_config: >-
-  {{ zk_agent_is.settings | b64decode
-     not in [lookup('ansible.builtin.template', 'zoo.cfg.j2'), zk_agent_config_without_record] }}
-zk_agent_config_without_record: "# Made by ansible.\n{{ zk_agent_inventory_settings }}"
+zk_agent_new_config: "{{ zk_agent_is.settings | b64decode != lookup('ansible.builtin.template', 'zoo.cfg.j2') }}"
 # With --check, a bare host does not get the packages.
 zk_agent_has_unit: "{{ not ansible_check_mode or 'zk-agent=' in zk_agent_is.installed }}"
 zk_agent_new_id: "{{ groups[zk_agent_group] | length > 1 and zk_agent_is.myid != zk_agent_id | string }}"
