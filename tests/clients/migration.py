@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """migration.py VENDOR [secured] - three Apache servers become three zk-agents in place, and Apache servers again.
 
-Each member is moved by packaging/migrate.sh (zkctl migrate in-place), the leader last: forth, back,
+Each member is moved by zkctl migrate in-place, the leader last: forth, back,
 and forth again. Meanwhile clients (kazoo here, Apache's Java client in tests/clients/java/Holder.java) hold
 sessions, ephemerals and chains of one-shot watches, and write. At the end no session, no ephemeral,
 no acknowledged write and no watch event may be missing, and all members must have the same tree.
@@ -30,7 +30,6 @@ from migration_security import USER, Security
 from zk import ask, free_ports, mode, wait
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-MIGRATE = os.path.join(HERE, "..", "..", "packaging", "migrate.sh")
 PEER = os.environ.get("ZKPEER", "/opt/zkpeer")
 AGENT = os.path.realpath(os.environ["ZK_AGENT_BIN"])
 PATIENCE = 60
@@ -273,19 +272,16 @@ def migrate(members, direction):
         followers = [member for member in left if member.mode() != "leader"]
         member = (followers or left)[0]
         others = [f"127.0.0.1:{other.port}" for other in members if other is not member]
-        environment = {
-            **os.environ,
-            "STOP": member.stop,
-            "START": member.starts[program],
-            "MEMBERS": " ".join([f"127.0.0.1:{member.port}"] + others),
-            "ZK_AGENT": AGENT,
-            "ZKCTL": os.environ["ZKCTL_BIN"],
-            "LEADER_LAST": "" if followers else "1",
-        }
+        options = [
+            f"--stop={member.stop}",
+            f"--start={member.starts[program]}",
+            "--members=" + ",".join([f"127.0.0.1:{member.port}"] + others),
+            f"--zk-agent={AGENT}",
+            *([] if followers else ["--leader-last"]),
+        ]
         began = time.time()
-        done = subprocess.run(
-            ["bash", MIGRATE, direction, member.config], env=environment, capture_output=True, text=True
-        )
+        command = [os.environ["ZKCTL_BIN"], "migrate", "in-place", *options, direction, member.config]
+        done = subprocess.run(command, capture_output=True, text=True)
         if done.returncode != 0:
             raise SystemExit(f"migration: member {member.number}, {direction}: {done.stdout}{done.stderr}")
         version = ask(member.port, "srvr").splitlines()[0]

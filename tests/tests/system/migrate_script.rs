@@ -2,14 +2,14 @@
 //!
 //! Goal: Java options, the membership and passwords are either carried over, or stop the migration
 //! with their location. No password is shown.
-//! Method: run `zkctl migrate --dry-run` and `migrate.sh` on typical configuration directories.
+//! Method: run `zkctl migrate --dry-run` and `in-place` on typical configuration directories.
 //! Neither needs a server for that.
 
 use std::path::Path;
 use std::process::{Command, Output};
 
 use zk_tests::ports::free_address;
-use zk_tests::program::{agent_binary, root, zkctl_binary};
+use zk_tests::program::{agent_binary, zkctl_binary};
 use zk_tests::scratch::ScratchDir;
 
 /// Writes a configuration directory from file names and contents. `DATA` is replaced by a separate
@@ -117,34 +117,33 @@ fn passwords_are_not_shown() {
     }
 }
 
-/// The script that changes a member in place.
-fn script(config: &Path, options: &str) -> Output {
-    Command::new("bash")
-        .arg(root().join("packaging/migrate.sh"))
+fn migrate_in_place(config: &Path, options: &[&str]) -> Output {
+    Command::new(zkctl_binary())
+        .args(["migrate", "in-place", "--stop=false", "--start=false"])
+        .arg(format!("--members={}", free_address()))
+        .arg("--zk-agent")
+        .arg(agent_binary())
+        .args(options)
         .arg("to-zk-agent")
         .arg(config)
-        .envs([("STOP", "false"), ("START", "false"), ("OPTIONS", options)])
-        .env("MEMBERS", free_address().to_string())
-        .env("ZKCTL", zkctl_binary())
-        .env("ZK_AGENT", agent_binary())
         .output()
         .unwrap()
 }
 
 #[test]
-fn the_script_in_place_refuses_options_that_zk_agent_does_not_read() {
+fn a_migration_in_place_refuses_options_that_zk_agent_does_not_read() {
     let scratch = ScratchDir::new("migration-in-place");
     let java = "# -Dzookeeper.no=1\nJVMFLAGS=-Djute.maxbuffer=5000000\n";
     folder(&scratch, &[("conf/zoo.cfg", &config()), ("conf/java.env", java)]);
     let file = scratch.path().join("conf/zoo.cfg");
-    let ran = script(&file, "");
+    let ran = migrate_in_place(&file, &[]);
     let said = String::from_utf8_lossy(&ran.stderr).into_owned();
     assert!(
         ran.status.code() == Some(2) && said.contains("java.env:2: -Djute.maxbuffer"),
         "{said}"
     );
-    // The script then continues, and fails because no server is running.
-    let ran = script(&file, "taken");
+    // The command then continues, and fails because no server is running.
+    let ran = migrate_in_place(&file, &["--options-taken"]);
     let said = String::from_utf8_lossy(&ran.stderr).into_owned();
     assert!(ran.status.code() == Some(2) && said.contains("is not serving"), "{said}");
 }

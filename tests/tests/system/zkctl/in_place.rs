@@ -1,4 +1,4 @@
-//! `migrate in-place` and `packaging/migrate.sh`: refusals and failed steps.
+//! `migrate in-place`: refusals and failed steps.
 //!
 //! Goal: a refusal has exit code 2 and stops nothing; a failed step has exit code 1 and is named.
 //! Method: a zoo.cfg without a server, and a stop command that leaves a file. The migration of a
@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use zk_tests::ports::free_address;
-use zk_tests::program::{agent_binary, root};
+use zk_tests::program::agent_binary;
 use zk_tests::scratch::ScratchDir;
 
 use super::{Ran, binary, finish};
@@ -38,18 +38,28 @@ impl Member {
         fs::write(self.file("zoo.cfg"), text).unwrap();
     }
 
-    /// Runs the script, which calls zkctl.
-    fn migrate(&self, direction: &str, variables: &[(&str, &str)]) -> Ran {
-        let mut command = Command::new(root().join("packaging/migrate.sh"));
-        command.args([direction, "zoo.cfg"]).current_dir(self.scratch.path());
-        command.env("ZKCTL", binary()).env("ZK_AGENT", agent_binary());
-        command.envs([("STOP", "touch stopped"), ("START", "true"), ("MEMBERS", &self.address)]);
-        command.envs(variables.iter().copied());
+    /// Runs the command with working options, except for those in `changed`.
+    fn migrate(&self, direction: &str, changed: &[&str]) -> Ran {
+        let agent = agent_binary().display().to_string();
+        let defaults = [
+            ("--stop", "touch stopped"),
+            ("--start", "true"),
+            ("--members", &self.address),
+            ("--zk-agent", &agent),
+        ];
+        let mut command = Command::new(binary());
+        command.args(["migrate", "in-place", direction, "zoo.cfg"]).args(changed);
+        for (name, value) in defaults {
+            if !changed.iter().any(|option| option.starts_with(name)) {
+                command.args([name, value]);
+            }
+        }
+        command.current_dir(self.scratch.path());
         finish(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
     }
 
-    fn is_refused(&self, direction: &str, variables: &[(&str, &str)], reason: &str) {
-        let ran = self.migrate(direction, variables);
+    fn is_refused(&self, direction: &str, options: &[&str], reason: &str) {
+        let ran = self.migrate(direction, options);
         assert!(ran.exit == 2 && ran.error.contains(reason), "{reason}: {ran:?}");
         assert!(!self.file("stopped").exists(), "{reason}: the stop command was run");
         assert!(self.file("data/zk-agent").exists(), "{reason}: the data was moved");
@@ -59,18 +69,16 @@ impl Member {
 #[test]
 fn a_refusal_changes_nothing() {
     let member = Member::new("in-place-refused");
-    let force = ("FORCE", "1");
+    let force = "--force";
     member.is_refused("sideways", &[force], "to-zk-agent");
-    member.is_refused("to-apache", &[force, ("START", "")], "START");
-    member.is_refused("to-apache", &[force, ("ZKCTL", "./no-zkctl")], "no-zkctl");
-    member.is_refused("to-apache", &[force, ("ZK_AGENT", "./no-agent")], "no-agent");
+    member.is_refused("to-apache", &[force, "--zk-agent=./no-agent"], "no-agent");
     member.is_refused("to-apache", &[], "is not serving");
     member.configure("dataDir=none\n");
     member.is_refused("to-apache", &[force], "dataDir none");
     member.configure("tickTime=2s\n");
     fs::write(member.file("java.env"), "\nJVMFLAGS=-Dzookeeper.skipACL=yes\n").unwrap();
     member.is_refused("to-zk-agent", &[force], "java.env:2: -Dzookeeper.skipACL");
-    member.is_refused("to-zk-agent", &[force, ("OPTIONS", "taken")], "tickTime=2s");
+    member.is_refused("to-zk-agent", &[force, "--options-taken"], "tickTime=2s");
     fs::remove_file(member.file("zoo.cfg")).unwrap();
     member.is_refused("to-apache", &[force], "zoo.cfg");
 }
@@ -78,13 +86,13 @@ fn a_refusal_changes_nothing() {
 #[test]
 fn a_failed_step_is_named_in_the_last_line() {
     let member = Member::new("in-place-failed");
-    for (direction, variable, step) in [
-        ("to-zk-agent", ("STOP", "exit 2"), "the stop command failed"),
-        ("to-zk-agent", ("START", "exit 2"), "the start command failed"),
-        ("to-zk-agent", ("WAIT_S", "0"), "did not start serving within 0 s"),
-        ("to-apache", ("ZK_AGENT", "false"), "zk-agent can be started again"),
+    for (direction, option, step) in [
+        ("to-zk-agent", "--stop=exit 2", "the stop command failed"),
+        ("to-zk-agent", "--start=exit 2", "the start command failed"),
+        ("to-zk-agent", "--wait=0", "did not start serving within 0 s"),
+        ("to-apache", "--zk-agent=false", "zk-agent can be started again"),
     ] {
-        let ran = member.migrate(direction, &[("FORCE", "1"), variable]);
+        let ran = member.migrate(direction, &["--force", option]);
         let last = ran.error.lines().last().unwrap_or_default();
         assert!(ran.exit == 1 && last.contains(step), "{step}: {ran:?}");
     }

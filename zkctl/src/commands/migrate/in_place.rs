@@ -341,7 +341,7 @@ fn check_ensemble(
         )));
     }
     if is_leader(&modes[0]) && !leader_last {
-        let remedy = "migrate it last, with --leader-last (migrate.sh: LEADER_LAST=1)";
+        let remedy = "migrate it last, with --leader-last";
         return Err(failed(format!("this member is the leader; {remedy}")));
     }
     Ok(())
