@@ -3,7 +3,7 @@
 The site has all of docs/, the README, and everything that these link to. A linked source file or folder becomes a page
 of its own. A link to something that does not exist is left alone, and MkDocs reports it.
 
-The navigation follows the index, docs/README.md. The former addresses in redirects.txt lead to the current ones.
+The navigation follows the index, docs/README.md.
 """
 import posixpath
 import re
@@ -55,29 +55,11 @@ def on_config(config):
             open_sections[-1].append({entry[1]: posixpath.normpath(f"docs/{entry[2]}")})
 
 
-def redirect_links() -> dict[str, str]:
-    """Returns the Markdown links that redirect.js follows, by page. MkDocs checks them like any other link."""
-    pages: dict[str, str] = {}
-    for line in Path(__file__).with_name("redirects.txt").read_text().splitlines():
-        if line.startswith("#"):
-            continue
-        old, new = line.split()
-        page, _, anchor = old.partition("#")
-        attributes = f'id="{anchor}" hidden' if anchor else 'id="moved-page"'
-        link = f"[This page has moved.]({posixpath.relpath(new, posixpath.dirname(page))})"
-        pages[page] = pages.get(page, "") + f'\n<span class="moved" {attributes}>{link}</span>'
-    return pages
-
-
 def on_files(files, config):
     manual = [file for file in files if file.src_dir == config.docs_dir]
     for file in manual:
         files.remove(file)
-    redirects = redirect_links()
-    for path in redirects:
-        if not (TOP / path).exists():
-            files.append(File.generated(config, path, content="# Moved\n", inclusion=InclusionLevel.NOT_IN_NAV))
-    waiting = ["README.md", *config.extra_css, *redirects, *(f"docs/{file.src_uri}" for file in manual)]
+    waiting = ["README.md", *config.extra_css, *(f"docs/{file.src_uri}" for file in manual)]
     while waiting:
         path = waiting.pop()
         if files.get_file_from_path(page_of(path)):
@@ -91,8 +73,6 @@ def on_files(files, config):
         files.append(file)
         if path.endswith(".md") or (TOP / path).is_dir():
             waiting += filter(None, (linked(path, link) for link in LINK.findall(file.content_string)))
-    for path, links in redirects.items():
-        files.get_file_from_path(path).content_string += links
     return files
 
 

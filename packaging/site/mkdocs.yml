@@ -1,5 +1,5 @@
 # Configuration of the documentation site, which packaging/site/build.sh builds. Page paths are relative to the repository
-# root. packaging/site/hooks.py adds the navigation, the redirects, the pages outside docs/ and the files that pages link to.
+# root. packaging/site/hooks.py adds the navigation, the pages outside docs/ and the files that pages link to.
 site_name: zk-agent
 site_description: A ZooKeeper-compatible coordination server
 # The error page needs the site's address to find its styles and links.
@@ -17,8 +17,6 @@ theme:
   highlightjs: false
   navigation_depth: 3
   custom_dir: theme
-extra_javascript:
-  - redirect.js
 extra_css:
   - packaging/site/site.css
 markdown_extensions:

@@ -12,12 +12,10 @@ from pathlib import Path
 from typing import Any
 
 SEARCHED = re.compile(
-    r"(docs/examples/)?README\.md|docs/(getting-started|guides|reference|concepts)/.*|\.github/SECURITY\.md"
+    r"(docs/examples/)?README\.md|CHANGELOG\.md|docs/(getting-started|guides|reference|concepts)/.*|\.github/SECURITY\.md"
 )
 SECTION = re.compile(r'<h(\d) id="(.*?)">(.*?)</h\d>(.*?)(?=<h\d |\Z)', re.S)
 ROW = re.compile(r"<tr>\s*<td[^>]*>(.*?)</td>(.*?)</tr>", re.S)
-# hooks.py appends a hidden link to a page for each section that has moved away from it.
-REDIRECT = re.compile(r'<span class="moved".*?</span>', re.S)
 
 entries: list[dict[str, str]] = []
 
@@ -27,7 +25,7 @@ def plain_text(markup: str) -> str:
 
 
 def entries_of(page: Any) -> Iterator[dict[str, str]]:
-    for level, anchor, heading, body in SECTION.findall(REDIRECT.sub("", page.content)):
+    for level, anchor, heading, body in SECTION.findall(page.content):
         location = page.url if level == "1" else f"{page.url}#{anchor}"
         section = {"location": location, "page": page.title, "heading": plain_text(heading)}
         yield {**section, "row": "", "text": plain_text(body)}

@@ -28,7 +28,7 @@ if (queries.length === 0) {
   for (const line of readFileSync(new URL("questions.txt", import.meta.url), "utf8").trim().split("\n")) {
     const [query, page] = line.split(" -> ");
     const locations = (await firstResults(query)).map(({ location }) => location);
-    if (!locations.some((location) => location.includes(`/${page}.html`))) {
+    if (!locations.some((location) => `/${location}`.includes(`/${page}.html`))) {
       console.error(`"${query}" finds ${locations.join(", ")} instead of ${page}`);
       process.exitCode = 1;
     }

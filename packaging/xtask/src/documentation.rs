@@ -4,7 +4,7 @@
 //! own pages. Links are rewritten to match the installed layout. Source code is not installed, and
 //! a link to it becomes plain text.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The pages of `zk-agent`: the manual's index and the description of the file formats.
@@ -17,6 +17,7 @@ pub const DEVELOPMENT: &[&str] =
 /// The pages of `libzkclient-compat`.
 pub const DROP_IN: &[&str] = &[DROP_IN_PAGE];
 
+const CHANGELOG_PAGE: &str = "CHANGELOG.md";
 const DISK_PAGE: &str = "agent/src/disk/README.md";
 const C_API_PAGE: &str = "libzkclient/capi/README.md";
 const DROP_IN_PAGE: &str = "libzkclient/dropin/README.md";
@@ -45,29 +46,7 @@ pub fn collect(root: &Path, pages: &[&str]) -> Result<InstalledFiles, String> {
         };
         files.insert(path, contents);
     }
-    add_moved_pages(root, &mut files)?;
     Ok(files)
-}
-
-/// Keeps the page names of earlier releases, as lists of the installed pages that replace them.
-fn add_moved_pages(root: &Path, files: &mut InstalledFiles) -> Result<(), String> {
-    let redirects = crate::host::read(&root.join("packaging/site/redirects.txt"))?;
-    let page_of = |address: &str| installed_path(address.split('#').next().unwrap_or(address));
-    let mut successors: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for line in redirects.lines().filter(|line| !line.starts_with('#')) {
-        let (old, new) = line.split_once(' ').ok_or_else(|| format!("invalid redirect: {line}"))?;
-        let (old, new) = (page_of(old), page_of(new));
-        if !files.contains_key(&old) && files.contains_key(&new) {
-            let link = relative_path(&old, &new);
-            successors.entry(old).or_default().insert(format!("- [{new}]({link})\n"));
-        }
-    }
-    for (old, links) in successors {
-        // The name keeps two such pages from being identical, which rpmlint rejects.
-        let text = format!("The page {old} has moved to:\n\n{}", String::from_iter(links));
-        files.insert(old, text.into_bytes());
-    }
-    Ok(())
 }
 
 /// Returns the text of `page` as it is installed, and adds the files that it needs to `linked`.
@@ -111,6 +90,7 @@ fn is_installed(root: &Path, source: &str) -> bool {
 /// Maps a path in the repository to its path in the documentation directory.
 fn installed_path(source: &str) -> String {
     match source {
+        CHANGELOG_PAGE => source.to_owned(),
         DISK_PAGE => "DISK.md".to_owned(),
         C_API_PAGE => "CAPI.md".to_owned(),
         DROP_IN_PAGE => "DROPIN.md".to_owned(),
@@ -168,23 +148,13 @@ mod tests {
     }
 
     #[test]
-    fn released_files_are_still_installed() {
-        let server = "APPLICATIONS.md COMPATIBILITY.md DISK.md FAILURES.md MIGRATION.md \
-                      MONITORING.md OPERATING.md SECURITY.md SETTINGS.md SYSTEMD.md";
-        let mut development = "LIBRARIES.md CAPI.md".to_owned();
+    fn the_changelog_and_the_examples_are_installed() {
+        let server = collect(&crate::root(), SERVER).unwrap();
+        assert!(server.contains_key("CHANGELOG.md"));
+        let development = collect(&crate::root(), DEVELOPMENT).unwrap();
         for name in ["config", "election", "lock", "queue", "registry"] {
-            development.push_str(&format!(" examples/c/{name}.c examples/cpp/{name}.cpp"));
-        }
-        for (pages, released) in [
-            (SERVER, server),
-            (COMMAND_LINE, "ZKCTL.md"),
-            (DEVELOPMENT, &development),
-            (DROP_IN, "DROPIN.md"),
-        ] {
-            let files = collect(&crate::root(), pages).unwrap();
-            for path in released.split(' ') {
-                assert!(files.contains_key(path), "{path} is not reachable from {pages:?}");
-            }
+            assert!(development.contains_key(&format!("examples/c/{name}.c")), "{name}");
+            assert!(development.contains_key(&format!("examples/cpp/{name}.cpp")), "{name}");
         }
     }
 

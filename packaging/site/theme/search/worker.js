@@ -10,7 +10,7 @@ const RESULTS_MAX = 30;
 // Each further result from the same page is ranked lower by this factor.
 const REPEATED_PAGE_WEIGHT = 0.8;
 // These pages mention nearly every subject, but only in passing.
-const OVERVIEW_SECTIONS = /(upgrade-notes|upgrade-from-an-older-release|glossary)\.html#/;
+const OVERVIEW_SECTIONS = /(CHANGELOG|glossary)\.html#/;
 const OVERVIEW_WEIGHT = 0.8;
 const EXACT_ROW_WEIGHT = 2;
 
