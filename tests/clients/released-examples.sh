@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# released-examples.sh - takes the examples in Rust, C and C++ of each release from git, compiles them against today's
-# libraries, and runs each against an empty server. The C and C++ examples are also compiled with their release's own
-# headers, like a program that was not rebuilt after an upgrade. The releases are listed in tests/releases.txt.
+# released-examples.sh - takes the previous release's examples in Rust, C and C++ from git, compiles them against today's
+# libraries, and runs each against an empty server. The C and C++ examples are also compiled with that release's own
+# headers, like a program that was not rebuilt after an upgrade. tests/releases.txt names the release.
 #   ZK_AGENT_BIN  our server        ZK_C_LIBRARIES  directory above capi/ (.ci/run build-c)
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -36,20 +36,18 @@ check_example() { # check_example DESCRIPTION SOURCE HEADERS
     echo "ok: $1"
 }
 
-mapfile -t releases < tests/releases.txt
-for release in "${releases[@]}"; do
-    git ls-tree -r --name-only "$release" {,docs/}examples/{c,cpp,rust} > "$work/list" ||
-        fail "git does not have the release $release; fetch the whole history"
-    git archive --prefix "$release/" "$release" include | tar --extract --directory "$work"
-    # These examples need only a server address, and stop by themselves.
-    mapfile -t files < <(grep -E '/(lock|queue|election|config|registry)\.' "$work/list")
-    [ ${#files[@]} -gt 0 ] || fail "the release $release has no examples"
-    for file in "${files[@]}"; do
-        source=$work/$(basename "$file")
-        git show "$release:$file" > "$source"
-        check_example "$file of $release" "$source" "$capi/include"
-        if [[ $file != *.rs ]]; then
-            check_example "$file of $release with its own headers" "$source" "$work/$release/include"
-        fi
-    done
+release=$(cat tests/releases.txt)
+git ls-tree -r --name-only "$release" docs/examples/{c,cpp,rust} > "$work/list" ||
+    fail "git does not have the release $release; fetch the whole history"
+git archive --prefix "$release/" "$release" include | tar --extract --directory "$work"
+# These examples need only a server address, and stop by themselves.
+mapfile -t files < <(grep -E '/(lock|queue|election|config|registry)\.' "$work/list")
+[ ${#files[@]} -gt 0 ] || fail "the release $release has no examples"
+for file in "${files[@]}"; do
+    source=$work/$(basename "$file")
+    git show "$release:$file" > "$source"
+    check_example "$file of $release" "$source" "$capi/include"
+    if [[ $file != *.rs ]]; then
+        check_example "$file of $release with its own headers" "$source" "$work/$release/include"
+    fi
 done

@@ -14,7 +14,6 @@ pub mod wait;
 pub mod ports;
 pub mod process;
 pub mod program;
-pub mod releases;
 pub mod service_manager;
 pub mod raw;
 pub mod certificates;

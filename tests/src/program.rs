@@ -35,8 +35,9 @@ pub fn zkctl_binary() -> PathBuf {
     find_artifact("ZKCTL_BIN", "zkctl", "cargo build")
 }
 
-/// Returns the path of the server binary built from an earlier commit.
-pub fn earlier_binary(commit: &str) -> PathBuf {
+/// Returns the path of the previous release's server, whose commit is in `tests/releases.txt`.
+pub fn previous_binary() -> PathBuf {
+    let commit = include_str!("../releases.txt").trim();
     find_artifact("ZK_EARLIER_SERVERS", "../earlier", ".ci/run build-earlier-servers").join(commit)
 }
 

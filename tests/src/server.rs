@@ -8,7 +8,7 @@ use std::process::{Command, ExitStatus};
 
 use crate::ports::free_address;
 use crate::process::{self, TestProcess};
-use crate::program::{agent_binary, earlier_binary};
+use crate::program::{agent_binary, previous_binary};
 use crate::scratch::ScratchDir;
 use crate::service_manager::{FakeServiceManager, StoredHandover};
 use crate::tools::{self, ZooKeeperRelease};
@@ -23,8 +23,8 @@ pub const NO_SYNC: &str = "forceSync=no";
 pub enum ServerKind {
     /// The current build of zk-agent.
     Ours,
-    /// zk-agent at an earlier commit, as built by `.ci/run build-earlier-servers`.
-    Earlier(&'static str),
+    /// The previous release of zk-agent, as built by `.ci/run build-earlier-servers`.
+    Previous,
     Apache(ZooKeeperRelease),
 }
 
@@ -346,10 +346,10 @@ fn command(
     stored: StoredHandover,
 ) -> Command {
     let mut command = match options.kind {
-        ServerKind::Ours | ServerKind::Earlier(_) => {
+        ServerKind::Ours | ServerKind::Previous => {
             let mut argv = Vec::from_iter(options.wrapper.iter().map(PathBuf::from));
             argv.push(match options.kind {
-                ServerKind::Earlier(commit) => earlier_binary(commit),
+                ServerKind::Previous => previous_binary(),
                 _ => agent_binary(),
             });
             let mut command = match manager {

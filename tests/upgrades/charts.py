@@ -1,4 +1,4 @@
-"""Generates chart values, and renders them with the chart of each release."""
+"""Generates chart values, and renders them with the previous and the current chart."""
 
 import json
 import os
@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import yaml  # type: ignore[import-untyped]
-from model import CURRENT, RELEASES, TOP, Case, Outcome
+from model import CURRENT, PREVIOUS, TOP, Case, Outcome
 
 CHART = "packaging/helm/zk-agent"
 SWITCH: list[object] = [True, False, "true", "false", 1, None]
@@ -80,7 +80,7 @@ def group_by_port(rules: list[dict[str, Any]]) -> dict[str, list[object]]:
 
 
 def split_settings(fields: dict[str, str]) -> Outcome:
-    """Gives each setting in ZOO_CFG_EXTRA its own key, because different releases may decide different settings."""
+    """Gives each setting in ZOO_CFG_EXTRA its own key, so that a difference names the setting."""
     outcome = Outcome()
     for path, value in fields.items():
         if path.endswith(".ZOO_CFG_EXTRA.value"):
@@ -95,28 +95,20 @@ def split_settings(fields: dict[str, str]) -> Outcome:
 
 class ChartValues:
     def __init__(self, directory: Path) -> None:
-        self.charts = {CURRENT: TOP / CHART}
-        self.rendered: dict[tuple[str, Case], Outcome] = {}
-        for release in RELEASES:
-            self.charts[release] = directory / release
-            self.charts[release].mkdir(parents=True)
-            archive = subprocess.check_output(["git", "-C", TOP, "archive", f"{release}:{CHART}"])
-            subprocess.run(["tar", "-x", "-C", self.charts[release]], input=archive, check=True)
+        self.charts = {PREVIOUS: directory, CURRENT: TOP / CHART}
+        directory.mkdir()
+        archive = subprocess.check_output(["git", "-C", TOP, "archive", f"{PREVIOUS}:{CHART}"])
+        subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
 
     def generate(self, rng: random.Random) -> Case:
         paths = rng.sample(sorted(VALUES), rng.randint(1, 4))
         base = rng.choice([(), ('tls.secret="zk-tls"',)])
         return Case(base, tuple(f"{path}={json.dumps(rng.choice(VALUES[path]))}" for path in paths))
 
-    def install(self, release: str, case: Case) -> Outcome:
-        if (release, case) not in self.rendered:
-            self.rendered[release, case] = self.render(release, case)
-        return self.rendered[release, case]
-
     def upgrade(self, release: str, case: Case) -> Outcome:
         return self.install(release, case)
 
-    def render(self, release: str, case: Case) -> Outcome:
+    def install(self, release: str, case: Case) -> Outcome:
         values: dict[str, Any] = {}
         for entry in case.base + case.additions:
             path, _, value = entry.partition("=")

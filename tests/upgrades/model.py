@@ -1,14 +1,12 @@
 """The types that the comparison shares with its subjects."""
 
 import random
-from collections.abc import Hashable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol
 
 TOP = Path(__file__).resolve().parents[2]
-# From oldest to newest.
-RELEASES = tuple((TOP / "tests/releases.txt").read_text().split())
+PREVIOUS = (TOP / "tests/releases.txt").read_text().strip()
 CURRENT = "current"
 
 
@@ -30,7 +28,7 @@ class Outcome:
     overrides: set[str] = field(default_factory=set)
 
 
-class Subject(Hashable, Protocol):
+class Subject(Protocol):
     def generate(self, rng: random.Random) -> Case: ...
 
     def install(self, release: str, case: Case) -> Outcome:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# run.sh [COUNT [KIND..]] - compares this build with the earlier releases on COUNT generated inputs of each kind:
+# run.sh [COUNT [KIND..]] - compares this build with the previous release on COUNT generated inputs of each kind:
 # files, environments, options and charts. compare.py describes the rules. CI_SEED selects the inputs.
 # Needs root, tests/setup.sh gate and .ci/run build-earlier-servers.
 set -euo pipefail

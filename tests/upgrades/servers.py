@@ -1,4 +1,4 @@
-"""Generates configuration files and container environments, and starts the server of each release with them.
+"""Generates configuration files and container environments, and starts the previous and the current server with them.
 
 An entry of a case is a variable if it starts with `$`, and otherwise a line of zoo.cfg.
 """
@@ -14,10 +14,8 @@ import time
 from pathlib import Path
 
 import zk
-from model import CURRENT, RELEASES, TOP, Case, Outcome
+from model import CURRENT, PREVIOUS, TOP, Case, Outcome
 
-# The parts of an outcome that describe existing data, which no upgrade may change.
-DATA_KEYS = ("dataDir", "dataLogDir", "stored ID", "stored znode")
 ELECTION_S_MAX = 5
 MEMBERS = tuple(f"server.{n}=127.0.0.{n}:2888:3888;2181" for n in (1, 2, 3))
 STANDALONE = ("dataDir=/data", "clientPort=2181")
@@ -47,8 +45,8 @@ VARIABLES = """ZOO_TICK_TIME=500 ZOO_INIT_LIMIT=20 ZOO_SYNC_LIMIT=4 ZOO_MAX_CLIE
 QUOTABLE_OPTIONS = (*JAVA_OPTIONS.split(), "-Dzookeeper.snapCount=7000", "-Dzookeeper.superUser='a b'")
 
 
-def offered_keys(release: str) -> list[str]:
-    return (TOP / "tests/fixtures/offers" / release / "keys.txt").read_text().split()
+def offered_keys() -> list[str]:
+    return (TOP / "tests/fixtures/offers/keys.txt").read_text().split()
 
 
 def has_reported_ready(manager: socket.socket) -> bool:
@@ -81,12 +79,11 @@ def access_znode(port: int, writes: bool) -> str:
 
 
 class ServerRoot:
-    """A root directory with the server of each release, like the container image."""
+    """A root directory with the previous and the current server, like the container image."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        programs = {release: f"{os.environ['ZK_EARLIER_SERVERS']}/{release}" for release in RELEASES}
-        programs[CURRENT] = os.environ["ZK_AGENT_BIN"]
+        programs = {PREVIOUS: f"{os.environ['ZK_EARLIER_SERVERS']}/{PREVIOUS}", CURRENT: os.environ["ZK_AGENT_BIN"]}
         for directory in ("bin", "dev", "etc", "proc"):
             (path / directory).mkdir(parents=True)
         for release, program in programs.items():
@@ -175,8 +172,8 @@ class ConfigurationFiles(ServerSubject):
         return Case(base, tuple(self.line(rng) for _ in range(rng.randint(1, 3))))
 
     def line(self, rng: random.Random) -> str:
-        """Returns a line for any key of the last release, sometimes with a typical mistake."""
-        key = rng.choice(offered_keys(RELEASES[-1])).replace("*", "1")
+        """Returns a line for any key of the previous release, sometimes with a typical mistake."""
+        key = rng.choice(offered_keys()).replace("*", "1")
         if re.search("Address$|Host$", key):
             values = ["127.0.0.1", "0.0.0.0", "localhost"]
         elif re.search("Port$", key):

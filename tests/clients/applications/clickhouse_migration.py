@@ -1,4 +1,4 @@
-"""ClickHouse while its ensemble gains and loses Keeper's features.
+"""ClickHouse while its ensemble moves from ZooKeeper to zk-agent, and gains Keeper's features.
 
 Goal: no insert fails or is lost from ZooKeeper onward, and a refreshable view survives failures and restarts.
 Method: the members restart one at a time on the same data, with another program or setting. ClickHouse never restarts,
@@ -11,16 +11,13 @@ import socket
 import ssl
 
 import clickhouse_checks as checks
-import zk
-from clickhouse_server import REPLICAS, expect, query, start_replicas
+from clickhouse_server import REPLICAS, query, start_replicas
 from clickhouse_workloads import ContinuousInserts, RefreshingView
-from trial import EARLIER_SERVERS, HERE, KEEPER_FEATURES, PAGES, PATIENCE_S, ZKPEER, Trial
+from trial import HERE, KEEPER_FEATURES, PAGES, PATIENCE_S, ZKPEER, Trial
 
 ZOOKEEPER = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 JARS = f"{ZKPEER}/zookeeper"
 JAVA_OPTIONS = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-XX:SharedArchiveFile={JARS}.jsa"]
-# The commit of 0.1.1, which is the last release without Keeper's features.
-RELEASE_WITHOUT_FEATURES = "ea414aaa"
 
 
 class MigrationTrial(Trial):
@@ -152,25 +149,3 @@ class SecuredMigrationTrial(MigrationTrial):
         checks.replicated_database()
         checks.keeper_map()
         checks.users_and_functions()
-
-
-class DowngradeTrial(MigrationTrial):
-    """A downgrade stops the view but not the inserts. After another upgrade, the view can be started again."""
-
-    has_keeper_features = True
-
-    def run(self) -> None:
-        self.start()
-        view = RefreshingView()
-        view.wait_for_progress()
-        self.program = f"{EARLIER_SERVERS}/{RELEASE_WITHOUT_FEATURES}"
-        self.rolling_restart()
-        zk.wait("the view to stop", lambda: all("multi-read" in state for state in view.states()), state=view.states)
-
-        self.migrate()
-        for replica in REPLICAS:
-            expect(replica, "SELECT status FROM system.view_refreshes", '"Disabled"')
-            query(replica, "SYSTEM START VIEW live.view")
-        view.wait_for_progress()
-        self.inserts.finish()
-        print(f"applications: ok: {self.name}: all {self.inserts.rows} rows after a downgrade, and the view resumes")

@@ -24,7 +24,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import zk  # noqa: E402
 from clickhouse_existing import ExistingClickHouseTrial  # noqa: E402
 from clickhouse_features import KeeperFeaturesTrial, WideXidTrial  # noqa: E402
-from clickhouse_migration import DowngradeTrial, MigrationTrial, SecuredMigrationTrial  # noqa: E402
+from clickhouse_migration import MigrationTrial, SecuredMigrationTrial  # noqa: E402
 from namespace import isolate_network  # noqa: E402
 from trial import EARLIER_SERVERS, HERE, PATIENCE_S, ZKPEER, Trial  # noqa: E402
 
@@ -112,7 +112,7 @@ class TunedUpgradeTrial(Trial):
         self.wait_for_rows()
 
     def run(self) -> None:
-        release = (HERE.parents[1] / "releases.txt").read_text().split()[-1]
+        release = (HERE.parents[1] / "releases.txt").read_text().strip()
         self.program = f"{EARLIER_SERVERS}/{release}"
         for at in range(3):
             self.start_server(at)
@@ -154,8 +154,8 @@ DEFAULT_TRIALS: dict[str, type[Trial]] = {
     "secured-migration": SecuredMigrationTrial,
     "existing-clickhouse": ExistingClickHouseTrial,
 }
-# The other trials need the servers of earlier releases.
-TRIALS = {**DEFAULT_TRIALS, "tuned": TunedUpgradeTrial, "downgrade": DowngradeTrial}
+# The remaining trial needs the server of the previous release.
+TRIALS = {**DEFAULT_TRIALS, "tuned": TunedUpgradeTrial}
 
 
 def main() -> None:

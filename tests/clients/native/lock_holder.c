@@ -1,4 +1,4 @@
-/* Acquires a lock and holds it until Enter is pressed. It uses only functions of release 0.1.1.
+/* Acquires a lock and holds it until Enter is pressed. It uses only functions of the previous release.
  *
  *   lock_holder SERVERS PATH lock|read|write|semaphore|election
  */

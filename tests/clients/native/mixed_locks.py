@@ -45,7 +45,7 @@ def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
     source = Path(__file__).with_name("lock_holder.c")
-    release = (TOP / "tests/releases.txt").read_text().split()[-1]
+    release = (TOP / "tests/releases.txt").read_text().strip()
     with tempfile.TemporaryDirectory() as work:
         Path(work, "zkclient.h").write_text(run("git", "-C", TOP, "show", f"{release}:include/zkclient.h"))
         old = build(source, Path(work, "old"), "-iquote", work, sys.argv[1], "-lpthread", "-ldl", "-lm")

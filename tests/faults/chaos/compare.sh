@@ -15,7 +15,7 @@ temp_dir
 # The copies keep a rebuild from changing the programs in the middle of a comparison.
 cp "${ZK_AGENT_BIN:?the server to test}" "$work/zk-agent"
 cp "${ZK_TEST_BIN:-$target/debug/zk-test}" "$work/zk-test"
-cp "${ZK_PREVIOUS_BIN:-$target/earlier/$(tail -n 1 "$here/../../releases.txt")}" "$work/previous"
+cp "${ZK_PREVIOUS_BIN:-$target/earlier/$(cat "$here/../../releases.txt")}" "$work/previous"
 gcc -O2 -Wall -Werror -shared -fPIC -o "$work/slow_disk.so" "$here/slow_disk.c"
 javac -proc:none -cp "$ZKPEER/zookeeper/*" -d "$work" "$here/CuratorAdapter.java"
 

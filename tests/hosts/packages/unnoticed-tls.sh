@@ -1,9 +1,8 @@
 # shellcheck shell=bash
 # The TLS scenario of unnoticed.sh, which sources this file.
 #
-# Goal: on an ensemble from `zkctl ensemble create`, TLS clients notice neither rolling restarts nor a package upgrade.
-# A revoked client is disconnected without a restart. A rollback to 0.2.0 and the upgrade from it close the connections,
-# but keep the sessions.
+# Goal: on an ensemble from `zkctl ensemble create`, TLS clients notice neither rolling restarts nor a package upgrade,
+# nor a rollback to the previous release and the upgrade from it. A revoked client is disconnected without a restart.
 # Method: beside `zk-test crowd`, each server has the five writers of tests/clients/held_tls. h1 uses I/O threads, h2
 # allows only ChaCha20, and h3 allows only TLS 1.2. Each step also compares the connections that the kernels list.
 #   RESTARTS  the number of rolling restarts (20)
@@ -11,8 +10,7 @@
 #   ZK_EARLIER_SERVERS  the directory that `.ci/run build-earlier-servers` fills (target/earlier)
 
 : "${packages_top:?}" "${work:?}"
-# Release 0.2.0 is the last one that closes TLS connections when it restarts.
-closing_server=${ZK_EARLIER_SERVERS:-${packages_target:?}/earlier}/3b97b3e1
+previous_server=${ZK_EARLIER_SERVERS:-${packages_target:?}/earlier}/$(cat "$packages_top/tests/releases.txt")
 
 as_admin() { host_exec admin bash -c "cd /srv && $1" < /dev/null; } # as_admin LINE
 
@@ -112,17 +110,12 @@ revoke_billing() {
 
 # The crowd reports an error if a session expires, or if it receives anything but TLS records with valid tags.
 switch_server() { # switch_server WHAT PROGRAM
-    local name library
+    local name
     for name in h1 h2 h3; do
         host_exec $name sh -c 'cat > /srv/server && install /srv/server /usr/bin/zk-agent' < "$2"
     done
     restart_all "$1"
-    ask_clients
-    check "$1 closes each connection once: ${crowd:?}" says "^closed=${clients:?} errors=0 " echo "$crowd"
-    for library in curator clickhouse kazoo go libzkclient; do
-        check "... $library reconnects" says "$library:[a-z,]*disconnected" echo "${libraries:?}"
-    done
-    refuses "... and no write is lost or repeated: $libraries" says -write echo "$libraries"
+    stays_connected "after $1"
 }
 
 print_reasons_for_closing() {
@@ -134,7 +127,7 @@ print_reasons_for_closing() {
 
 tls_scenario() {
     local round
-    need go c++ golang-github-samuel-go-zookeeper-dev "$ZKPEER/clickhouse-venv" "$closing_server"
+    need go c++ golang-github-samuel-go-zookeeper-dev "$ZKPEER/clickhouse-venv" "$previous_server"
     create_secured_ensemble
     start_applications
     client_connections > "$work/connections"
@@ -149,10 +142,8 @@ tls_scenario() {
     [ "${failures:?}" = 0 ] || print_reasons_for_closing
 
     host_exec h1 cat /usr/bin/zk-agent > "$work/current-server"
-    switch_server "a rollback to 0.2.0" "$closing_server"
-    switch_server "the upgrade from 0.2.0" "$work/current-server"
     client_connections > "$work/connections"
-    restart_all "the next rolling restart"
-    stays_connected "after that restart"
+    switch_server "a rollback to the previous release" "$previous_server"
+    switch_server "the upgrade from the previous release" "$work/current-server"
     [ "$failures" = 0 ] || print_reasons_for_closing
 }

@@ -279,67 +279,27 @@ fn resumes_are_answered_behind_an_apache_observer_master() {
 }
 
 mod our_releases {
-    use zk_tests::releases;
-
     use super::*;
 
+    const PREVIOUS: ServerKind = ServerKind::Previous;
+
     #[test]
-    fn consecutive_releases_and_this_build_lead_and_follow_each_other() {
-        for pair in releases::all().windows(2) {
-            let voters = [ServerKind::Earlier(pair[0]), ServerKind::Earlier(pair[1]), OURS];
-            programme(&format!("{pair:?} and this build"), &voters, &[], &[1, 2]);
-        }
+    fn this_build_leads_and_follows_a_majority_of_the_previous_release() {
+        programme("this build in a minority", &[PREVIOUS, PREVIOUS, OURS], &[], &[1, 2]);
     }
 
     #[test]
-    fn the_first_and_the_latest_release_lead_and_follow_a_majority_of_this_build() {
-        let [first, latest] = [releases::all()[0], releases::latest()].map(ServerKind::Earlier);
-        for (voter, observer) in [(first, latest), (latest, first)] {
-            programme(
-                &format!("{voter:?} in a minority"),
-                &[OURS, OURS, voter],
-                &[observer],
-                &[2, 1],
-            );
-        }
-    }
-
-    /// The commit of 0.1.1, which is the last release without `agent.keeperFeatures`.
-    const WITHOUT_KEEPER: ServerKind = ServerKind::Earlier("ea414aaa");
-
-    #[test]
-    fn an_earlier_release_applies_keeper_writes() {
-        follows_keeper_writes(WITHOUT_KEEPER);
+    fn the_previous_release_leads_and_follows_a_majority_of_this_build() {
+        programme("the release in a minority", &[OURS, OURS, PREVIOUS], &[PREVIOUS], &[2, 1]);
     }
 
     #[test]
-    fn an_earlier_leader_ends_keeper_connections_and_keeps_the_others() {
-        let mut ensemble = keeper_ensemble([OURS, OURS, WITHOUT_KEEPER]);
-        // With equal logs, the highest ID wins. On a busy machine, its vote may be late.
-        let (follower, mut clickhouse, mut ordinary) = wait::value("an earlier leader", || {
-            let leader = ensemble.wait_serving(3);
-            let follower = 1 - leader;
-            let clickhouse = keeper::open(ensemble.address(follower));
-            let ordinary = RawSession::open(ensemble.address(follower));
-            compare::assert_equal_trees(&[0, 1, 2].map(|index| ensemble.address(index)));
-            ensemble.servers[leader].kill();
-            let next_leader = ensemble.wait_serving(2);
-            ensemble.respawn(leader);
-            (next_leader == 2).then_some((follower, clickhouse, ordinary))
-        });
-        assert_eq!(ordinary.code(Op::GET_DATA, &keeper::flags_record()), Code::NO_NODE);
-        clickhouse.send(Op::PING, &[]);
-        assert!(clickhouse.receive_or_end().is_none());
-        ensemble.servers[follower].wait_line("keeper_features_withheld");
-
-        ensemble.wait_serving(3);
-        ensemble.servers[2].kill();
-        ensemble.wait_serving(2);
-        keeper::write_all(&mut keeper::open(ensemble.address(follower)), "/a");
+    fn the_previous_release_applies_keeper_writes() {
+        follows_keeper_writes(PREVIOUS);
     }
 
     #[test]
-    fn a_downgrade_closes_keeper_connections_and_opens_their_data() {
+    fn a_rollback_keeps_keeper_connections_and_their_data() {
         let options = TestServerOptions::new(OURS).managed();
         let mut server = TestServer::start(options.lines(&[keeper::ENABLED, "agent.holdMs=60000"]));
         let mut session = keeper::open(server.address());
@@ -351,12 +311,10 @@ mod our_releases {
         let before = paths.map(|path| session.data(path));
 
         server.terminate();
-        server.install(WITHOUT_KEEPER);
+        server.install(PREVIOUS);
         server.restart();
-        server.wait_line("agent.keeperFeatures has changed");
-        session.raw.assert_closed();
-        let mut resumed = RawSession::reattach(server.address(), &session.session, 30_000).unwrap();
-        assert!(paths.map(|path| resumed.data(path)) == before);
+        assert!(paths.map(|path| session.data(path)) == before);
+        keeper::write_all(&mut session, "/after");
     }
 }
 
@@ -378,7 +336,7 @@ fn keeper_ensemble(kinds: [ServerKind; 3]) -> TestEnsemble {
     ensemble
 }
 
-/// Goal: a follower that does not know Keeper's operations applies all of their transactions.
+/// Goal: a follower of another kind applies all transactions of Keeper's operations.
 /// Method: they reach it as proposals, from its own log after a restart, and in a DIFF.
 fn follows_keeper_writes(kind: ServerKind) {
     let mut ensemble = keeper_ensemble([kind, OURS, OURS]);

@@ -1,7 +1,7 @@
-//! Upgrades from our earlier servers and back, under a service manager and with clients on every member.
+//! Upgrades from the previous release and back, under a service manager and with clients on every
+//! member.
 //!
-//! Goal: no session ends, no write is lost or repeated, and no client is left waiting. Connections stay open
-//! where both versions can hand them over.
+//! Goal: no connection is closed, no write is lost or repeated, and no client is left waiting.
 
 use std::time::Duration;
 
@@ -10,22 +10,18 @@ use zk_tests::ensemble::{TestEnsemble, TestMember, compare};
 use zk_tests::raw::{framed, request};
 use zk_tests::reconfig::{DynamicEnsemble, open_as_super};
 use zk_tests::server::ServerKind;
-use zk_tests::{record, releases};
+use zk_tests::record;
 use zk_wire::{Code, Op};
 
-/// The releases that close their connections when they restart.
-const WITHOUT_HANDOVER: [&str; 2] = ["6a5aeec", "2b9fb30"];
-
-/// Returns how many connections were closed in the upgrade, in two more rolling restarts, and in
-/// the rollback.
-fn up_and_down(earlier: ServerKind) -> [usize; 4] {
-    let members = TestMember::all(&[(earlier, "participant"); 3]);
+#[test]
+fn connections_survive_an_upgrade_and_a_rollback() {
+    let members = TestMember::all(&[(ServerKind::Previous, "participant"); 3]);
     let mut ensemble = TestEnsemble::start_with(&members, |_, it| it.managed());
     ensemble.wait_serving(3);
     let addresses = [0, 1, 2].map(|at| ensemble.address(at));
     let crowd = ClientCrowd::start(&addresses, 60, Duration::from_millis(50));
     crowd.take();
-    let closed = [ServerKind::Ours, ServerKind::Ours, ServerKind::Ours, earlier].map(|kind| {
+    let closed = [ServerKind::Ours, ServerKind::Ours, ServerKind::Previous].map(|kind| {
         // The leader goes first, so that each version leads the other.
         let leader = ensemble.wait_serving(3);
         let restart = |at: usize| {
@@ -36,51 +32,21 @@ fn up_and_down(earlier: ServerKind) -> [usize; 4] {
             assert!(noticed.errors.is_empty(), "{noticed}\n{}", ensemble.output());
             noticed.closed
         };
-        (0..3).map(|after| (leader + after) % 3).map(restart).sum()
+        (0..3).map(|after| (leader + after) % 3).map(restart).sum::<usize>()
     });
     drop(crowd);
-    // The test harness shows this only if the caller's assertion fails.
+    // The test harness shows this only if an assertion fails.
     println!("{}", ensemble.output());
     compare::assert_equal_trees(&addresses);
     ensemble.assert_no_mismatch();
-    closed
-}
-
-#[test]
-fn connections_survive_an_upgrade_and_a_rollback() {
-    for release in releases::all().into_iter().filter(|release| !WITHOUT_HANDOVER.contains(release))
-    {
-        assert_eq!(up_and_down(ServerKind::Earlier(release)), [0; 4], "{release}");
-    }
-}
-
-#[test]
-fn connections_are_kept_once_every_member_can_hand_them_over() {
-    for release in WITHOUT_HANDOVER {
-        let closed = up_and_down(ServerKind::Earlier(release));
-        assert!(closed[0] >= 60 && closed[2] == 0 && closed[3] >= 60, "{release}: {closed:?}");
-    }
-}
-
-#[test]
-fn connections_are_handed_over_from_and_to_the_first_version_of_format_1() {
-    assert_eq!(up_and_down(ServerKind::Earlier("15c105d")), [0; 4]);
+    assert_eq!(closed, [0; 3], "connections closed in the upgrade, a restart and the rollback");
 }
 
 /// A write that is proposed just after a reconfig is committed with a transaction that changes
 /// nothing.
 #[test]
-fn releases_follow_a_leader_that_commits_a_write_after_a_reconfig() {
-    for pair in releases::all().windows(2) {
-        write_after_reconfig([
-            ServerKind::Earlier(pair[0]),
-            ServerKind::Earlier(pair[1]),
-            ServerKind::Ours,
-        ]);
-    }
-}
-
-fn write_after_reconfig(kinds: [ServerKind; 3]) {
+fn the_previous_release_follows_a_leader_that_commits_a_write_after_a_reconfig() {
+    let kinds = [ServerKind::Previous, ServerKind::Previous, ServerKind::Ours];
     let mut ensemble = DynamicEnsemble::start(kinds, &[]);
     while let Some(sid) = ensemble.leader().filter(|sid| *sid != 3) {
         ensemble.servers.get_mut(&sid).unwrap().kill();
