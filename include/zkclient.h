@@ -103,10 +103,6 @@
  *     example with posix_spawnattr_setsigmask.
  *   - Outside a callback, freeing a lock, contender, registration or cache waits for its running
  *     callback. Do not free the object while you hold a mutex that its callback needs.
- *
- * If the options of a handle come from the header of 0.1.1 or earlier, its callbacks run with the
- * signal mask of the thread that opened it, and zkc_cache_free does not wait. Check both rules
- * when you recompile such a program.
  */
 
 #ifndef ZKCLIENT_H

@@ -39,16 +39,20 @@ pub(crate) const LOGIN_REQUIRED: &str = "the server requires a login; connect wi
 /// assert_eq!(color, b"blue");
 /// # Ok::<(), zkclient::Error>(())
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The server replied with an error code. The connection stays open.
+    #[error("{}", describe_server_error(*.0))]
     Server(Code),
     /// The session has expired, and its ephemeral znodes and watches have been removed.
+    #[error("the session has expired")]
     SessionExpired,
     /// The server rejected the client's credentials, or requires a login that the client did not
     /// provide. The session can no longer be used.
+    #[error("the server rejected the credentials or requires a login; check the settings")]
     AuthFailed,
     /// No session was established because TLS or SASL failed, or because no server was reached.
+    #[error("no session: {why}")]
     NoSession {
         /// The underlying error code, which indicates a timeout or an authentication failure.
         code: Code,
@@ -56,11 +60,16 @@ pub enum Error {
         why: String,
     },
     /// The connection was lost before the reply arrived. The session may still be alive.
+    #[error(
+        "the connection was lost before the reply arrived; {}",
+        describe_outcome(*.maybe_executed)
+    )]
     ConnectionLoss {
         /// Whether the server may have executed the request. This is false if it was never sent.
         maybe_executed: bool,
     },
     /// No reply arrived before the timeout.
+    #[error("no answer within {waited_ms} ms; {}", describe_outcome(*.maybe_executed))]
     Timeout {
         /// How long the caller waited, in ms.
         waited_ms: u64,
@@ -69,13 +78,16 @@ pub enum Error {
         maybe_executed: bool,
     },
     /// The caller canceled the call.
+    #[error("the call was cancelled; {}", describe_outcome(*.maybe_executed))]
     Cancelled {
         /// Whether the server may execute the request despite the cancellation.
         maybe_executed: bool,
     },
     /// The client is closed, or was closed before the reply arrived.
+    #[error("the handle is closed")]
     Closing,
     /// A limit on outstanding requests, unsent bytes or unread events was reached.
+    #[error("{}", describe_limit(.limit, *.max))]
     Busy {
         /// The name of the limit. This is `pending_max` or `queued_bytes_max` from the settings, or
         /// `unread_events` for an [`Events`](crate::Events) stream.
@@ -84,6 +96,7 @@ pub enum Error {
         max: usize,
     },
     /// The client library rejected an argument or setting.
+    #[error("{name}: {why}")]
     BadArgument {
         /// The name of the argument or setting.
         name: &'static str,
@@ -91,14 +104,22 @@ pub enum Error {
         why: String,
     },
     /// A blocking call was made inside a callback, where it would stall all other callbacks.
+    #[error(
+        "cannot make a blocking call inside a callback or on a handle that your event loop \
+         drives; use an asynchronous call or a contender, or a handle with threads"
+    )]
     InCallback,
     /// The client was used in a child process that was forked after the client was opened.
+    #[error("the handle was opened before the fork; open a new handle in this process")]
     Forked,
     /// A reply did not match its request. The client closes the connection.
+    #[error("unexpected reply: {0}")]
     Protocol(String),
     /// A reply could not be decoded.
-    Decode(DecodeError),
+    #[error("undecodable reply: {0}")]
+    Decode(#[from] DecodeError),
     /// A system call for a socket, a thread or the resolver failed.
+    #[error("{doing}: {why}")]
     Io {
         /// A description of the operation that failed.
         doing: &'static str,
@@ -163,99 +184,40 @@ impl Error {
     }
 }
 
-impl std::fmt::Display for Error {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let outcome = |maybe_executed: &bool| {
-            if *maybe_executed {
-                "the request may have been executed"
-            } else {
-                "the request was not sent"
-            }
-        };
-        match self {
-            // zk-agent sends this code only for an oversized request. ZooKeeper disconnects
-            // instead.
-            Error::Server(code @ Code::CONNECTION_LOSS) => write!(
-                f,
+fn describe_outcome(maybe_executed: bool) -> &'static str {
+    if maybe_executed { "the request may have been executed" } else { "the request was not sent" }
+}
+
+fn describe_server_error(code: Code) -> String {
+    let meaning = match code {
+        // zk-agent sends this code only for an oversized request. ZooKeeper disconnects instead.
+        Code::CONNECTION_LOSS => {
+            return format!(
                 "the server answered {code}: the request is larger than it accepts \
                  (jute.maxbuffer, by default 1048575 bytes); send less data, or raise that setting \
                  on all servers, and also agent.zookeeperMaxBuffer while any member runs ZooKeeper"
-            ),
-            Error::Server(code) => {
-                let meaning = match *code {
-                    Code::NO_NODE => "no such znode; ",
-                    Code::NODE_EXISTS => "the znode already exists; ",
-                    Code::NOT_EMPTY => "the znode has children; ",
-                    Code::NO_CHILDREN_FOR_EPHEMERALS => "an ephemeral znode cannot have children; ",
-                    Code::BAD_VERSION => "the version does not match; ",
-                    Code::NO_AUTH => "not permitted by the ACL; ",
-                    Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => {
-                        return write!(f, "{LOGIN_REQUIRED}; the server answered {code}");
-                    }
-                    _ => "",
-                };
-                write!(f, "{meaning}the server answered {code}")
-            }
-            Error::SessionExpired => write!(f, "the session has expired"),
-            Error::AuthFailed => {
-                write!(
-                    f,
-                    "the server rejected the credentials or requires a login; check the settings"
-                )
-            }
-            Error::NoSession { why, .. } => write!(f, "no session: {why}"),
-            Error::ConnectionLoss { maybe_executed } => {
-                write!(
-                    f,
-                    "the connection was lost before the reply arrived; {}",
-                    outcome(maybe_executed)
-                )
-            }
-            Error::Timeout { waited_ms, maybe_executed } => {
-                write!(f, "no answer within {waited_ms} ms; {}", outcome(maybe_executed))
-            }
-            Error::Cancelled { maybe_executed } => {
-                write!(f, "the call was cancelled; {}", outcome(maybe_executed))
-            }
-            Error::Closing => write!(f, "the handle is closed"),
-            Error::Busy { limit: UNREAD_EVENTS, max } => {
-                write!(
-                    f,
-                    "more than {max} events went unread and were dropped; read the znodes again"
-                )
-            }
-            Error::Busy { limit, max } => {
-                write!(
-                    f,
-                    "the limit {limit}={max} was reached; wait for outstanding requests to \
-                     complete, or raise the limit"
-                )
-            }
-            Error::BadArgument { name, why } => write!(f, "{name}: {why}"),
-            Error::InCallback => {
-                write!(
-                    f,
-                    "cannot make a blocking call inside a callback or on a handle that your event \
-                     loop drives; use an asynchronous call or a contender, or a handle with threads"
-                )
-            }
-            Error::Forked => {
-                write!(
-                    f,
-                    "the handle was opened before the fork; open a new handle in this process"
-                )
-            }
-            Error::Protocol(what) => write!(f, "unexpected reply: {what}"),
-            Error::Decode(error) => write!(f, "undecodable reply: {error}"),
-            Error::Io { doing, why, .. } => write!(f, "{doing}: {why}"),
+            );
         }
-    }
+        Code::NO_NODE => "no such znode",
+        Code::NODE_EXISTS => "the znode already exists",
+        Code::NOT_EMPTY => "the znode has children",
+        Code::NO_CHILDREN_FOR_EPHEMERALS => "an ephemeral znode cannot have children",
+        Code::BAD_VERSION => "the version does not match",
+        Code::NO_AUTH => "not permitted by the ACL",
+        Code::SESSION_CLOSED_REQUIRE_SASL_AUTH => LOGIN_REQUIRED,
+        _ => return format!("the server answered {code}"),
+    };
+    format!("{meaning}; the server answered {code}")
 }
 
-impl std::error::Error for Error {}
-
-impl From<DecodeError> for Error {
-    fn from(error: DecodeError) -> Error {
-        Error::Decode(error)
+fn describe_limit(limit: &str, max: usize) -> String {
+    if limit == UNREAD_EVENTS {
+        return format!(
+            "more than {max} events went unread and were dropped; read the znodes again"
+        );
     }
+    format!(
+        "the limit {limit}={max} was reached; wait for outstanding requests to complete, or raise \
+         the limit"
+    )
 }

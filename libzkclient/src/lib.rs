@@ -54,10 +54,8 @@
 //
 // A module may use only the modules that are declared above it.
 
-#[doc(hidden)]
-pub mod error;
-#[doc(hidden)]
-pub mod state;
+mod error;
+mod state;
 #[doc(hidden)]
 pub mod session;
 #[doc(hidden)]
@@ -77,11 +75,9 @@ pub use api::{calls, multi, recipes};
 
 // These modules are public only for tools and tests. Applications should use the re-exports below.
 #[doc(hidden)]
-pub use api::{call, client, driver};
+pub use runtime::{security, transport};
 #[doc(hidden)]
-pub use runtime::{dispatch, handle, reactor, resolver, security, transport, worker};
-#[doc(hidden)]
-pub use session::{hosts, watches};
+pub use session::hosts;
 
 #[doc(inline)]
 pub use api::call::{Call, Encode};

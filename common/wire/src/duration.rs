@@ -22,7 +22,3 @@ pub fn parse_millis(mut text: &str) -> Option<f64> {
     }
     sum
 }
-
-// Earlier releases used this name.
-#[doc(hidden)]
-pub use self::parse_millis as with_units;

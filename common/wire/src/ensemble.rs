@@ -289,12 +289,6 @@ impl Ensemble {
         voters > 1 || (voters == 1 && self.servers.len() == 1)
     }
 
-    // Earlier releases used this name.
-    #[doc(hidden)]
-    pub fn is_harmless(&self) -> bool {
-        self.is_safe_for_zookeeper()
-    }
-
     /// Returns whether the two memberships are equal apart from their versions.
     pub fn same_members(&self, other: &Ensemble) -> bool {
         self.servers == other.servers
@@ -350,10 +344,3 @@ fn hash_order<'a>(keys: impl Iterator<Item = &'a i64>) -> Vec<i64> {
     keys.sort_by_key(|key| (bucket(key), *key));
     keys
 }
-
-// Earlier releases used these names.
-#[doc(hidden)]
-pub use self::{
-    MemberAddress as Address, MemberSpec as Server, MembershipError as ConfigError,
-    MembershipErrorKind as Fault, MembershipRules as Rules,
-};

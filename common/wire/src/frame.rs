@@ -46,10 +46,6 @@ pub fn end(out: &mut [u8], offset: usize) {
     out[offset..offset + 4].copy_from_slice(&length.to_be_bytes());
 }
 
-// Earlier releases used these names.
-#[doc(hidden)]
-pub use self::{FrameStatus as Cut, peek as cut};
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -184,12 +184,6 @@ fn unescape(text: &str) -> Option<String> {
     Some(String::from_utf16_lossy(&units))
 }
 
-// Earlier releases used these names.
-#[doc(hidden)]
-pub use self::{
-    PropertiesDocument as Document, PropertyEntry as Entry, strip_byte_order_mark as without_mark,
-};
-
 #[cfg(test)]
 mod tests {
     use super::*;

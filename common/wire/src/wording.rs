@@ -48,10 +48,6 @@ pub fn printable_multiline(text: &str) -> String {
     text.replace("\r\n", "\n").split('\n').map(line).collect::<Vec<_>>().join("\n")
 }
 
-// Earlier releases used this name.
-#[doc(hidden)]
-pub use self::printable_multiline as harmless;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -14,6 +14,9 @@ pub trait Encode: FnOnce(&mut Vec<u8>, &str, &str) {}
 
 impl<E: FnOnce(&mut Vec<u8>, &str, &str)> Encode for E {}
 
+/// Decodes the body of a reply. The second argument is the chroot.
+pub(crate) type Decode<R> = fn(&[u8], &str) -> Result<R>;
+
 /// An operation with its arguments, ready to be passed to `Client::run` or `Client::start`.
 ///
 /// `R` is the type of the result, and `E` encodes the request body.
@@ -25,10 +28,26 @@ pub struct Call<'a, R, E> {
     /// Whether the path ignores the chroot.
     pub(crate) absolute: bool,
     pub(crate) encode: E,
-    pub(crate) decode: fn(&[u8], &str) -> Result<R>,
+    pub(crate) decode: Decode<R>,
     pub(crate) watch_kind: Option<WatchWish>,
     /// Whether the request asks for a watch.
     pub(crate) sets_watch: bool,
+}
+
+impl<'a, R, E: Encode> Call<'a, R, E> {
+    /// Builds a call that sets no watch. `path` is relative to the chroot.
+    pub(crate) fn new(op: Op, path: Option<&'a str>, encode: E, decode: Decode<R>) -> Self {
+        Call {
+            op,
+            path,
+            sequential: false,
+            absolute: false,
+            encode,
+            decode,
+            watch_kind: None,
+            sets_watch: false,
+        }
+    }
 }
 
 /// Converts a client path to a server path by prepending the chroot.

@@ -9,30 +9,10 @@ use zk_wire::request::{
 };
 use zk_wire::{Op, Reader, Stat, Writer};
 
-use crate::api::call::{Call, Encode, strip};
+use crate::api::call::{Call, Decode, Encode, strip};
 use crate::error::Result;
 use crate::session::WatchWish;
 use crate::session::watches::WatchKind;
-
-/// Builds a call that operates on a single path.
-fn path_call<'a, R, E: Encode>(
-    op: Op,
-    path: &'a str,
-    encode: E,
-    decode: fn(&[u8], &str) -> Result<R>,
-) -> Call<'a, R, E> {
-    let path = Some(path);
-    Call {
-        op,
-        path,
-        sequential: false,
-        absolute: false,
-        encode,
-        decode,
-        watch_kind: None,
-        sets_watch: false,
-    }
-}
 
 /// The type of a new znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,14 +135,23 @@ fn decode_names(reader: &mut Reader<'_>) -> Result<Vec<String>> {
     Ok(list.into_iter().map(|text| text.into_owned()).collect())
 }
 
-fn with_watch<'a, R, E: Encode>(
-    mut call: Call<'a, R, E>,
-    wish: WatchWish,
-    watch: bool,
-) -> Call<'a, R, E> {
-    call.watch_kind = Some(wish);
-    call.sets_watch = watch;
-    call
+/// Builds a call whose request consists of its path.
+fn path_only_call<R>(op: Op, path: &str, decode: Decode<R>) -> Call<'_, R, impl Encode> {
+    let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
+    Call::new(op, Some(path), encode, decode)
+}
+
+/// Builds a call whose request is a path and a number, and whose reply is empty.
+fn path_and_int_call(op: Op, path: &str, number: i32) -> Call<'_, (), impl Encode> {
+    let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, number);
+    Call::new(op, Some(path), encode, decode_empty)
+}
+
+/// Builds a read that sets a one-time watch if `watch` is true.
+fn read_call<R>(op: Op, path: &str, watch: bool, decode: Decode<R>) -> Call<'_, R, impl Encode> {
+    let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
+    let watch_kind = Some(WatchWish::of_read(op));
+    Call { watch_kind, sets_watch: watch, ..Call::new(op, Some(path), encode, decode) }
 }
 
 /// Builds a call that creates a znode and returns its final path and its stat.
@@ -178,7 +167,7 @@ pub fn create<'a>(
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| {
         encode_create(out, path, data, acl, flags, ttl_ms)
     };
-    let mut call = path_call(op, path, encode, |body, chroot| {
+    let mut call = Call::new(op, Some(path), encode, |body, chroot| {
         let mut reader = Reader::new(body);
         let path = reader.string("Create2Response.path")?.into_owned();
         Ok((strip(chroot, path), Stat::decode(&mut reader)?))
@@ -198,7 +187,7 @@ pub fn create1<'a>(
     let encode = move |out: &mut Vec<u8>, path: &str, _: &str| {
         encode_create(out, path, data, acl, flags, None)
     };
-    let mut call = path_call(Op::CREATE, path, encode, |body, chroot| {
+    let mut call = Call::new(Op::CREATE, Some(path), encode, |body, chroot| {
         Ok(strip(chroot, Reader::new(body).string("CreateResponse.path")?.into_owned()))
     });
     call.sequential = mode.is_sequential();
@@ -226,25 +215,22 @@ pub fn restore<'a>(
         out.put_int(version);
         out.put_int(counter);
     };
-    path_call(Op::RESTORE_ZNODE, path, encode, decode_empty)
+    Call::new(Op::RESTORE_ZNODE, Some(path), encode, decode_empty)
 }
 
 /// Builds a `delete` call, which deletes a znode that has no children.
 pub fn delete(path: &str, version: i32) -> Call<'_, (), impl Encode> {
-    let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, version);
-    path_call(Op::DELETE, path, encode, decode_empty)
+    path_and_int_call(Op::DELETE, path, version)
 }
 
 /// Builds an `exists` call, which returns the stat of a znode.
 pub fn exists(path: &str, watch: bool) -> Call<'_, Stat, impl Encode> {
-    let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
-    with_watch(path_call(Op::EXISTS, path, encode, decode_stat), WatchWish::DataOrExist, watch)
+    read_call(Op::EXISTS, path, watch, decode_stat)
 }
 
 /// Builds a `getData` call, which returns the data and stat of a znode.
 pub fn get(path: &str, watch: bool) -> Call<'_, Data, impl Encode> {
-    let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
-    with_watch(path_call(Op::GET_DATA, path, encode, decode_data), WatchWish::Data, watch)
+    read_call(Op::GET_DATA, path, watch, decode_data)
 }
 
 /// Builds a `getData` call for `/zookeeper/config`, ignoring the chroot.
@@ -262,13 +248,12 @@ pub fn set<'a>(
 ) -> Call<'a, Stat, impl Encode + 'a> {
     let encode =
         move |out: &mut Vec<u8>, path: &str, _: &str| encode_set_data(out, path, data, version);
-    path_call(Op::SET_DATA, path, encode, decode_stat)
+    Call::new(Op::SET_DATA, Some(path), encode, decode_stat)
 }
 
 /// Builds a `getACL` call, which returns the ACL and stat of a znode.
 pub fn get_acl(path: &str) -> Call<'_, (Vec<Acl>, Stat), impl Encode> {
-    let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
-    path_call(Op::GET_ACL, path, encode, |body, _| {
+    path_only_call(Op::GET_ACL, path, |body, _| {
         let mut reader = Reader::new(body);
         let acl = Acl::decode_some(&mut reader)?;
         Ok((acl, Stat::decode(&mut reader)?))
@@ -283,39 +268,33 @@ pub fn set_acl<'a>(
 ) -> Call<'a, Stat, impl Encode + 'a> {
     let encode =
         move |out: &mut Vec<u8>, path: &str, _: &str| encode_set_acl(out, path, acl, version);
-    path_call(Op::SET_ACL, path, encode, decode_stat)
+    Call::new(Op::SET_ACL, Some(path), encode, decode_stat)
 }
 
 /// Builds a `getChildren` call, which returns the names of a znode's children.
 pub fn children(path: &str, watch: bool) -> Call<'_, Vec<String>, impl Encode> {
-    let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
     let decode = |body: &[u8], _: &str| decode_names(&mut Reader::new(body));
-    with_watch(path_call(Op::GET_CHILDREN, path, encode, decode), WatchWish::Children, watch)
+    read_call(Op::GET_CHILDREN, path, watch, decode)
 }
 
 /// Builds a `getChildren2` call, which returns a znode's child names and its stat.
 pub fn children2(path: &str, watch: bool) -> Call<'_, (Vec<String>, Stat), impl Encode> {
-    let encode = move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_watch(out, path, watch);
-    let call = path_call(Op::GET_CHILDREN2, path, encode, |body, _| {
+    read_call(Op::GET_CHILDREN2, path, watch, |body, _| {
         let mut reader = Reader::new(body);
         let names = decode_names(&mut reader)?;
         Ok((names, Stat::decode(&mut reader)?))
-    });
-    with_watch(call, WatchWish::Children, watch)
+    })
 }
 
 /// Builds a `sync` call, which waits for the server to catch up with the leader.
 pub fn sync(path: &str) -> Call<'_, (), impl Encode> {
-    let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
-    path_call(Op::SYNC, path, encode, decode_empty)
+    path_only_call(Op::SYNC, path, decode_empty)
 }
 
 /// Builds an `addWatch` call, which sets a persistent watch.
 pub fn add_watch(path: &str, mode: AddWatchMode) -> Call<'_, (), impl Encode> {
-    let wire_value = mode as i32;
-    let encode =
-        move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, wire_value);
-    with_watch(path_call(Op::ADD_WATCH, path, encode, decode_empty), mode.watch_kind(), true)
+    let call = path_and_int_call(Op::ADD_WATCH, path, mode as i32);
+    Call { watch_kind: Some(mode.watch_kind()), sets_watch: true, ..call }
 }
 
 /// Builds a `removeWatches` call, which removes watches on the server only.
@@ -323,24 +302,17 @@ pub fn add_watch(path: &str, mode: AddWatchMode) -> Call<'_, (), impl Encode> {
 /// Use [`Client::remove_watches`](crate::Client::remove_watches) to remove the local watchers
 /// as well.
 pub fn remove_watches(path: &str, kind: WatcherType) -> Call<'_, (), impl Encode> {
-    let wire_value = kind as i32;
-    let encode =
-        move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, wire_value);
-    path_call(Op::REMOVE_WATCHES, path, encode, decode_empty)
+    path_and_int_call(Op::REMOVE_WATCHES, path, kind as i32)
 }
 
 /// Builds a `checkWatches` call, which checks that the server has a watch of the given type.
 pub fn check_watches(path: &str, kind: WatcherType) -> Call<'_, (), impl Encode> {
-    let wire_value = kind as i32;
-    let encode =
-        move |out: &mut Vec<u8>, path: &str, _: &str| encode_path_int(out, path, wire_value);
-    path_call(Op::CHECK_WATCHES, path, encode, decode_empty)
+    path_and_int_call(Op::CHECK_WATCHES, path, kind as i32)
 }
 
 /// Builds a `getEphemerals` call, which lists the session's ephemeral znodes by path prefix.
 pub fn ephemerals(prefix: &str) -> Call<'_, Vec<String>, impl Encode> {
-    let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
-    path_call(Op::GET_EPHEMERALS, prefix, encode, |body, chroot| {
+    path_only_call(Op::GET_EPHEMERALS, prefix, |body, chroot| {
         let paths = decode_names(&mut Reader::new(body))?;
         Ok(paths.into_iter().map(|path| strip(chroot, path)).collect())
     })
@@ -348,8 +320,7 @@ pub fn ephemerals(prefix: &str) -> Call<'_, Vec<String>, impl Encode> {
 
 /// Builds a `getAllChildrenNumber` call, which counts the descendants of a znode.
 pub fn all_children_number(path: &str) -> Call<'_, i32, impl Encode> {
-    let encode = |out: &mut Vec<u8>, path: &str, _: &str| encode_path(out, path);
-    path_call(Op::GET_ALL_CHILDREN_NUMBER, path, encode, |body, _| {
+    path_only_call(Op::GET_ALL_CHILDREN_NUMBER, path, |body, _| {
         Ok(Reader::new(body).int("GetAllChildrenNumberResponse.totalNumber")?)
     })
 }
@@ -357,7 +328,7 @@ pub fn all_children_number(path: &str) -> Call<'_, i32, impl Encode> {
 /// Builds a `whoAmI` call, which lists the connection's authenticated identities.
 pub fn who_am_i() -> Call<'static, Vec<(String, String)>, impl Encode> {
     let encode = |_: &mut Vec<u8>, _: &str, _: &str| ();
-    let mut call = path_call(Op::WHO_AM_I, "/", encode, |body, _| {
+    Call::new(Op::WHO_AM_I, None, encode, |body, _| {
         let mut reader = Reader::new(body);
         let mut identities = Vec::new();
         for _ in 0..reader.count("WhoAmIResponse.clientInfo")?.unwrap_or(0) {
@@ -365,15 +336,11 @@ pub fn who_am_i() -> Call<'static, Vec<(String, String)>, impl Encode> {
             identities.push((scheme, reader.string("ClientInfo.user")?.into_owned()));
         }
         Ok(identities)
-    });
-    call.path = None;
-    call
+    })
 }
 
 /// Builds a `reconfig` call, which changes the membership of the ensemble.
 pub fn reconfig<'a>(request: &'a ReconfigRequest<'a>) -> Call<'a, Data, impl Encode + 'a> {
     let encode = |out: &mut Vec<u8>, _: &str, _: &str| request.encode(out);
-    let mut call = path_call(Op::RECONFIG, "/", encode, decode_data);
-    call.path = None;
-    call
+    Call::new(Op::RECONFIG, None, encode, decode_data)
 }

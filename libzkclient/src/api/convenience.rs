@@ -4,7 +4,7 @@ use zk_wire::{Code, Stat};
 
 use crate::api::calls::Mode;
 use crate::api::client::Client;
-use crate::api::multi::{Outcome, Write};
+use crate::api::multi::Write;
 use crate::api::parents::create_path;
 use crate::error::{Error, Result};
 
@@ -152,8 +152,10 @@ impl Client {
                 let writes: Vec<_> =
                     batch.iter().map(|child| Write::Delete(child, ANY_VERSION)).collect();
                 // Most children are leaves. If the batch fails, delete its children individually.
-                if self.multi(&writes)?.iter().any(|outcome| matches!(outcome, Outcome::Failed(_)))
-                {
+                if let Err(failure) = self.commit(&writes) {
+                    if failure.index.is_none() {
+                        return Err(failure.error);
+                    }
                     remaining.extend(batch.iter().map(|child| (child.clone(), 0)));
                 }
             }

@@ -66,7 +66,8 @@ pub enum Outcome {
 }
 
 /// The reason why [`Client::commit`] failed. The `?` operator converts it to an [`Error`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}{error}", .index.map(describe_index).unwrap_or_default())]
 #[non_exhaustive]
 pub struct CommitError {
     /// The error of the rejected operation, or of the request as a whole.
@@ -76,16 +77,9 @@ pub struct CommitError {
     pub index: Option<usize>,
 }
 
-impl std::fmt::Display for CommitError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        if let Some(index) = self.index {
-            write!(f, "the operation at index {index} of the transaction failed: ")?;
-        }
-        write!(f, "{}", self.error)
-    }
+fn describe_index(index: usize) -> String {
+    format!("the operation at index {index} of the transaction failed: ")
 }
-
-impl std::error::Error for CommitError {}
 
 impl From<CommitError> for Error {
     fn from(failure: CommitError) -> Error {
@@ -156,28 +150,22 @@ impl Read<'_> {
 
 /// Builds a multi-operation call whose decoder strips the chroot from the created paths.
 fn batch_call<'a, E: Encode>(op: Op, encode: E) -> Call<'a, Vec<Outcome>, E> {
-    Call {
-        op,
-        path: None,
-        sequential: false,
-        absolute: false,
-        encode,
-        decode: |body, chroot| {
-            let mut results = outcomes(body)?;
-            for outcome in &mut results {
-                if let Outcome::Created(path, _) = outcome {
-                    *path = strip(chroot, std::mem::take(path));
-                }
+    Call::new(op, None, encode, |body, chroot| {
+        let mut results = outcomes(body)?;
+        for outcome in &mut results {
+            if let Outcome::Created(path, _) = outcome {
+                *path = strip(chroot, std::mem::take(path));
             }
-            Ok(results)
-        },
-        watch_kind: None,
-        sets_watch: false,
-    }
+        }
+        Ok(results)
+    })
 }
 
 /// Builds a `multi` call. Paths are relative to the chroot, and must first be validated with
 /// [`check_writes`].
+///
+/// The call yields each operation's outcome even if the server rejects the transaction.
+/// [`Client::commit`] turns a rejection into an error.
 pub fn multi<'a>(writes: &'a [Write<'a>]) -> Call<'a, Vec<Outcome>, impl Encode + 'a> {
     batch_call(Op::MULTI, move |out: &mut Vec<u8>, _: &str, chroot: &str| {
         for write in writes {
@@ -247,19 +235,7 @@ impl Client {
     /// Fails with the error and the index of the rejected operation, in which case no operation has
     /// taken effect. The [common errors](Client#errors) also apply.
     pub fn commit(&self, writes: &[Write<'_>]) -> std::result::Result<Vec<Outcome>, CommitError> {
-        check_committed(self.multi(writes))
-    }
-
-    /// Sends a transaction, and returns `Ok` **even if the server rejects it.** Use
-    /// [`Client::commit`] unless you inspect the outcomes yourself.
-    ///
-    /// # Errors
-    ///
-    /// Fails with one of the [common errors](Client#errors). If an operation fails, the call still
-    /// returns `Ok`, and that operation's [`Outcome::Failed`] contains the reason.
-    pub fn multi(&self, writes: &[Write<'_>]) -> Result<Vec<Outcome>> {
-        check_writes(self, writes)?;
-        self.run(multi(writes))
+        check_committed(check_writes(self, writes).and_then(|()| self.run(multi(writes))))
     }
 
     /// Reads several znodes at a single point in time.

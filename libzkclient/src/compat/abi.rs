@@ -233,46 +233,24 @@ pub mod rc {
     pub const MARSHALLING_ERROR: c_int = -5;
     /// The operation is not supported (`ZUNIMPLEMENTED`).
     pub const UNIMPLEMENTED: c_int = -6;
-    /// The server did not respond in time (`ZOPERATIONTIMEOUT`).
-    pub const OPERATION_TIMEOUT: c_int = -7;
     /// An argument is invalid (`ZBADARGUMENTS`).
     pub const BAD_ARGUMENTS: c_int = -8;
     /// The handle can no longer be used (`ZINVALIDSTATE`).
     pub const INVALID_STATE: c_int = -9;
-    /// The znode does not exist (`ZNONODE`).
-    pub const NO_NODE: c_int = -101;
-    /// The session has expired (`ZSESSIONEXPIRED`).
-    pub const SESSION_EXPIRED: c_int = -112;
-    /// The server rejected the client's credentials (`ZAUTHFAILED`).
-    pub const AUTH_FAILED: c_int = -115;
-    /// The handle was closed before the reply arrived (`ZCLOSING`).
-    pub const CLOSING: c_int = -116;
     /// `zookeeper_process` had nothing to do (`ZNOTHING`).
     pub const NOTHING: c_int = -117;
     /// The watch does not exist (`ZNOWATCHER`).
     pub const NO_WATCHER: c_int = -121;
 }
 
-/// The connection states that `zoo_state` returns.
+/// The connection states that the drop-in checks. The values are those of `State`.
 pub mod state {
     use std::ffi::c_int;
 
-    /// The session has expired. This state is final.
-    pub const EXPIRED: c_int = -112;
-    /// The server rejected the client's credentials. This state is final.
-    pub const AUTH_FAILED: c_int = -113;
     /// The client is waiting before its next connection attempt.
     pub const DISCONNECTED: c_int = 0;
-    /// The client is connecting. Watchers also receive this state when a connection is lost.
-    pub const CONNECTING: c_int = 1;
-    /// The session handshake is in progress.
-    pub const ASSOCIATING: c_int = 2;
     /// The session is established.
     pub const CONNECTED: c_int = 3;
-    /// The session is established on a read-only server.
-    pub const READ_ONLY: c_int = 5;
-    /// The client has not tried to connect yet.
-    pub const NOT_CONNECTED: c_int = 999;
 }
 
 /// The event type for changes in the session state (`ZOO_SESSION_EVENT`).
@@ -281,7 +259,5 @@ pub const SESSION_EVENT: c_int = -1;
 pub const FLAG_READ_ONLY: c_int = 1;
 /// The `zookeeper_init` flag that keeps the environment out of the log (`ZOO_NO_LOG_CLIENTENV`).
 pub const FLAG_NO_LOG_CLIENTENV: c_int = 2;
-/// The event flag for a writable descriptor (`ZOOKEEPER_WRITE`).
-pub const INTEREST_WRITE: c_int = 1;
 /// The event flag for a readable descriptor (`ZOOKEEPER_READ`).
 pub const INTEREST_READ: c_int = 2;

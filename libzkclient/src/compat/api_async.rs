@@ -12,7 +12,6 @@ use super::api::{alive, code};
 use super::completion::CompletionFn;
 use super::request::{self, CreateArgs, EncodeResult, RemoveWatchesArgs, default_watcher, watcher};
 use super::zoo::CompatClient;
-use crate::session::WatchWish;
 
 /// Builds and sends an asynchronous request. Returns `ZBADARGUMENTS` if `completion` is NULL.
 fn call<F>(
@@ -117,8 +116,7 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         call(zh, completion, data, CompletionFn::Stat, |zoo| {
-            let watcher = default_watcher(zoo, watch);
-            request::read(zoo, Op::EXISTS, WatchWish::DataOrExist, path, watcher)
+            request::read(zoo, Op::EXISTS, path, default_watcher(zoo, watch))
         })
     }
 
@@ -132,8 +130,7 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         call(zh, completion, data, CompletionFn::Stat, |zoo| {
-            let watcher = watcher(function, context);
-            request::read(zoo, Op::EXISTS, WatchWish::DataOrExist, path, watcher)
+            request::read(zoo, Op::EXISTS, path, watcher(function, context))
         })
     }
 
@@ -146,8 +143,7 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         call(zh, completion, data, CompletionFn::Data, |zoo| {
-            let watcher = default_watcher(zoo, watch);
-            request::read(zoo, Op::GET_DATA, WatchWish::Data, path, watcher)
+            request::read(zoo, Op::GET_DATA, path, default_watcher(zoo, watch))
         })
     }
 
@@ -161,8 +157,7 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         call(zh, completion, data, CompletionFn::Data, |zoo| {
-            let watcher = watcher(function, context);
-            request::read(zoo, Op::GET_DATA, WatchWish::Data, path, watcher)
+            request::read(zoo, Op::GET_DATA, path, watcher(function, context))
         })
     }
 
@@ -175,8 +170,7 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         call(zh, completion, data, CompletionFn::Strings, |zoo| {
-            let watcher = default_watcher(zoo, watch);
-            request::read(zoo, Op::GET_CHILDREN, WatchWish::Children, path, watcher)
+            request::read(zoo, Op::GET_CHILDREN, path, default_watcher(zoo, watch))
         })
     }
 
@@ -190,8 +184,7 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         call(zh, completion, data, CompletionFn::Strings, |zoo| {
-            let watcher = watcher(function, context);
-            request::read(zoo, Op::GET_CHILDREN, WatchWish::Children, path, watcher)
+            request::read(zoo, Op::GET_CHILDREN, path, watcher(function, context))
         })
     }
 
@@ -204,8 +197,7 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         call(zh, completion, data, CompletionFn::StringsStat, |zoo| {
-            let watcher = default_watcher(zoo, watch);
-            request::read(zoo, Op::GET_CHILDREN2, WatchWish::Children, path, watcher)
+            request::read(zoo, Op::GET_CHILDREN2, path, default_watcher(zoo, watch))
         })
     }
 
@@ -219,8 +211,7 @@ export! {
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
         call(zh, completion, data, CompletionFn::StringsStat, |zoo| {
-            let watcher = watcher(function, context);
-            request::read(zoo, Op::GET_CHILDREN2, WatchWish::Children, path, watcher)
+            request::read(zoo, Op::GET_CHILDREN2, path, watcher(function, context))
         })
     }
 

@@ -12,7 +12,6 @@ use super::completion::{self, decode_reply};
 use super::request::{self, CreateArgs, EncodeResult, RemoveWatchesArgs, default_watcher, watcher};
 use super::zoo::CompatClient;
 use super::{memory, multi, paths};
-use crate::session::WatchWish;
 
 /// Builds and sends a request, waits for the reply, and passes its body to `read_reply`.
 fn wait(
@@ -28,6 +27,18 @@ fn wait(
 
 fn ignore_reply(_: &CompatClient, _: &mut Reader<'_>) -> Option<()> {
     Some(())
+}
+
+/// Works like `wait` for a request whose reply is a stat.
+fn wait_for_stat(
+    zh: *const CompatClient,
+    stat: *mut Stat,
+    build_request: impl FnOnce(&CompatClient) -> EncodeResult,
+) -> c_int {
+    wait(zh, build_request, |_, reader| {
+        memory::put(stat, memory::decode_stat(reader)?);
+        Some(())
+    })
 }
 
 fn create(
@@ -194,17 +205,9 @@ export! {
         watch: c_int,
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        wait(
-            zh,
-            |zoo| {
-                let watcher = default_watcher(zoo, watch);
-                request::read(zoo, Op::EXISTS, WatchWish::DataOrExist, path, watcher)
-            },
-            |_, reader| {
-                memory::put(stat, memory::decode_stat(reader)?);
-                Some(())
-            },
-        )
+        wait_for_stat(zh, stat, |zoo| {
+            request::read(zoo, Op::EXISTS, path, default_watcher(zoo, watch))
+        })
     }
 
     /// Reads a znode's data and stat.
@@ -217,8 +220,7 @@ export! {
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
         get(zh, buffer, length, stat, |zoo| {
-            let watcher = default_watcher(zoo, watch);
-            request::read(zoo, Op::GET_DATA, WatchWish::Data, path, watcher)
+            request::read(zoo, Op::GET_DATA, path, default_watcher(zoo, watch))
         })
     }
 
@@ -241,8 +243,7 @@ export! {
         strings: *mut StringVector,
     ) -> c_int [rc::SYSTEM_ERROR] {
         children(zh, strings, None, |zoo| {
-            let watcher = default_watcher(zoo, watch);
-            request::read(zoo, Op::GET_CHILDREN, WatchWish::Children, path, watcher)
+            request::read(zoo, Op::GET_CHILDREN, path, default_watcher(zoo, watch))
         })
     }
 
@@ -255,8 +256,7 @@ export! {
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
         children(zh, strings, Some(stat), |zoo| {
-            let watcher = default_watcher(zoo, watch);
-            request::read(zoo, Op::GET_CHILDREN2, WatchWish::Children, path, watcher)
+            request::read(zoo, Op::GET_CHILDREN2, path, default_watcher(zoo, watch))
         })
     }
 
@@ -268,17 +268,9 @@ export! {
         context: *mut c_void,
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        wait(
-            zh,
-            |zoo| {
-                let watcher = watcher(function, context);
-                request::read(zoo, Op::EXISTS, WatchWish::DataOrExist, path, watcher)
-            },
-            |_, reader| {
-                memory::put(stat, memory::decode_stat(reader)?);
-                Some(())
-            },
-        )
+        wait_for_stat(zh, stat, |zoo| {
+            request::read(zoo, Op::EXISTS, path, watcher(function, context))
+        })
     }
 
     /// Reads a znode's data and stat, and sets a watch with a custom watcher.
@@ -292,8 +284,7 @@ export! {
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
         get(zh, buffer, length, stat, |zoo| {
-            let watcher = watcher(function, context);
-            request::read(zoo, Op::GET_DATA, WatchWish::Data, path, watcher)
+            request::read(zoo, Op::GET_DATA, path, watcher(function, context))
         })
     }
 
@@ -318,8 +309,7 @@ export! {
         strings: *mut StringVector,
     ) -> c_int [rc::SYSTEM_ERROR] {
         children(zh, strings, None, |zoo| {
-            let watcher = watcher(function, context);
-            request::read(zoo, Op::GET_CHILDREN, WatchWish::Children, path, watcher)
+            request::read(zoo, Op::GET_CHILDREN, path, watcher(function, context))
         })
     }
 
@@ -333,8 +323,7 @@ export! {
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
         children(zh, strings, Some(stat), |zoo| {
-            let watcher = watcher(function, context);
-            request::read(zoo, Op::GET_CHILDREN2, WatchWish::Children, path, watcher)
+            request::read(zoo, Op::GET_CHILDREN2, path, watcher(function, context))
         })
     }
 
@@ -374,14 +363,7 @@ export! {
         version: c_int,
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        wait(
-            zh,
-            |zoo| request::set_data(zoo, path, (value, length), version),
-            |_, reader| {
-                memory::put(stat, memory::decode_stat(reader)?);
-                Some(())
-            },
-        )
+        wait_for_stat(zh, stat, |zoo| request::set_data(zoo, path, (value, length), version))
     }
 
     /// Reads a znode's ACL and stat.

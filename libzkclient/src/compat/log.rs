@@ -10,10 +10,6 @@ use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, Ordering};
 use super::abi::LogFn;
 use super::memory;
 
-// Earlier releases used this name.
-#[doc(hidden)]
-pub use LogLine as Line;
-
 /// The log level for errors (`ZOO_LOG_LEVEL_ERROR`).
 pub const ERROR: c_int = 1;
 /// The log level for warnings (`ZOO_LOG_LEVEL_WARN`).

@@ -33,18 +33,18 @@ macro_rules! export {
     )* };
 }
 
-pub mod abi;
-pub mod errors;
+mod abi;
+mod errors;
 mod memory;
-pub mod log;
+mod log;
 mod paths;
 mod multi;
 mod completion;
-pub mod secure;
-pub mod open;
+mod secure;
+mod open;
 mod engine;
-pub mod zoo;
+mod zoo;
 mod request;
-pub mod api;
-pub mod api_async;
-pub mod api_sync;
+mod api;
+mod api_async;
+mod api_sync;

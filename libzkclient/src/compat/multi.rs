@@ -5,6 +5,7 @@
 use std::ffi::{c_char, c_int};
 use std::ptr::null_mut;
 
+use zk_wire::multi::{encode_end, encode_header};
 use zk_wire::{Reader, Writer};
 
 use super::abi::*;
@@ -47,15 +48,11 @@ pub fn encode(
 
     let mut targets = Vec::with_capacity(ops.len());
     for op in ops {
-        out.put_int(op.kind);
-        out.put_boolean(false);
-        out.put_int(-1);
+        encode_header(out, op.kind, false, -1);
         targets.push(encode_operation(chroot, op, out)?);
     }
 
-    out.put_int(-1);
-    out.put_boolean(true);
-    out.put_int(-1);
+    encode_end(out);
     Ok(MultiOutputs { targets, results })
 }
 
@@ -137,16 +134,12 @@ fn write_results(multi: &MultiOutputs, chroot: &[u8], body: &[u8]) -> Option<c_i
         let mut result =
             ZooOpResult { err: rc::OK, value: null_mut(), valuelen: 0, stat: null_mut() };
         match (kind, target) {
-            (CREATE | CREATE_CONTAINER, OpOutput::Path(buffer, size)) => {
+            (CREATE | CREATE2 | CREATE_CONTAINER, OpOutput::Path(buffer, size)) => {
                 let path = paths::decode(chroot, &mut reader)?;
-                memory::put_text(*buffer, *size, path.as_bytes());
-                result.value = *buffer;
-                result.valuelen = *size;
-            }
-            // Servers reply to `createContainer` with a `create2` result.
-            (CREATE2, OpOutput::Path(buffer, size)) => {
-                let path = paths::decode(chroot, &mut reader)?;
-                memory::decode_stat(&mut reader)?;
+                // Servers reply to `createContainer` with a `create2` result.
+                if kind == CREATE2 {
+                    memory::decode_stat(&mut reader)?;
+                }
                 memory::put_text(*buffer, *size, path.as_bytes());
                 result.value = *buffer;
                 result.valuelen = *size;

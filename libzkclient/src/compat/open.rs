@@ -15,10 +15,6 @@ use crate::runtime::security::ClientSecurity;
 use crate::session::hosts::HostPort;
 use crate::session::{Identity, SessionConfig};
 
-// Earlier releases used this name.
-#[doc(hidden)]
-pub use InitArguments as Settings;
-
 /// The limits on outstanding requests and unsent bytes. ZooKeeper's client has no such limits, and
 /// can run out of memory.
 const PENDING_MAX: usize = 16 << 20;

@@ -197,29 +197,23 @@ pub fn with_path_and_int(
 pub fn read(
     zoo: &CompatClient,
     op: Op,
-    watch_kind: WatchWish,
     path: *const c_char,
     watcher: Option<WatcherCallback>,
 ) -> EncodeResult {
     let path = paths::server_path(zoo.chroot(), memory::c_str(path), false)?;
-    Ok(read_request(op, watch_kind, &path, watcher))
+    Ok(read_request(op, &path, watcher))
 }
 
 /// Builds a `getData` request for the ensemble's configuration.
 pub fn get_config(watcher: Option<WatcherCallback>) -> EncodeResult {
-    Ok(read_request(Op::GET_DATA, WatchWish::Data, CONFIG_PATH, watcher))
+    Ok(read_request(Op::GET_DATA, CONFIG_PATH, watcher))
 }
 
-fn read_request(
-    op: Op,
-    watch_kind: WatchWish,
-    path: &[u8],
-    watcher: Option<WatcherCallback>,
-) -> EncodedRequest {
+fn read_request(op: Op, path: &[u8], watcher: Option<WatcherCallback>) -> EncodedRequest {
     let mut request = EncodedRequest::of_path(op, path);
     request.body.put_boolean(watcher.is_some());
     let text = || String::from_utf8_lossy(path).into_owned();
-    request.watch = watcher.map(|watcher| Box::new((watch_kind, text(), watcher)));
+    request.watch = watcher.map(|watcher| Box::new((WatchWish::of_read(op), text(), watcher)));
     request
 }
 

@@ -11,10 +11,6 @@ use std::os::unix::ffi::OsStrExt;
 use super::memory;
 use crate::runtime::security::{Sasl, Tls};
 
-// Earlier releases used these names.
-#[doc(hidden)]
-pub use self::{DecryptFn as Decrypt, SaslCallback as Callback, SaslParameters as Parameters};
-
 // These callback IDs and result codes come from Cyrus SASL's `sasl.h`.
 const SASL_CB_GETREALM: c_ulong = 0x4008;
 const SASL_CB_USER: c_ulong = 0x4001;

@@ -29,10 +29,6 @@ use crate::session::SessionOutcome;
 use crate::session::watches::WatchKind;
 use crate::state::State;
 
-// Earlier releases used these names.
-#[doc(hidden)]
-pub use self::{CompatClient as Zoo, CompatFrontend as Port};
-
 /// The maximum time to wait for the server to confirm a close. ZooKeeper's client allows 3000 ms to
 /// send the request and 1500 ms for the reply.
 const CLOSE_WAIT_MS: u64 = 4500;

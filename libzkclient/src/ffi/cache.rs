@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::boundary::{UserData, ffi_guard, str_arg};
-use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_NOTHING, ZKC_OK};
+use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_NOTHING};
 use super::failure::{record_error, record_message};
-use super::objects::{name_failure, parse_wait, return_object, wait_result_code};
+use super::objects::{free_object, name_failure, parse_wait, return_object, wait_result_code};
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
 use super::status::{
@@ -186,11 +186,6 @@ pub unsafe extern "C" fn zkc_cache_leader(
 /// to return, so do not hold a mutex that the callback needs.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_free(cache: *mut zkc_cache_t) {
-    ffi_guard(|| {
-        if !cache.is_null() {
-            // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
-            drop(unsafe { Box::from_raw(cache) });
-        }
-        ZKC_OK
-    });
+    // SAFETY: the C API requires the object to be valid or NULL, and to be freed only once.
+    unsafe { free_object(cache, |_| ()) }
 }

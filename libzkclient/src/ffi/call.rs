@@ -1,8 +1,8 @@
 //! Runs a request on behalf of a C function, either blocking or with a completion callback.
 
-use std::ffi::{CString, c_void};
+use std::ffi::{CString, c_char, c_void};
 
-use super::boundary::{UserData, ffi_guard, read_sized};
+use super::boundary::{UserData, ffi_guard, read_sized, str_arg};
 use super::failure::{record_client_error, record_error};
 use super::registry::{self, ClientEntry, zkc_client_t};
 use super::result::zkc_result_t;
@@ -49,7 +49,7 @@ pub struct zkc_call_t {
 }
 
 impl zkc_call_t {
-    pub(super) fn defaults() -> zkc_call_t {
+    fn defaults() -> zkc_call_t {
         zkc_call_t {
             size: size_of::<zkc_call_t>(),
             timeout_ms: 0,
@@ -138,6 +138,45 @@ pub(super) unsafe fn run_request<'a, R: 'static, E: Encode>(
     build_call: impl FnOnce(&ClientEntry, bool) -> Result<Call<'a, R, E>>,
     build_result: impl FnOnce(R) -> zkc_result_t + Send + 'static,
 ) -> i32 {
+    let run = |options: &zkc_call_t, owned| {
+        let entry = registry::get(handle)?;
+        let call = build_call(&entry, options.watcher.is_some())?;
+        // SAFETY: the caller guarantees that each pointer is valid or NULL.
+        unsafe { start_or_run(&entry, options, owned, call, build_result) }
+    };
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
+    unsafe { run_with_options(options, out, run) }
+}
+
+/// Works like [`run_request`], for a request that `build_call` makes from a path.
+///
+/// # Safety
+/// `path` must be NULL or a string that is valid for `'a`. See also [`run_request`].
+pub(super) unsafe fn run_on_path<'a, R: 'static, E: Encode>(
+    handle: *mut zkc_client_t,
+    path: *const c_char,
+    options: *const zkc_call_t,
+    out: *mut *mut zkc_result_t,
+    build_call: impl FnOnce(&'a str, bool) -> Call<'a, R, E>,
+    build_result: impl FnOnce(R) -> zkc_result_t + Send + 'static,
+) -> i32 {
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
+    unsafe {
+        let build_call = |_: &ClientEntry, watch| Ok(build_call(str_arg("path", path)?, watch));
+        run_request(handle, options, out, build_call, build_result)
+    }
+}
+
+/// Passes a call's options and user data to `run`, and returns its result to C. `run` returns
+/// `None` if a completion will receive the result.
+///
+/// # Safety
+/// `options`, the pointers inside it, and `out` must each be valid or NULL.
+pub(super) unsafe fn run_with_options(
+    options: *const zkc_call_t,
+    out: *mut *mut zkc_result_t,
+    run: impl FnOnce(&zkc_call_t, CallUserData) -> Result<Option<zkc_result_t>>,
+) -> i32 {
     ffi_guard(|| {
         if !out.is_null() {
             // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
@@ -146,17 +185,8 @@ pub(super) unsafe fn run_request<'a, R: 'static, E: Encode>(
 
         // SAFETY: the caller guarantees that each pointer is valid or NULL.
         let options = unsafe { read_sized("call", options, zkc_call_t::defaults()) };
-        let outcome = options.and_then(|options| {
-            // Take ownership before anything can fail, so that the user data is also freed on
-            // errors.
-            let owned = CallUserData::new(&options);
-            let entry = registry::get(handle)?;
-            let call = build_call(&entry, options.watcher.is_some())?;
-            // SAFETY: the caller guarantees that each pointer is valid or NULL.
-            unsafe { start_or_run(&entry, &options, owned, call, build_result) }
-        });
-
-        match outcome {
+        // Take ownership before anything can fail, so that the user data is also freed on errors.
+        match options.and_then(|options| run(&options, CallUserData::new(&options))) {
             Ok(None) => super::codes::ZKC_OK,
             // SAFETY: the caller guarantees that `out` is writable or NULL.
             Ok(Some(result)) => unsafe { result.return_to_c(out) },
@@ -191,7 +221,7 @@ pub(super) struct CallUserData {
 }
 
 impl CallUserData {
-    pub(super) fn new(options: &zkc_call_t) -> CallUserData {
+    fn new(options: &zkc_call_t) -> CallUserData {
         CallUserData {
             completion: UserData::new(options.user_data, options.drop),
             watcher: UserData::new(options.watcher_data, options.watcher_drop),

@@ -9,11 +9,8 @@ use super::boundary::{UserData, catch_panic, ffi_guard, read_sized, str_arg};
 use super::call::{init_sized, wrap_watcher};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_INVALID_STATE, ZKC_OK};
 use super::failure::{record_error, truncate};
-use super::options::read_options;
-pub use super::options::{
-    ZKC_OPEN_ANY_NAME, ZKC_OPEN_IN_ORDER, ZKC_OPEN_LOOP, ZKC_OPEN_READ_ONLY, ZKC_OPEN_RECREATE,
-    zkc_options_init, zkc_options_t,
-};
+use super::objects::result_code;
+use super::options::{ZKC_OPEN_LOOP, read_options, zkc_options_t};
 use super::registry::{self, ClientEntry, zkc_client_t};
 use super::types;
 use crate::api::client::{Watcher, WeakClient};
@@ -87,16 +84,6 @@ unsafe fn open(
     // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
     unsafe { out.write(handle) };
     Ok(())
-}
-
-fn result_code(result: Result<()>) -> i32 {
-    match result {
-        Ok(()) => ZKC_OK,
-        Err(error) => {
-            log::debug!("c api: {error}");
-            record_error(&error)
-        }
-    }
 }
 
 /// Opens a handle without waiting for a connection. You can start making calls immediately.

@@ -11,8 +11,10 @@ use std::ffi::{c_char, c_void};
 
 use zk_wire::request::ReconfigRequest;
 
-use super::boundary::{bytes_arg, ffi_guard, optional_str, read_sized, str_arg};
-use super::call::{CallUserData, run_blocking, run_request, zkc_call_t};
+use super::boundary::{bytes_arg, optional_str, str_arg};
+use super::call::{
+    CallUserData, run_blocking, run_on_path, run_request, run_with_options, zkc_call_t,
+};
 use super::codes::ZKC_OK;
 use super::registry::{self, zkc_client_t};
 use super::result::zkc_result_t;
@@ -96,16 +98,9 @@ pub unsafe extern "C" fn zkc_delete(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
+    let build_call = |path, _| calls::delete(path, version);
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, _| Ok(calls::delete(str_arg("path", path)?, version)),
-            zkc_result_t::empty,
-        )
-    }
+    unsafe { run_on_path(client, path, call, out, build_call, zkc_result_t::empty) }
 }
 
 /// Creates a znode and its ancestors, skipping any that already exist. The new znodes are
@@ -142,15 +137,7 @@ pub unsafe extern "C" fn zkc_exists(
     out: *mut *mut zkc_result_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, watch| Ok(calls::exists(str_arg("path", path)?, watch)),
-            zkc_result_t::with_stat,
-        )
-    }
+    unsafe { run_on_path(client, path, call, out, calls::exists, zkc_result_t::with_stat) }
 }
 
 /// Reads a znode's data and stat.
@@ -162,15 +149,7 @@ pub unsafe extern "C" fn zkc_get(
     out: *mut *mut zkc_result_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, watch| Ok(calls::get(str_arg("path", path)?, watch)),
-            zkc_result_t::with_data,
-        )
-    }
+    unsafe { run_on_path(client, path, call, out, calls::get, zkc_result_t::with_data) }
 }
 
 /// Sets a znode's data. A `version` of -1 matches any version. The result contains the new stat.
@@ -208,15 +187,7 @@ pub unsafe extern "C" fn zkc_children(
     out: *mut *mut zkc_result_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, watch| Ok(calls::children2(str_arg("path", path)?, watch)),
-            zkc_result_t::with_children,
-        )
-    }
+    unsafe { run_on_path(client, path, call, out, calls::children2, zkc_result_t::with_children) }
 }
 
 /// Reads a znode's ACL and stat.
@@ -227,16 +198,9 @@ pub unsafe extern "C" fn zkc_get_acl(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
+    let build_call = |path, _| calls::get_acl(path);
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, _| Ok(calls::get_acl(str_arg("path", path)?)),
-            zkc_result_t::with_acl,
-        )
-    }
+    unsafe { run_on_path(client, path, call, out, build_call, zkc_result_t::with_acl) }
 }
 
 /// Sets a znode's ACL. `version` is the expected ACL version, or -1 to match any version. The
@@ -278,16 +242,9 @@ pub unsafe extern "C" fn zkc_sync(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
+    let build_call = |path, _| calls::sync(path);
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, _| Ok(calls::sync(str_arg("path", path)?)),
-            zkc_result_t::empty,
-        )
-    }
+    unsafe { run_on_path(client, path, call, out, build_call, zkc_result_t::empty) }
 }
 
 /// Lists this session's ephemeral znodes whose paths begin with `prefix`, in no particular order.
@@ -318,16 +275,10 @@ pub unsafe extern "C" fn zkc_all_children_number(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
+    let build_call = |path, _| calls::all_children_number(path);
+    let build_result = |number: i32| zkc_result_t::with_number(i64::from(number));
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, _| Ok(calls::all_children_number(str_arg("path", path)?)),
-            |number| zkc_result_t::with_number(i64::from(number)),
-        )
-    }
+    unsafe { run_on_path(client, path, call, out, build_call, build_result) }
 }
 
 /// Lists the session's authenticated identities. Read each scheme and ID with `zkc_result_acl`.
@@ -412,43 +363,27 @@ pub unsafe extern "C" fn zkc_add_auth(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    ffi_guard(|| {
-        // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        let outcome = unsafe {
-            if !out.is_null() {
-                out.write(std::ptr::null_mut());
-            }
-            add_auth(client, scheme, auth, length, call)
-        };
-        match outcome {
-            Ok(None) => ZKC_OK,
-            // SAFETY: the C API requires every pointer argument to be valid or NULL.
-            Ok(Some(result)) => unsafe { result.return_to_c(out) },
-            // SAFETY: the C API requires every pointer argument to be valid or NULL.
-            Err(error) => unsafe { zkc_result_t::from_error(&error).return_to_c(out) },
-        }
-    })
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe {
+        run_with_options(call, out, |options, owned| {
+            let scheme = str_arg("scheme", scheme)?;
+            let auth = bytes_arg("auth", auth, length)?.unwrap_or_default();
+            add_auth(client, scheme, auth, options, owned)
+        })
+    }
 }
 
 /// Implements `zkc_add_auth`. Returns `None` if a completion will receive the result.
 ///
 /// # Safety
-/// Every pointer must be valid or NULL, including the pointers in `options`.
+/// The completion in `options` must be valid or NULL.
 unsafe fn add_auth(
     client: *mut zkc_client_t,
-    scheme: *const c_char,
-    auth: *const c_void,
-    length: usize,
-    options: *const zkc_call_t,
+    scheme: &str,
+    auth: &[u8],
+    options: &zkc_call_t,
+    owned: CallUserData,
 ) -> Result<Option<zkc_result_t>> {
-    // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let options = unsafe { read_sized("call", options, zkc_call_t::defaults()) }?;
-    let owned = CallUserData::new(&options);
-
-    // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let scheme = unsafe { str_arg("scheme", scheme) }?;
-    // SAFETY: the caller guarantees that each pointer is valid or NULL.
-    let auth = unsafe { bytes_arg("auth", auth, length) }?.unwrap_or_default();
     if options.watcher.is_some() {
         return Err(Error::argument("call.watcher", "this call cannot set a watch"));
     }

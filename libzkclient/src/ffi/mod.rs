@@ -16,19 +16,15 @@ pub mod types;
 pub mod result;
 mod registry;
 pub mod call;
-mod options;
+mod objects;
+pub mod options;
 pub mod client;
 pub mod data;
 pub mod multi;
 pub mod watch;
-mod objects;
 pub mod status;
 pub mod cache;
 pub mod recipes;
 pub mod contender;
 pub mod registration;
 pub mod logs;
-
-// Earlier releases exposed these modules under other names.
-#[doc(hidden)]
-pub use self::{multi as several, recipes as lock};

@@ -84,7 +84,10 @@ pub(super) unsafe fn close_named_object<T>(
 pub(super) fn result_code(result: Result<()>) -> i32 {
     match result {
         Ok(()) => ZKC_OK,
-        Err(error) => record_error(&error),
+        Err(error) => {
+            log::debug!("c api: {error}");
+            record_error(&error)
+        }
     }
 }
 

@@ -1,7 +1,6 @@
 //! Defines the options of a C handle, and converts them to the client's settings.
 
 use std::ffi::{c_char, c_void};
-use std::mem::offset_of;
 
 use zk_wire::connect::PASSWORD_BYTES;
 use zk_wire::{Acl, Zxid};
@@ -194,14 +193,11 @@ pub(super) unsafe fn read_options(
         sasl,
         watcher: Some(watcher),
     };
-    let mut builder = settings
+    Ok(settings
         .builder()
         .default_acl(default_acl)
         .connect_timeout_ms(options.connect_timeout_ms)
-        .give_up_after_ms(options.give_up_after_ms);
-    // In the headers of 0.1.1 and earlier, the struct ends before this field.
-    builder.has_legacy_callbacks = options.size <= offset_of!(zkc_options_t, default_acl);
-    Ok(builder)
+        .give_up_after_ms(options.give_up_after_ms))
 }
 
 /// Returns the default ACL in `options`, or the open ACL if none is set.

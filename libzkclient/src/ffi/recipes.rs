@@ -16,18 +16,13 @@ use super::objects::{
 };
 use super::registry::zkc_client_t;
 use super::result::zkc_result_t;
+use super::status::{ZKC_HELD, ZKC_LOST, ZKC_SUSPECT};
 use super::types::zkc_drop_fn;
 use crate::api::client::CLOSE_WAIT_MS;
 use crate::api::recipes::{
     Barrier, Claimed, Counter, DoubleBarrier, Election, Held, Holding, LockKind, Queue,
 };
 use crate::error::Error;
-
-// Earlier releases defined the cache and the lock states in this module.
-#[doc(hidden)]
-pub use super::cache::*;
-#[doc(hidden)]
-pub use super::status::{ZKC_HELD, ZKC_LOST, ZKC_SUSPECT};
 
 /// An acquired lock, semaphore permit or leadership, which the caller owns. It is held until you
 /// call `zkc_release` or the session ends.
@@ -69,7 +64,7 @@ unsafe fn acquire(
         let code = return_object(client, out, |client| {
             let name = bytes_arg("name", name, length)?.unwrap_or_default();
             let path = str_arg("path", path)?;
-            match Held::acquire_with_step(client, path, kind, name, parse_wait(wait_ms)?) {
+            match Held::acquire(client, path, kind, name, parse_wait(wait_ms)?) {
                 Ok(held) => Ok(wrap_lock(held)),
                 Err(failure) => {
                     // The message for a bad argument already names that argument.
@@ -375,13 +370,8 @@ pub unsafe extern "C" fn zkc_claim_done(claim: *mut zkc_claim_t) -> i32 {
 /// Puts the item back in the queue and frees the claim. Does nothing if `claim` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_claim_drop(claim: *mut zkc_claim_t) {
-    ffi_guard(|| {
-        if !claim.is_null() {
-            // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
-            drop(unsafe { Box::from_raw(claim) });
-        }
-        ZKC_OK
-    });
+    // SAFETY: the C API requires the object to be valid or NULL, and to be freed only once.
+    unsafe { free_object(claim, |_| ()) }
 }
 
 /// Adds `difference` to a counter and writes the new total to `value`, which may be NULL. Pass 0 to
@@ -492,8 +482,6 @@ pub unsafe extern "C" fn zkc_double_barrier_leave(
 /// nothing if `barrier` is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_double_barrier_free(barrier: *mut zkc_double_barrier_t) {
-    if !barrier.is_null() {
-        // SAFETY: the pointer came from `Box::into_raw`, and the caller frees it only once.
-        drop(unsafe { Box::from_raw(barrier) });
-    }
+    // SAFETY: the C API requires the object to be valid or NULL, and to be freed only once.
+    unsafe { free_object(barrier, |_| ()) }
 }

@@ -99,13 +99,11 @@ impl zkc_result_t {
     }
 
     pub(super) fn with_strings(names: Vec<String>) -> zkc_result_t {
-        let strings = names.into_iter().map(c_string).collect();
-        zkc_result_t { strings, ..zkc_result_t::default() }
+        zkc_result_t::default().and_strings(names)
     }
 
     pub(super) fn with_children((names, stat): (Vec<String>, Stat)) -> zkc_result_t {
-        let strings = zkc_result_t::with_strings(names).strings;
-        zkc_result_t { strings, ..zkc_result_t::with_stat(stat) }
+        zkc_result_t::with_stat(stat).and_strings(names)
     }
 
     pub(super) fn with_acl((acl, stat): (Vec<Acl>, Stat)) -> zkc_result_t {

@@ -15,15 +15,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 
-use nix::sys::signal::SigSet;
-
 use crate::runtime::clock::now_ms;
 use crate::runtime::sync::{Condvar, Mutex, locked};
 use crate::runtime::threads;
-
-// Earlier releases used these names.
-#[doc(hidden)]
-pub use self::{CallbackDispatcher as Dispatch, CallbackLane as Lane, LaneJob as Job};
 
 /// A unit of work on a lane.
 pub type LaneJob = Box<dyn FnOnce() + Send>;
@@ -91,8 +85,6 @@ pub struct CallbackLane {
     number: usize,
     dispatch: Arc<CallbackDispatcher>,
     jobs: Mutex<JobQueue>,
-    /// The signal mask with which the jobs run, in place of the callback thread's own.
-    signal_mask: Option<SigSet>,
 }
 
 #[derive(Default)]
@@ -114,22 +106,9 @@ impl CallbackDispatcher {
 
     /// Creates a lane for a new handle.
     pub fn lane(self: &Arc<CallbackDispatcher>) -> Arc<CallbackLane> {
-        self.lane_with_signal_mask(None)
-    }
-
-    /// Creates a lane whose jobs run with `signal_mask`, if there is one.
-    pub(crate) fn lane_with_signal_mask(
-        self: &Arc<CallbackDispatcher>,
-        signal_mask: Option<SigSet>,
-    ) -> Arc<CallbackLane> {
         static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(1);
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
-        Arc::new(CallbackLane {
-            number,
-            dispatch: self.clone(),
-            jobs: Mutex::default(),
-            signal_mask,
-        })
+        Arc::new(CallbackLane { number, dispatch: self.clone(), jobs: Mutex::default() })
     }
 
     /// Returns whether any callback is running or queued.
@@ -245,22 +224,15 @@ impl CallbackLane {
     fn run_once(&self) -> bool {
         let batch = std::mem::take(&mut locked(&self.jobs).queue);
         CURRENT_LANE.set(self.number);
-        match &self.signal_mask {
-            Some(mask) => threads::with_signal_mask(mask, || run_jobs(batch)),
-            None => run_jobs(batch),
+        for job in batch {
+            if catch_unwind(AssertUnwindSafe(job)).is_err() {
+                log::error!("callbacks: a callback has panicked; other callbacks are not affected");
+            }
         }
         CURRENT_LANE.set(0);
         let mut jobs = locked(&self.jobs);
         jobs.scheduled = !jobs.queue.is_empty();
         jobs.scheduled
-    }
-}
-
-fn run_jobs(batch: VecDeque<LaneJob>) {
-    for job in batch {
-        if catch_unwind(AssertUnwindSafe(job)).is_err() {
-            log::error!("callbacks: a callback has panicked; other callbacks are not affected");
-        }
     }
 }
 

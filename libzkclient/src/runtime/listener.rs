@@ -36,12 +36,6 @@ impl<E> ListenerSlot<E> {
         drop(previous);
     }
 
-    /// Removes the listener, but lets a running call finish in the background.
-    pub(crate) fn remove_without_waiting(&self) {
-        let previous = self.listener().take();
-        drop(previous);
-    }
-
     pub(crate) fn is_set(&self) -> bool {
         self.listener().is_some()
     }

@@ -16,16 +16,8 @@ use mio::{Events, Poll, Registry, Token, Waker};
 use zk_secure::sasl::ClientStep;
 
 use crate::runtime::clock::now_ms;
-use crate::runtime::resolver::ResolvedServer;
 use crate::runtime::security::SaslExchange;
 use crate::runtime::sync::{Mutex, MutexGuard};
-
-// Earlier releases used these names.
-#[doc(hidden)]
-pub use self::{
-    ReactorHandle as Shared, ReactorTask as Task, SaslStepResult as Stepped, TaskContext as Turn,
-    WakeReason as Why,
-};
 
 /// The size of the read buffer that all handles share.
 const READ_BYTES: usize = 256 << 10;
@@ -54,8 +46,6 @@ pub enum WakeReason {
     Dirty,
     /// The task's deadline has been reached.
     Timer,
-    /// The DNS lookup with this ID has finished and returned these servers.
-    Servers(u64, Vec<ResolvedServer>),
     /// A SASL step has finished on a background thread.
     Token(Box<SaslStepResult>),
 }

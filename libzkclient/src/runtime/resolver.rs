@@ -13,10 +13,6 @@ use crate::runtime::sync::{Condvar, Mutex};
 use crate::runtime::threads;
 use crate::session::hosts::HostPort;
 
-// Earlier releases used this name.
-#[doc(hidden)]
-pub use ResolvedServer as Server;
-
 /// The maximum number of names that one lookup resolves at once. The others wait for a free thread.
 const THREADS_MAX: usize = 8;
 
@@ -43,6 +39,7 @@ impl ResolvedServer {
     }
 
     /// Resolves the host name. On failure, this logs a warning and keeps the known addresses.
+    #[cfg(any(feature = "compat", test))]
     pub(crate) fn look_up(&mut self) -> io::Result<()> {
         self.addresses = system_lookup(&self.host)
             .inspect_err(|error| log::warn!("{}", self.describe_failure(error)))?;
@@ -65,47 +62,9 @@ pub fn addresses(servers: &[ResolvedServer]) -> Vec<SocketAddr> {
     servers.iter().flat_map(|server| server.addresses.iter().copied()).collect()
 }
 
-/// Returns the hosts' addresses, or `None` if any host is a name that needs a lookup.
-pub fn without_look_up(hosts: &[HostPort]) -> Option<Vec<SocketAddr>> {
-    hosts.iter().map(HostPort::address).collect()
-}
-
 /// Returns whether any server is specified by name rather than by IP address.
 pub fn has_names(servers: &[ResolvedServer]) -> bool {
     servers.iter().any(|server| server.host.address().is_none())
-}
-
-/// Resolves all host names in turn. If a lookup fails, the error is logged and the host keeps its
-/// addresses.
-pub fn look_up(servers: &mut [ResolvedServer]) {
-    for server in servers {
-        // The error has been logged.
-        let _ = server.look_up();
-    }
-}
-
-/// Resolves the host names on a new thread and passes the servers to `then`.
-pub fn look_up_aside(
-    mut servers: Vec<ResolvedServer>,
-    then: impl FnOnce(Vec<ResolvedServer>) + Send + 'static,
-) {
-    let unchanged = servers.clone();
-    // A failed spawn drops its closure, so `then` is shared with the error path.
-    let then = Arc::new(Mutex::new(Some(then)));
-    let shared_then = then.clone();
-    let spawned = threads::spawn("zkc-names", move || {
-        look_up(&mut servers);
-        let then = shared_then.lock().ok().and_then(|mut slot| slot.take());
-        if let Some(then) = then {
-            then(servers);
-        }
-    });
-    if let Err(error) = spawned {
-        log::error!("servers: cannot start a thread for DNS, trying again: {error}");
-        if let Some(then) = then.lock().ok().and_then(|mut slot| slot.take()) {
-            then(unchanged);
-        }
-    }
 }
 
 /// The results of a lookup so far.
@@ -254,7 +213,8 @@ mod tests {
         for server in &mut servers {
             server.addresses = vec![last];
         }
-        look_up(&mut servers);
+        assert!(servers[0].look_up().is_err());
+        servers[1].look_up().unwrap();
         assert_eq!(servers[0].addresses, [last]);
         assert!(!servers[1].addresses.is_empty() && !servers[1].addresses.contains(&last));
     }

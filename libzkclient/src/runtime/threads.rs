@@ -29,13 +29,6 @@ pub fn inherit_signal_mask() {
     BLOCKS_SIGNALS.store(false, Ordering::Relaxed);
 }
 
-/// Runs `work` with the given signal mask, and then restores the current thread's own mask.
-pub(crate) fn with_signal_mask(mask: &SigSet, work: impl FnOnce()) {
-    let previous = mask.thread_swap_mask(SigmaskHow::SIG_SETMASK).expect("the mask is valid");
-    work();
-    previous.thread_set_mask().expect("the previous signal mask is valid");
-}
-
 /// Starts a named thread.
 pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
     spawn_with(Builder::new().name(name.to_owned()), work)

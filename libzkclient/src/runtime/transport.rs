@@ -10,10 +10,6 @@ use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use zk_secure::tls::TlsStream;
 
-// Earlier releases used this name.
-#[doc(hidden)]
-pub use BlockingStream as Stream;
-
 /// A non-blocking connection that is established or still being set up.
 #[derive(Debug)]
 pub struct Transport {
@@ -48,12 +44,6 @@ impl Transport {
         registry.register(&mut self.stream, token, Interest::READABLE | Interest::WRITABLE)
     }
 
-    /// Removes the socket from the registry without closing it.
-    pub fn deregister(&mut self, registry: &Registry) {
-        // This fails only if the socket was never registered.
-        let _ = registry.deregister(&mut self.stream);
-    }
-
     /// Closes the connection. With TLS, this first sends `close_notify` if it can do so without
     /// blocking.
     pub fn hang_up(mut self, registry: &Registry) {
@@ -61,7 +51,8 @@ impl Transport {
             tls.end();
             let _ = tls.flush(&mut self.stream);
         }
-        self.deregister(registry);
+        // This fails only if the socket was never registered.
+        let _ = registry.deregister(&mut self.stream);
     }
 
     /// Returns whether the connection is established, including the TLS handshake.

@@ -15,10 +15,6 @@ use crate::runtime::reactor::{Reactor, ReactorHandle};
 use crate::runtime::sync::Mutex;
 use crate::runtime::threads;
 
-// Earlier releases used this name.
-#[doc(hidden)]
-pub use WorkerLease as Lease;
-
 /// How often the reactor checks for blocked callbacks while any is running, in ms.
 const STALL_CHECK_MS: u64 = 2;
 

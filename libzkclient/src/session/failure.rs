@@ -30,44 +30,38 @@ const REBUILT_SERVER_HINT: &str =
     "a server that has lost its data also does this (see give_up_after_ms)";
 
 /// The reason why a connection attempt failed or has not completed yet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectFailure {
     /// The operating system reported an error.
+    #[error("{}", describe_system_error(*.0))]
     Failed(ErrorKind),
     /// The TCP connection, or its TLS handshake, was neither accepted nor refused.
+    #[error("no answer to the connection attempt (is the host down, or behind a firewall?)")]
     Unanswered,
     /// The server accepted the connection and did not answer the handshake.
+    #[error(
+        "the server accepts the connection but does not answer (is it stuck, or is this the port \
+         of another program?)"
+    )]
     Silent,
     /// The server closed the connection instead of granting a session.
+    #[error(
+        "the server closes the connection without a session (it may have no quorum or too many \
+         connections, or the port may be wrong or need TLS)"
+    )]
     Closed,
     /// The server sent something other than an answer to the handshake.
+    #[error(
+        "the answer is not ZooKeeper's protocol (is this the client port, and does it need TLS?)"
+    )]
     Foreign,
 }
 
-impl std::fmt::Display for ConnectFailure {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            ConnectFailure::Failed(ErrorKind::ConnectionRefused) => {
-                "connection refused (is the server running, and is the port right?)"
-            }
-            ConnectFailure::Failed(kind) => return write!(f, "cannot connect: {kind}"),
-            ConnectFailure::Unanswered => {
-                "no answer to the connection attempt (is the host down, or behind a firewall?)"
-            }
-            ConnectFailure::Silent => {
-                "the server accepts the connection but does not answer (is it stuck, or is this \
-                 the port of another program?)"
-            }
-            ConnectFailure::Closed => {
-                "the server closes the connection without a session (it may have no quorum or too \
-                 many connections, or the port may be wrong or need TLS)"
-            }
-            ConnectFailure::Foreign => {
-                "the answer is not ZooKeeper's protocol (is this the client port, and does it \
-                 need TLS?)"
-            }
-        })
+fn describe_system_error(kind: ErrorKind) -> String {
+    if kind == ErrorKind::ConnectionRefused {
+        return "connection refused (is the server running, and is the port right?)".to_owned();
     }
+    format!("cannot connect: {kind}")
 }
 
 /// The recent connection failures of a session.
@@ -127,11 +121,6 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             _ if self.failures.saw_other_protocol => ConnectFailure::Foreign,
             _ => ConnectFailure::Silent,
         }
-    }
-
-    /// An alias for [`Self::failure`], kept for backward compatibility.
-    pub fn setback(&self, address: SocketAddr) -> Option<ConnectFailure> {
-        self.failure(address)
     }
 
     /// Returns why the session is not connected to this address, or `None` if it was not tried.

@@ -8,10 +8,6 @@ use std::net::SocketAddr;
 
 use crate::error::{Error, Result};
 
-// Earlier releases used this name.
-#[doc(hidden)]
-pub use SeededRng as Chance;
-
 /// The default port.
 pub const PORT: u16 = 2181;
 

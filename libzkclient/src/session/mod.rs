@@ -38,7 +38,7 @@ use crate::state::State;
 use attempt::AttemptHistory;
 use deadlines::DeadlineSet;
 use failure::ConnectFailures;
-pub use failure::{ConnectFailure, ConnectFailure as Setback, REQUEST_BYTES_DEFAULT};
+pub use failure::{ConnectFailure, REQUEST_BYTES_DEFAULT};
 use give_up::GiveUpState;
 use logging::SessionLog;
 use queue::PendingRequest;
@@ -46,13 +46,6 @@ pub(crate) use queue::QueueLimitPolicy;
 pub use receive::KEEPER_REFUSES;
 pub use sasl::SaslProgress;
 pub use stats::Stats;
-
-// Earlier releases used these names.
-#[doc(hidden)]
-pub use self::{
-    IoAction as Ask, RequestOptions as Extra, SaslProgress as Proof, SessionConfig as Config,
-    SessionOutcome as Outcome,
-};
 
 /// The output buffer capacity that an idle session keeps.
 const OUT_BYTES_KEPT: usize = 4096;
@@ -231,6 +224,18 @@ pub enum WatchWish {
     Persistent,
     /// A persistent recursive watch, set by `addWatch`.
     Recursive,
+}
+
+impl WatchWish {
+    /// Returns the kind of one-time watch that a read operation can set.
+    pub(crate) fn of_read(op: Op) -> WatchWish {
+        match op {
+            Op::GET_DATA => WatchWish::Data,
+            Op::EXISTS => WatchWish::DataOrExist,
+            Op::GET_CHILDREN | Op::GET_CHILDREN2 => WatchWish::Children,
+            _ => unreachable!("{op:?} is not a read that sets a watch"),
+        }
+    }
 }
 
 /// An identifier that can be used to cancel a request. Tickets are numbered from 1.

@@ -11,10 +11,6 @@ use std::hash::Hash;
 use zk_wire::request::SetWatchesRequest;
 use zk_wire::watch::event;
 
-// Earlier releases used this name.
-#[doc(hidden)]
-pub use WatchRegistry as Watches;
-
 /// The kind of a watch, which determines the table that stores it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum WatchKind {

@@ -229,11 +229,6 @@ fn library_threads_leave_signals_to_the_program() {
 }
 
 #[test]
-fn a_program_with_older_options_keeps_its_signal_mask_and_frees_a_cache_without_waiting() {
-    with_server("old_options", &[Under::Nothing], &[]);
-}
-
-#[test]
 fn a_fully_static_program_links_and_runs() {
     let flags = run(Command::new(tool("pkg-config"))
         .args(["--static", "--cflags", "--libs", "zkclient"])

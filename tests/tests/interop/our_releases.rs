@@ -9,8 +9,8 @@ use zk_tests::crowd::{ClientCrowd, CrowdStats};
 use zk_tests::ensemble::{TestEnsemble, TestMember, compare};
 use zk_tests::raw::{framed, request};
 use zk_tests::reconfig::{DynamicEnsemble, open_as_super};
-use zk_tests::server::ServerKind;
 use zk_tests::record;
+use zk_tests::server::ServerKind;
 use zk_wire::{Code, Op};
 
 #[test]

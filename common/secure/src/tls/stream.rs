@@ -395,22 +395,6 @@ impl TlsStream {
         self.handshake.end(outcome);
     }
 
-    // zkclient exports this type, and earlier releases used the next three names.
-    #[doc(hidden)]
-    pub fn owed(&self) -> usize {
-        self.unsent_bytes()
-    }
-
-    #[doc(hidden)]
-    pub fn shake(&mut self) -> Result<bool, Error> {
-        self.process_handshake()
-    }
-
-    #[doc(hidden)]
-    pub fn shake_hands(&mut self, socket: &mut (impl Read + Write)) -> io::Result<bool> {
-        self.drive_handshake(socket)
-    }
-
     /// Reads records into the shared buffer and processes them. Returns the number of bytes read
     /// from the socket and the number of plaintext bytes written to `buffer`.
     fn read_records(

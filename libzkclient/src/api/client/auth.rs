@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::delivery::{RawReply, ReplyCallback, ReplyHandler, ReplyWaiter};
+use super::delivery::{ReplyHandler, ReplyWaiter};
 use super::{Client, deadline};
 use crate::error::{Error, Result};
 
@@ -40,9 +40,8 @@ impl Client {
         auth: &[u8],
         then: impl FnOnce(Result<()>) + Send + 'static,
     ) -> Result<()> {
-        let then: ReplyCallback =
-            Box::new(move |answer| then(answer.and_then(RawReply::into_body).map(|_| ())));
-        self.add_auth(scheme, auth, Some(ReplyHandler::Then(then)))
+        let done = ReplyHandler::Then(Box::new(move |answer| then(answer.map(|_| ()))));
+        self.add_auth(scheme, auth, Some(done))
     }
 
     fn add_auth(&self, scheme: &str, auth: &[u8], done: Option<ReplyHandler>) -> Result<()> {

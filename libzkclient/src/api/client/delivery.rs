@@ -20,27 +20,13 @@ use crate::runtime::worker::WorkerLease;
 use crate::session::SessionOutcome;
 use crate::state::{State, WatchEvent};
 
-/// A reply from the server whose body has not been decoded yet.
-#[derive(Clone, Copy, Debug)]
-pub struct RawReply<'a> {
-    /// The server's zxid when it answered.
-    pub zxid: Zxid,
-    /// The result code.
-    pub code: Code,
-    /// The encoded reply body.
-    pub body: &'a [u8],
+/// Returns the body of a reply, or the server's error.
+pub(super) fn reply_body(code: Code, body: &[u8]) -> Result<&[u8]> {
+    if code == Code::OK { Ok(body) } else { Err(Error::Server(code)) }
 }
 
-impl<'a> RawReply<'a> {
-    pub(super) fn into_body(self) -> Result<&'a [u8]> {
-        match self.code {
-            Code::OK => Ok(self.body),
-            code => Err(Error::Server(code)),
-        }
-    }
-}
-
-pub(super) type ReplyCallback = Box<dyn for<'a> FnOnce(Result<RawReply<'a>>) + Send>;
+/// A callback that receives the encoded body of a successful reply, or the error.
+pub(super) type ReplyCallback = Box<dyn FnOnce(Result<&[u8]>) + Send>;
 
 /// The receiver of a reply.
 pub enum ReplyHandler {
@@ -122,8 +108,8 @@ impl ClientKind {
         }
 
         match outcome {
-            SessionOutcome::Reply { done: ReplyHandler::Then(then), zxid, code, body } => {
-                then(Ok(RawReply { zxid, code, body: &bytes[body] }));
+            SessionOutcome::Reply { done: ReplyHandler::Then(then), code, body, .. } => {
+                then(reply_body(code, &bytes[body]));
             }
             SessionOutcome::Failed { done: ReplyHandler::Then(then), error } => then(Err(error)),
             SessionOutcome::Event { watchers, kind, path, zxid, .. } => {
@@ -145,7 +131,7 @@ impl ClientKind {
                 }
             }
             SessionOutcome::Closed { done: Some(ReplyHandler::Then(then)) } => {
-                then(Ok(RawReply { zxid: Zxid::ZERO, code: Code::OK, body: &[] }));
+                then(Ok(&[]));
                 self.release_lease();
             }
             SessionOutcome::Closed { done: None } => self.release_lease(),

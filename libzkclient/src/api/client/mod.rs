@@ -35,15 +35,11 @@ use crate::session::hosts::ConnectString;
 use crate::session::{Counters, Identity, QueueLimitPolicy, RequestOptions, Stats, Ticket};
 use crate::state::State;
 use coordinator::Coordinator;
-pub use delivery::{ClientKind, RawReply, ReplyHandler, ReplyWaiter};
+pub use delivery::{ClientKind, ReplyHandler, ReplyWaiter};
 use delivery::{OwnedReply, wait};
 pub use open::ClientBuilder;
 pub(crate) use recipe_handle::RecipeHandle;
 pub use settings::{Settings, Watcher};
-
-// Earlier releases used these names.
-#[doc(hidden)]
-pub use self::{RawReply as Answer, ReplyHandler as Done, ReplyWaiter as Wait};
 
 /// The maximum time to wait for the server to confirm a close, in milliseconds.
 pub const CLOSE_WAIT_MS: u64 = 3000;
@@ -77,7 +73,6 @@ struct ClientShared {
     handle: Arc<Handle<ClientKind>>,
     call_timeout_ms: AtomicU64,
     default_acl: Vec<Acl>,
-    has_legacy_callbacks: bool,
     process: ProcessIdentity,
 }
 
@@ -326,8 +321,8 @@ impl Client {
     ) -> Result<R> {
         let decode = call.decode;
         let submit = |wait| self.submit(call, watcher, u64::MAX, QueueLimitPolicy::Enforced, wait);
-        let (zxid, code, body) = self.wait_for(timeout_ms, submit)?;
-        decode(RawReply { zxid, code, body: &body }.into_body()?, self.chroot())
+        let (_, code, body) = self.wait_for(timeout_ms, submit)?;
+        decode(delivery::reply_body(code, &body)?, self.chroot())
     }
 
     /// Starts a call and passes its result to `then`, which runs exactly once on the library's
@@ -385,8 +380,8 @@ impl Client {
     ) -> ReplyHandler {
         // The chroot never changes, and copying an empty one allocates nothing.
         let chroot: Box<str> = self.chroot().into();
-        ReplyHandler::Then(Box::new(move |answer: Result<RawReply<'_>>| {
-            then(answer.and_then(RawReply::into_body).and_then(|body| decode(body, &chroot)));
+        ReplyHandler::Then(Box::new(move |answer| {
+            then(answer.and_then(|body| decode(body, &chroot)));
         }))
     }
 
@@ -470,11 +465,6 @@ impl Client {
     /// Returns whether an expired session is replaced by a new one.
     pub(crate) fn recreates(&self) -> bool {
         self.shared.handle.kind.recreates
-    }
-
-    /// Returns whether the program was built with the C header of 0.1.1 or earlier.
-    pub(crate) fn has_legacy_callbacks(&self) -> bool {
-        self.shared.has_legacy_callbacks
     }
 
     /// Returns the underlying handle, which gives access to the local watch tables.

@@ -3,7 +3,6 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
-use nix::sys::signal::SigSet;
 use zk_secure::process::ProcessIdentity;
 use zk_wire::Acl;
 
@@ -41,9 +40,6 @@ pub struct ClientBuilder {
     default_acl: Vec<Acl>,
     connect_timeout_ms: u64,
     give_up_after_ms: u64,
-    /// Whether the program was built with the C header of 0.1.1 or earlier. Its callbacks run with
-    /// the signal mask of the opening thread, and freeing a cache does not wait for its listener.
-    pub(crate) has_legacy_callbacks: bool,
 }
 
 impl Settings {
@@ -54,7 +50,6 @@ impl Settings {
             default_acl: Acl::open(),
             connect_timeout_ms: 0,
             give_up_after_ms: 0,
-            has_legacy_callbacks: false,
         }
     }
 }
@@ -97,10 +92,7 @@ impl ClientBuilder {
     pub fn open(self) -> Result<Client> {
         let lease = WorkerLease::take()?;
         let reactor = lease.shared.clone();
-        let signal_mask = self
-            .has_legacy_callbacks
-            .then(|| SigSet::thread_get_mask().expect("reading the signal mask cannot fail"));
-        let lane = lease.dispatch.lane_with_signal_mask(signal_mask);
+        let lane = lease.dispatch.lane();
         self.open_on_reactor(reactor, Some(lane), Some(lease))
     }
 
@@ -123,13 +115,7 @@ impl ClientBuilder {
         lane: Option<Arc<CallbackLane>>,
         lease: Option<WorkerLease>,
     ) -> Result<Client> {
-        let ClientBuilder {
-            settings,
-            default_acl,
-            connect_timeout_ms,
-            give_up_after_ms,
-            has_legacy_callbacks,
-        } = self;
+        let ClientBuilder { settings, default_acl, connect_timeout_ms, give_up_after_ms } = self;
         let ConnectString { hosts, chroot } = ConnectString::parse(&settings.servers)?;
         if let Some(warning) = repeated_chroot_warning(&chroot) {
             log::warn!("servers: {warning}");
@@ -197,7 +183,6 @@ impl ClientBuilder {
             handle,
             call_timeout_ms: AtomicU64::new(settings.call_timeout_ms),
             default_acl,
-            has_legacy_callbacks,
             process: ProcessIdentity::current(),
         };
         Ok(Client { shared: Arc::new(shared) })

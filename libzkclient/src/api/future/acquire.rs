@@ -48,7 +48,8 @@ impl AsyncClient {
                 }
                 Err(error) => Err(AcquireError::new(&path, error)),
             };
-            result.map_err(AcquireError::into_logged)
+            // The returned error cannot name the step that has failed.
+            Ok(result.inspect_err(|failure| log::warn!("{failure}"))?)
         }
     }
 }

@@ -258,21 +258,11 @@ impl AsyncClient {
         &self,
         writes: &[Write<'_>],
     ) -> impl Future<Output = std::result::Result<Vec<Outcome>, CommitError>> + Send + use<> {
-        let reply = self.multi(writes);
-        async move { multi::check_committed(reply.await) }
-    }
-
-    /// Sends a transaction, and returns `Ok` **even if the server rejects it.** Use
-    /// [`AsyncClient::commit`] unless you inspect the outcomes yourself.
-    ///
-    /// # Errors
-    ///
-    /// See [`Client::multi`].
-    pub fn multi(&self, writes: &[Write<'_>]) -> Reply<Vec<Outcome>> {
-        Reply::start(|promise| {
+        let reply = Reply::start(|promise| {
             multi::check_writes(&self.0, writes)?;
             self.0.start(multi::multi(writes), move |result| promise.fulfill(result))
-        })
+        });
+        async move { multi::check_committed(reply.await) }
     }
 
     /// Reads several znodes at a single point in time.

@@ -9,7 +9,8 @@ use crate::error::Error;
 ///
 /// Its message names the operation and the path. The `?` operator converts it to an [`Error`],
 /// which has neither.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{step}: {}", self.reason())]
 pub struct AcquireError {
     /// The cause of the failure.
     pub error: Error,
@@ -35,25 +36,15 @@ impl AcquireError {
         AcquireError { timed_out: true, ..AcquireError::new(path, error) }
     }
 
-    /// Logs the step, for a call that can only return an [`Error`].
-    pub(crate) fn into_logged(self) -> Error {
-        log::warn!("{self}");
-        self.error
-    }
-}
-
-impl std::fmt::Display for AcquireError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+    fn reason(&self) -> String {
         match &self.error {
             Error::Timeout { waited_ms, .. } if self.timed_out => {
-                write!(f, "{}: not acquired within {waited_ms} ms", self.step)
+                format!("not acquired within {waited_ms} ms")
             }
-            error => write!(f, "{}: {error}", self.step),
+            error => error.to_string(),
         }
     }
 }
-
-impl std::error::Error for AcquireError {}
 
 impl From<AcquireError> for Error {
     fn from(failure: AcquireError) -> Error {

@@ -12,6 +12,7 @@ use super::waiting::{
 };
 use crate::api::calls::{self, Mode};
 use crate::api::client::Client;
+use crate::api::convenience::none_if_missing;
 use crate::coordination::lock_queue::format_id;
 use crate::error::{Error, Result};
 use crate::runtime::clock::random_id;
@@ -61,10 +62,7 @@ impl Barrier {
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn remove(&self) -> Result<()> {
         let deadline = RetryDeadline::default_for_step();
-        match deadline.retry(|| self.client.delete(&self.path, -1)) {
-            Ok(()) | Err(Error::Server(Code::NO_NODE)) => Ok(()),
-            Err(error) => Err(error),
-        }
+        none_if_missing(deadline.retry(|| self.client.delete(&self.path, -1))).map(drop)
     }
 
     /// Waits until the barrier is removed. Returns false if the optional `wait` limit is reached

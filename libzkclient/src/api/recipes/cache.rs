@@ -246,11 +246,7 @@ impl Drop for Cache {
         if client.check_same_process().is_err() {
             return;
         }
-        if client.has_legacy_callbacks() {
-            listener.remove_without_waiting();
-        } else {
-            listener.replace(None);
-        }
+        listener.replace(None);
         let mut state = self.shared.lock_state();
         state.end(Error::Closing);
         state.subscribers.end();

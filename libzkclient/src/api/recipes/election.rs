@@ -9,6 +9,7 @@ use super::holding::{Held, Holding};
 use super::lock::Lock;
 use super::waiting::RetryDeadline;
 use crate::api::client::Client;
+use crate::api::convenience::none_if_missing;
 use crate::api::multi::Write;
 use crate::coordination::lock_queue::sorted_contenders;
 use crate::error::{Error, Result};
@@ -62,16 +63,6 @@ impl Election {
         self.lock.hold_as(name, wait).map(Leader)
     }
 
-    /// Works like [`Election::lead`], but returns `None` on timeout. Prefer that method, because
-    /// the compiler does not warn about a discarded `Option`.
-    ///
-    /// # Errors
-    ///
-    /// See [`Lock::acquire`].
-    pub fn campaign(&self, name: &[u8], wait: Option<Duration>) -> Result<Option<Leader>> {
-        Ok(self.lock.acquire_as(name, wait)?.map(Leader))
-    }
-
     /// Returns the name and term of the current leader, if there is one. The connected server may
     /// lag; call `sync` first for an up-to-date answer.
     ///
@@ -89,12 +80,9 @@ impl Election {
     /// Returns the error of a failed request, such as [`Error::SessionExpired`].
     pub fn candidates(&self, max: usize) -> Result<Vec<(Vec<u8>, i64)>> {
         let deadline = RetryDeadline::default_for_step();
-        let contenders = match deadline.retry(|| self.client.children(&self.dir, false)) {
-            Err(Error::Server(Code::NO_NODE)) => return Ok(Vec::new()),
-            children => sorted_contenders(children?),
-        };
+        let children = none_if_missing(deadline.retry(|| self.client.children(&self.dir, false)))?;
         let mut candidates = Vec::new();
-        for contender in contenders {
+        for contender in sorted_contenders(children.unwrap_or_default()) {
             if candidates.len() == max {
                 break;
             }

@@ -45,18 +45,7 @@ impl Held {
         Held { recipe: contender.recipe, grant }
     }
 
-    /// Opens a contender and waits for it. See [`Lock::acquire`](super::Lock::acquire).
-    pub(super) fn acquire(
-        client: &Client,
-        path: &str,
-        kind: LockKind,
-        data: &[u8],
-        wait: Option<Duration>,
-    ) -> Result<Option<Held>> {
-        Held::acquire_with_step(client, path, kind, data, wait).map_err(AcquireError::into_logged)
-    }
-
-    /// Works like `acquire_with_step`, but fails if the wait runs out.
+    /// Works like `acquire`, but fails if the wait runs out.
     pub(super) fn hold(
         client: &Client,
         path: &str,
@@ -64,7 +53,7 @@ impl Held {
         data: &[u8],
         wait: Option<Duration>,
     ) -> std::result::Result<Held, AcquireError> {
-        let held = Held::acquire_with_step(client, path, kind, data, wait)?;
+        let held = Held::acquire(client, path, kind, data, wait)?;
         held.ok_or_else(|| match wait {
             Some(wait) => AcquireError::after_wait(path, wait),
             // Without a time limit, the wait ends empty only if the contender is closed.
@@ -72,8 +61,8 @@ impl Held {
         })
     }
 
-    /// Works like `acquire`, but keeps the step at which the contender failed.
-    pub(crate) fn acquire_with_step(
+    /// Opens a contender and waits for it. Returns `None` if the wait runs out.
+    pub(crate) fn acquire(
         client: &Client,
         path: &str,
         kind: LockKind,

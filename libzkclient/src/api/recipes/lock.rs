@@ -78,27 +78,6 @@ impl Lock {
     ) -> std::result::Result<Held, AcquireError> {
         Held::hold(&self.client, &self.dir, LockKind::Exclusive, data, wait)
     }
-
-    /// Works like [`Lock::hold`], but returns `None` on timeout. Prefer that method, because
-    /// `lock.acquire(wait)?;` releases the lock immediately without a compiler warning.
-    ///
-    /// # Errors
-    ///
-    /// Returns the other errors of [`Lock::hold`], and logs the operation and the path as a
-    /// warning.
-    pub fn acquire(&self, wait: Option<Duration>) -> Result<Option<Held>> {
-        self.acquire_as(b"", wait)
-    }
-
-    /// Works like [`Lock::hold_as`], but returns `None` on timeout. Prefer that method, because the
-    /// compiler does not warn about a discarded `Option`.
-    ///
-    /// # Errors
-    ///
-    /// See [`Lock::acquire`].
-    pub fn acquire_as(&self, data: &[u8], wait: Option<Duration>) -> Result<Option<Held>> {
-        Held::acquire(&self.client, &self.dir, LockKind::Exclusive, data, wait)
-    }
 }
 
 /// A lock that allows any number of readers or one writer.
@@ -144,26 +123,6 @@ impl RwLock {
     pub fn hold_write(&self, wait: Option<Duration>) -> std::result::Result<Held, AcquireError> {
         Held::hold(&self.client, &self.dir, LockKind::Write, b"", wait)
     }
-
-    /// Works like [`RwLock::hold_read`], but returns `None` on timeout. Prefer that method,
-    /// because the compiler does not warn about a discarded `Option`.
-    ///
-    /// # Errors
-    ///
-    /// See [`Lock::acquire`].
-    pub fn read(&self, wait: Option<Duration>) -> Result<Option<Held>> {
-        Held::acquire(&self.client, &self.dir, LockKind::Read, b"", wait)
-    }
-
-    /// Works like [`RwLock::hold_write`], but returns `None` on timeout. Prefer that method,
-    /// because the compiler does not warn about a discarded `Option`.
-    ///
-    /// # Errors
-    ///
-    /// See [`Lock::acquire`].
-    pub fn write(&self, wait: Option<Duration>) -> Result<Option<Held>> {
-        Held::acquire(&self.client, &self.dir, LockKind::Write, b"", wait)
-    }
 }
 
 /// A semaphore that grants a fixed number of permits in order of arrival.
@@ -205,15 +164,5 @@ impl Semaphore {
     /// See [`Lock::hold`].
     pub fn hold(&self, wait: Option<Duration>) -> std::result::Result<Held, AcquireError> {
         Held::hold(&self.client, &self.dir, LockKind::Semaphore(self.permits), b"", wait)
-    }
-
-    /// Works like [`Semaphore::hold`], but returns `None` on timeout. Prefer that method,
-    /// because the compiler does not warn about a discarded `Option`.
-    ///
-    /// # Errors
-    ///
-    /// See [`Lock::acquire`].
-    pub fn acquire(&self, wait: Option<Duration>) -> Result<Option<Held>> {
-        Held::acquire(&self.client, &self.dir, LockKind::Semaphore(self.permits), b"", wait)
     }
 }

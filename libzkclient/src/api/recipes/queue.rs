@@ -17,7 +17,8 @@ use zk_wire::Code;
 use super::waiting::{RetryDeadline, WatchWaiter, delete_later, ensure_znode, is_unanswered};
 use crate::api::calls::{self, Mode};
 use crate::api::client::Client;
-use crate::api::multi::{Outcome, Write, multi};
+use crate::api::convenience::none_if_missing;
+use crate::api::multi::{CommitError, Outcome, Write, multi};
 use crate::coordination::lock_queue::format_id;
 use crate::error::{Error, Result};
 use crate::runtime::clock::random_id;
@@ -117,11 +118,8 @@ impl Queue {
     ///
     /// Fails with one of the [common errors](Client#errors).
     pub fn len(&self) -> Result<usize> {
-        match self.client.children(&self.dir, false) {
-            Ok(names) => Ok(Queue::entries(names).len()),
-            Err(Error::Server(Code::NO_NODE)) => Ok(0),
-            Err(error) => Err(error),
-        }
+        let names = none_if_missing(self.client.children(&self.dir, false))?;
+        Ok(Queue::entries(names.unwrap_or_default()).len())
     }
 
     /// Returns whether the queue contains no items.
@@ -260,10 +258,7 @@ impl Queue {
             let mut waiter = WatchWaiter::new(&self.client, deadline);
             // Set the watches before trying the items, so that no change is missed. Claims are
             // watched too, because releasing a claim makes its item available.
-            let claims = match waiter.children(&format!("{}/{CLAIMS}", self.dir)) {
-                Err(Error::Server(Code::NO_NODE)) => None,
-                claims => Some(claims?),
-            };
+            let claims = none_if_missing(waiter.children(&format!("{}/{CLAIMS}", self.dir)))?;
             let names = match waiter.children(&self.dir) {
                 Err(Error::Server(Code::NO_NODE)) => {
                     self.ensure_znode(&self.dir, deadline)?;
@@ -342,16 +337,12 @@ impl Claimed {
         let Some([proof, claim]) = &self.claim else { return Ok(()) };
         // The proof is deleted in the same transaction, so that a lost claim removes nothing.
         let writes = [proof, claim, &self.entry].map(|path| Write::Delete(path, -1));
-        let outcomes = self.client.multi(&writes)?;
-        self.claim = None;
-
-        for outcome in outcomes {
-            match outcome {
-                Outcome::Failed(Code::OK | Code::RUNTIME_INCONSISTENCY) | Outcome::Deleted => {}
-                Outcome::Failed(code) => return Err(Error::Server(code)),
-                other => return Err(Error::Protocol(format!("{other:?} in reply to a delete"))),
-            }
+        let result = self.client.commit(&writes);
+        // If the request itself has failed, the claim may still exist, so the drop must release it.
+        if !matches!(result, Err(CommitError { index: None, .. })) {
+            self.claim = None;
         }
+        result?;
         Ok(())
     }
 }

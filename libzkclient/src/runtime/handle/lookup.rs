@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use super::{ApiFrontend, Handle, HandleState};
 use crate::runtime::reactor::TaskContext;
-use crate::runtime::resolver::{self, LookupProgress, ResolvedServer};
+use crate::runtime::resolver::{self, LookupProgress};
 use crate::runtime::threads;
 
 impl<K: ApiFrontend> Handle<K> {
@@ -48,25 +48,17 @@ impl<K: ApiFrontend> HandleState<K> {
         for warning in progress.warnings {
             self.session.log_problem(warning);
         }
+        if lookup_id != self.lookup_id {
+            return;
+        }
         if progress.unfinished_count == 0 {
-            self.on_lookup_finished(now_ms, lookup_id, progress.servers);
-        } else if lookup_id == self.lookup_id && !self.session.state().is_connected() {
+            self.servers = progress.servers;
+            self.has_lookup_result = true;
+            self.update_addresses(now_ms);
+        } else if !self.session.state().is_connected() {
             self.servers = progress.servers;
             let addresses = self.activate_servers();
             self.session.on_partial_addresses(now_ms, addresses);
-        }
-    }
-
-    pub(super) fn on_lookup_finished(
-        &mut self,
-        now_ms: u64,
-        lookup_id: u64,
-        servers: Vec<ResolvedServer>,
-    ) {
-        if lookup_id == self.lookup_id {
-            self.servers = servers;
-            self.has_lookup_result = true;
-            self.update_addresses(now_ms);
         }
     }
 

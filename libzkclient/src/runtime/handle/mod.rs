@@ -29,10 +29,6 @@ use crate::session::{
 use crate::state::State;
 use tls_reload::TlsReloadState;
 
-// Earlier releases used this name.
-#[doc(hidden)]
-pub use ApiFrontend as Kind;
-
 /// The API-specific part of a handle, which delivers replies and events to the application.
 pub trait ApiFrontend: Send + Sync + Sized + 'static {
     /// The completion of a request.
@@ -509,9 +505,6 @@ impl<K: ApiFrontend> ReactorTask for Handle<K> {
                 if turn.now_ms >= inner.session.deadline_ms() {
                     inner.session.on_timer(turn.now_ms);
                 }
-            }
-            WakeReason::Servers(lookup_id, servers) => {
-                self.inner().on_lookup_finished(turn.now_ms, lookup_id, servers);
             }
             WakeReason::Token(step_result) => self.inner().on_sasl_step(turn.now_ms, *step_result),
         }

@@ -13,16 +13,12 @@ use std::sync::Arc;
 pub use zk_secure::sasl::ClientStep;
 use zk_secure::sasl::{digest, gssapi};
 use zk_secure::store::{self, KeyError, LoadedStore, StoreError};
+pub use zk_secure::tls::TlsStream;
 use zk_secure::tls::{self, HostnameVerification, TlsConfig};
-pub use zk_secure::tls::{TlsStream, TlsStream as Sealed};
 
 use crate::error::{Error, Result};
 use crate::runtime::clock;
 use reload::ReloadableTls;
-
-// Earlier releases used these names.
-#[doc(hidden)]
-pub use self::{ClientSecurity as Security, SaslExchange as Exchange};
 
 /// A source of certificates or keys in PEM, PKCS#12 or JKS format. The format is detected from the
 /// contents.
@@ -229,12 +225,14 @@ enum LoadedSaslMechanism {
 }
 
 /// An error from [`ClientSecurity::load`].
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum SecurityError {
     /// The password of a key store or trust store is missing or wrong.
+    #[error(transparent)]
     StoreLocked(Error),
     /// A setting or a file is unusable for another reason.
-    Other(Error),
+    #[error(transparent)]
+    Other(#[from] Error),
 }
 
 impl SecurityError {
@@ -243,12 +241,6 @@ impl SecurityError {
         match self {
             SecurityError::StoreLocked(error) | SecurityError::Other(error) => error,
         }
-    }
-}
-
-impl From<Error> for SecurityError {
-    fn from(error: Error) -> SecurityError {
-        SecurityError::Other(error)
     }
 }
 
@@ -425,21 +417,5 @@ impl SaslExchange {
 impl fmt::Debug for SaslExchange {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(if self.is_slow() { "Kerberos" } else { "Digest" })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io;
-    use std::net::TcpStream;
-
-    use super::Sealed;
-
-    /// This test stops compiling if zk-secure removes one of these released method names.
-    #[test]
-    fn the_tls_stream_keeps_its_released_method_names() {
-        let _: fn(&Sealed) -> usize = Sealed::owed;
-        let _: fn(&mut Sealed) -> Result<bool, _> = Sealed::shake;
-        let _: fn(&mut Sealed, &mut TcpStream) -> io::Result<bool> = Sealed::shake_hands;
     }
 }

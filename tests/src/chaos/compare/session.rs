@@ -112,7 +112,11 @@ impl ClientSession for NativeSession {
     }
 
     fn lock(&mut self, path: &str) -> Result<bool, CallError> {
-        self.held = Lock::new(&self.client, path).acquire(Some(LOCK_WAIT))?;
+        self.held = match Lock::new(&self.client, path).hold(Some(LOCK_WAIT)) {
+            Ok(held) => Some(held),
+            Err(failure) if failure.timed_out => None,
+            Err(failure) => return Err(failure.error.into()),
+        };
         Ok(self.held.is_some())
     }
 

@@ -18,7 +18,7 @@ fn a_growing_list_is_named_once_before_clients_fail() {
             || Write::Create { path, data: None, acl: &acl, mode: Mode::PersistentSequential };
         client.create_all(parent).unwrap();
         for _ in 0..thousands {
-            client.multi(&std::iter::repeat_with(create).take(1000).collect::<Vec<_>>()).unwrap();
+            client.commit(&std::iter::repeat_with(create).take(1000).collect::<Vec<_>>()).unwrap();
         }
     };
     fill("/short", 7);

@@ -28,7 +28,7 @@ fn add_children(client: &Client, count: usize) {
     let acl = client.default_acl();
     let mode = Mode::PersistentSequential;
     let create = |_| Write::Create { path: "/c/n-lock-", data: Some(b"name"), acl, mode };
-    client.multi(&(0..count).map(create).collect::<Vec<_>>()).unwrap();
+    client.commit(&(0..count).map(create).collect::<Vec<_>>()).unwrap();
 }
 
 fn drive_until(driver: &mut Driver, mut condition: impl FnMut() -> bool) {

@@ -8,9 +8,9 @@ use zk_tests::server::{NO_SYNC, TestServer};
 use zk_tests::wait::DEADLINE;
 use zk_wire::connect::ConnectResponse;
 use zk_wire::{Acl, Code, Op};
+use zkclient::Driver;
 use zkclient::calls::{AddWatchMode, Mode, WatcherType};
-use zkclient::driver::Driver;
-use zkclient::multi::{Outcome, Read, Write};
+use zkclient::multi::{Outcome, Read, Write, multi};
 use zkclient::{Client, Error, Settings, State, WatchEvent, Watcher};
 
 fn settings(server: &TestServer) -> Settings {
@@ -106,12 +106,12 @@ fn a_multi_returns_the_outcome_of_each_operation() {
     let acl = Acl::open();
     let create = |path| Write::Create { path, data: Some(b"x"), acl: &acl, mode: Mode::Persistent };
     let done = client
-        .multi(&[create("/m"), Write::Set("/m", None, 0), Write::Check("/m", 1), create("/m/n")])
+        .commit(&[create("/m"), Write::Set("/m", None, 0), Write::Check("/m", 1), create("/m/n")])
         .unwrap();
     assert!(matches!(&done[0], Outcome::Created(path, Some(_)) if path == "/m"), "{done:?}");
     assert!(matches!(done[1], Outcome::Set(stat) if stat.version == 1));
     assert_eq!(done[2], Outcome::Checked);
-    let none = client.multi(&[Write::Delete("/m/n", -1), Write::Delete("/none", -1)]).unwrap();
+    let none = client.run(multi(&[Write::Delete("/m/n", -1), Write::Delete("/none", -1)])).unwrap();
     assert_eq!(none, [Outcome::Failed(Code::OK), Outcome::Failed(Code::NO_NODE)]);
     let read = client.multi_read(&[Read::Children("/m"), Read::Get("/none")]).unwrap();
     let expected = [Outcome::Children(vec!["n".to_owned()]), Outcome::Failed(Code::NO_NODE)];
@@ -161,7 +161,7 @@ fn paths_are_relative_to_the_chroot() {
     assert!(plain.exists(&format!("/root{made}"), false).is_ok());
     let acl = Acl::open();
     let write = Write::Create { path: "/b", data: None, acl: &acl, mode: Mode::Persistent };
-    let done = client.multi(&[write, Write::Set("/", Some(b"x"), -1)]).unwrap();
+    let done = client.commit(&[write, Write::Set("/", Some(b"x"), -1)]).unwrap();
     assert!(matches!(&done[0], Outcome::Created(path, _) if path == "/b"), "{done:?}");
     assert_eq!(plain.get("/root", false).unwrap().0.as_deref(), Some(&b"x"[..]));
     assert_eq!(client.children("/", false).unwrap().len(), 2);

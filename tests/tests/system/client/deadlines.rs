@@ -16,7 +16,11 @@ const SHORT_WAIT: Option<Duration> = Some(Duration::from_millis(1));
 type TimedOperation = fn(&Client, Option<Duration>) -> Result<bool>;
 
 const OPERATIONS: [TimedOperation; 6] = [
-    |client, wait| Ok(Lock::new(client, "/lock").acquire(wait)?.is_some()),
+    |client, wait| match Lock::new(client, "/lock").hold(wait) {
+        Ok(_) => Ok(true),
+        Err(failure) if failure.timed_out => Ok(false),
+        Err(failure) => Err(failure.error),
+    },
     |client, wait| Ok(Queue::new(client, "/take").take(wait)?.is_some()),
     |client, wait| Ok(Queue::new(client, "/claim").claim(wait)?.is_some()),
     |client, wait| Barrier::new(client, "/gate").wait(wait),
@@ -94,7 +98,7 @@ fn a_short_wait_succeeds_over_a_slow_link() {
     let every_message: Vec<usize> = (0..100).collect();
     let proxy = LossyProxy::start(&[server.address()], &every_message, delay);
     let client = Client::connect_to(&proxy.address.to_string()).unwrap();
-    assert!(Lock::new(&client, "/a/b/lock").acquire(SHORT_WAIT).unwrap().is_some());
+    assert!(Lock::new(&client, "/a/b/lock").hold(SHORT_WAIT).is_ok());
     assert!(Queue::new(&client, "/claim").claim(SHORT_WAIT).unwrap().is_some());
 }
 

@@ -89,7 +89,7 @@ fn each_call_returns_its_answer() {
         assert_eq!(client.list("/a").await?, ["b", "z"]);
         assert_eq!((client.get("/a/z").await?.0, client.get_acl("/a/z").await?.0), (None, acl));
         assert_eq!(client.set_acl("/a/z", &Acl::open(), 0).await?.aversion, 1);
-        assert_eq!(client.multi(&[Write::Delete("/a/z", ANY_VERSION)]).await?, [Outcome::Deleted]);
+        assert_eq!(client.commit(&[Write::Delete("/a/z", ANY_VERSION)]).await?, [Outcome::Deleted]);
         client.remove("/a/b").await?;
         client.sync("/a").await?;
         assert_eq!(client.multi_read(&[Read::Children("/a")]).await?, [Outcome::Children(vec![])]);
@@ -100,7 +100,7 @@ fn each_call_returns_its_answer() {
     assert_eq!(wait(calls), Ok(()));
     assert_eq!(wait(client.read("/a")), Err(Error::Closing));
     assert_eq!(
-        wait(client.multi(&[Write::Check("a", 0)])).unwrap_err().code(),
+        wait(client.commit(&[Write::Check("a", 0)])).unwrap_err().error.code(),
         Code::BAD_ARGUMENTS
     );
     assert_eq!(wait(client.watch("/a", AddWatchMode::Persistent)).unwrap_err(), Error::Closing);
@@ -178,12 +178,12 @@ fn dropping_a_future_or_stream_does_not_affect_the_others() {
 fn a_lock_whose_future_was_dropped_is_released() {
     let server = fixture::server();
     let client = connect(&server);
-    let lock = || client.unblock(|client| Lock::new(client, "/lock").acquire(FOREVER));
-    let held = wait(lock()).unwrap().unwrap();
+    let lock = || client.unblock(|client| Ok(Lock::new(client, "/lock").hold(FOREVER)?));
+    let held = wait(lock()).unwrap();
     assert!(is_pending(lock()));
     wait::until("it stands in line", || wait(client.list("/lock")).unwrap().len() == 2);
     drop(held);
-    assert!(wait(lock()).unwrap().is_some());
+    assert!(wait(lock()).is_ok());
     let panicked = wait(client.unblock::<()>(|_| panic!("a failure of the caller's code")));
     assert!(panicked.unwrap_err().to_string().contains("panicked"));
 }

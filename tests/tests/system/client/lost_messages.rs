@@ -58,7 +58,7 @@ fn wait_empty(other: &Client, path: &str) {
 #[test]
 fn a_lock_is_won_and_its_holder_learns_of_a_deletion() {
     with_each_loss(|client, other, path| {
-        let held = Lock::new(client, path).acquire(WAIT).unwrap().expect(path);
+        let held = Lock::new(client, path).hold(WAIT).expect(path);
         assert_eq!(children(other, path).len(), 1, "{path}");
         other.delete(held.path(), -1).unwrap();
         wait::until(path, || held.holding() == Holding::Lost);
@@ -68,14 +68,14 @@ fn a_lock_is_won_and_its_holder_learns_of_a_deletion() {
 #[test]
 fn a_candidate_follows_the_leader_before_it_also_from_a_future() {
     with_each_loss(|client, other, path| {
-        let first = Election::new(other, path).campaign(b"first", WAIT).unwrap().unwrap();
+        let first = Election::new(other, path).lead(b"first", WAIT).unwrap();
         let dir = path.to_owned();
         let client = AsyncClient::from(client.clone());
-        let second = client.unblock(move |it| Election::new(it, &dir).campaign(b"second", WAIT));
+        let second = client.unblock(move |it| Ok(Election::new(it, &dir).lead(b"second", WAIT)?));
         wait::until(path, || children(other, path).len() == 2);
         let term = first.term();
         first.resign().unwrap();
-        let second = super::futures::wait(second).unwrap().expect(path);
+        let second = super::futures::wait(second).expect(path);
         assert!(second.term() > term && children(other, path).len() == 1, "{path}");
         drop(second);
         wait_empty(other, path);
@@ -85,10 +85,10 @@ fn a_candidate_follows_the_leader_before_it_also_from_a_future() {
 #[test]
 fn a_contender_that_gives_up_leaves_nothing() {
     with_each_loss(|client, other, path| {
-        let writer = RwLock::new(other, path).write(WAIT).unwrap();
-        assert!(!matches!(RwLock::new(client, path).read(NO_WAIT), Ok(Some(_))), "{path}");
+        let writer = RwLock::new(other, path).hold_write(WAIT).unwrap();
+        assert!(RwLock::new(client, path).hold_read(NO_WAIT).is_err(), "{path}");
         drop(writer);
-        drop(RwLock::new(client, path).write(NO_WAIT));
+        drop(RwLock::new(client, path).hold_write(NO_WAIT));
         wait_empty(other, path);
     });
 }
@@ -146,10 +146,13 @@ fn a_cache_comes_to_show_the_tree() {
 /// Uses every recipe until one fails. What it holds then must know that it is lost.
 fn use_all(client: &Client, path: &str) -> Result<(), Error> {
     let at = |name: &str| format!("{path}/{name}");
-    let held = RwLock::new(client, &at("lock")).write(None)?.expect("it is free");
+    let held = RwLock::new(client, &at("lock")).hold_write(None)?;
     let rest = || {
-        let _reader = RwLock::new(client, &at("lock")).read(NO_WAIT)?;
-        let _leader = Election::new(client, &at("election")).campaign(b"", None)?;
+        match RwLock::new(client, &at("lock")).hold_read(NO_WAIT) {
+            Err(failure) if !failure.timed_out => return Err(failure.error),
+            _ => {}
+        }
+        let _leader = Election::new(client, &at("election")).lead(b"", None)?;
         let _cache = Cache::new(client, &at("queue"))?;
         DoubleBarrier::new(client, &at("barrier"), 1)?.enter(None)?;
         Queue::new(client, &at("queue")).claim(None).map(drop)
@@ -190,12 +193,12 @@ fn a_close_ends_every_wait() {
     let server = fixture::server();
     let client = connect(server.address());
     let other = connect(server.address());
-    let _held = Lock::new(&other, "/lock").acquire(WAIT).unwrap();
+    let _held = Lock::new(&other, "/lock").hold(WAIT).unwrap();
     Barrier::new(&other, "/gate").set().unwrap();
     let cache = Cache::new(&client, "/gate").unwrap();
     assert_eq!(cache.wait_ready(DEADLINE), Ok(true));
     let waits: [&(dyn Fn() -> Option<Error> + Sync); 4] = [
-        &|| Lock::new(&client, "/lock").acquire(None).err(),
+        &|| Lock::new(&client, "/lock").hold(None).err().map(Error::from),
         &|| Queue::new(&client, "/queue").claim(None).err(),
         &|| Barrier::new(&client, "/gate").wait(None).err(),
         &|| DoubleBarrier::new(&client, "/round", 2).unwrap().enter(None).err(),

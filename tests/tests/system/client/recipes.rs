@@ -33,7 +33,7 @@ fn one_holds_the_lock() {
                 let client = server.connect();
                 let lock = Lock::new(&client, "/app/locks/one");
                 for _ in 0..10 {
-                    let held = lock.acquire(WAIT).unwrap().expect("in time");
+                    let held = lock.hold(WAIT).expect("in time");
                     assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0, "two are inside");
                     let before = newest.swap(held.token(), Ordering::SeqCst);
                     assert!(before < held.token(), "{before} before {}", held.token());
@@ -53,19 +53,19 @@ fn a_lock_is_lost_with_its_znode_and_passed_on_with_its_session() {
     let server = SecuredServer::start();
     let one = server.connect();
     let other = server.connect();
-    let held = Lock::new(&one, "/app/l").acquire(WAIT).unwrap().unwrap();
+    let held = Lock::new(&one, "/app/l").hold(WAIT).unwrap();
     let lock = Lock::new(&other, "/app/l");
-    assert!(lock.acquire(NOW).unwrap().is_none(), "it is taken");
+    assert!(lock.hold(NOW).unwrap_err().timed_out, "it is taken");
     assert_eq!(other.children("/app/l", false).unwrap().len(), 1, "who gave up has left the line");
     other.set(held.path(), Some(b"x"), -1).unwrap();
     assert_eq!(held.holding(), Holding::Held);
     other.delete(held.path(), -1).unwrap();
     wait::until("the loss is noticed", || held.holding() == Holding::Lost);
-    let next = lock.acquire(NOW).unwrap().expect("it is free");
+    let next = lock.hold(NOW).expect("it is free");
     assert!(next.token() > held.token());
     let waiting = Lock::new(&one, "/app/l");
     std::thread::scope(|scope| {
-        let waiter = scope.spawn(move || waiting.acquire(WAIT).unwrap().is_some());
+        let waiter = scope.spawn(move || waiting.hold(WAIT).is_ok());
         wait::until("two stand in line", || other.children("/app/l", false).unwrap().len() == 2);
         other.close().unwrap();
         assert!(waiter.join().unwrap());
@@ -77,7 +77,7 @@ fn a_lock_is_lost_with_its_znode_and_passed_on_with_its_session() {
 fn a_lock_outlives_a_restart_of_the_server() {
     let mut server = SecuredServer::start();
     let client = server.connect();
-    let held = Lock::new(&client, "/app/l").acquire(WAIT).unwrap().unwrap();
+    let held = Lock::new(&client, "/app/l").hold(WAIT).unwrap();
     let token = held.token();
     server.process.kill();
     wait::until("the loss of the connection is noticed", || held.holding() == Holding::Suspect);
@@ -103,7 +103,7 @@ fn state_recorder() -> (impl Fn(Holding) + Send + Sync + 'static, Receiver<Holdi
 fn a_listener_follows_the_connection_and_the_znode() {
     let mut server = SecuredServer::start();
     let client = server.connect();
-    let held = Lock::new(&client, "/app/l").acquire(WAIT).unwrap().unwrap();
+    let held = Lock::new(&client, "/app/l").hold(WAIT).unwrap();
     let (listener, states) = state_recorder();
     held.on_change(listener).unwrap();
     server.process.kill();
@@ -127,7 +127,7 @@ fn a_listener_gets_the_end_of_the_session_but_not_a_release() {
     let server = SecuredServer::start();
     let client = server.recreating();
     let lead = || {
-        let leader = Election::new(&client, "/app/e").campaign(b"me", WAIT).unwrap().unwrap();
+        let leader = Election::new(&client, "/app/e").lead(b"me", WAIT).unwrap();
         let (listener, states) = state_recorder();
         leader.on_change(listener).unwrap();
         (leader, states)
@@ -150,7 +150,7 @@ fn a_listener_gets_the_end_of_the_session_but_not_a_release() {
 fn a_listener_is_warned_when_the_client_moves_to_an_unreachable_server() {
     let server = SecuredServer::start();
     let client = server.connect();
-    let held = Lock::new(&client, "/app/l").acquire(WAIT).unwrap().unwrap();
+    let held = Lock::new(&client, "/app/l").hold(WAIT).unwrap();
     let (listener, states) = state_recorder();
     held.on_change(listener).unwrap();
     // Callbacks run in order, so this completion follows the listener's initial check.
@@ -167,7 +167,7 @@ fn a_listener_is_warned_when_the_client_moves_to_an_unreachable_server() {
 fn a_listener_may_drop_its_own_lock() {
     let server = SecuredServer::start();
     let client = server.connect();
-    let held = Lock::new(&client, "/app/l").acquire(WAIT).unwrap().unwrap();
+    let held = Lock::new(&client, "/app/l").hold(WAIT).unwrap();
     let path = held.path().to_owned();
     let slot = std::sync::Arc::new(std::sync::Mutex::new(None));
     let listeners_slot = slot.clone();
@@ -187,17 +187,20 @@ fn readers_share_and_writers_do_not() {
     let server = SecuredServer::start();
     let client = server.connect();
     let lock = RwLock::new(&client, "/app/rw");
-    let readers = [lock.read(NOW).unwrap().unwrap(), lock.read(NOW).unwrap().unwrap()];
-    assert!(lock.write(NOW).unwrap().is_none());
+    let readers = [lock.hold_read(NOW).unwrap(), lock.hold_read(NOW).unwrap()];
+    assert!(lock.hold_write(NOW).unwrap_err().timed_out);
     std::thread::scope(|scope| {
-        let writer = scope.spawn(|| lock.write(WAIT).unwrap().unwrap());
+        let writer = scope.spawn(|| lock.hold_write(WAIT).unwrap());
         wait::until("the writer waits", || client.children("/app/rw", false).unwrap().len() == 3);
-        assert!(lock.read(NOW).unwrap().is_none(), "a reader does not pass a writer that waits");
+        assert!(
+            lock.hold_read(NOW).unwrap_err().timed_out,
+            "a reader does not pass a writer that waits"
+        );
         readers.into_iter().for_each(|reader| reader.release().unwrap());
         let writer = writer.join().unwrap();
-        assert!(lock.read(NOW).unwrap().is_none());
+        assert!(lock.hold_read(NOW).unwrap_err().timed_out);
         drop(writer);
-        assert!(lock.read(WAIT).unwrap().is_some());
+        assert!(lock.hold_read(WAIT).is_ok());
     });
 }
 
@@ -207,11 +210,11 @@ fn a_semaphore_has_so_many_permits() {
     let client = server.connect();
     assert!(matches!(Semaphore::new(&client, "/app/s", 0), Err(Error::BadArgument { .. })));
     let semaphore = Semaphore::new(&client, "/app/s", 2).unwrap();
-    let one = semaphore.acquire(NOW).unwrap().unwrap();
-    let _other = semaphore.acquire(NOW).unwrap().unwrap();
-    assert!(semaphore.acquire(NOW).unwrap().is_none());
+    let one = semaphore.hold(NOW).unwrap();
+    let _other = semaphore.hold(NOW).unwrap();
+    assert!(semaphore.hold(NOW).unwrap_err().timed_out);
     std::thread::scope(|scope| {
-        let waiter = scope.spawn(|| semaphore.acquire(WAIT).unwrap().is_some());
+        let waiter = scope.spawn(|| semaphore.hold(WAIT).is_ok());
         wait::until("three stand in line", || client.children("/app/s", false).unwrap().len() == 3);
         one.release().unwrap();
         assert!(waiter.join().unwrap());
@@ -225,11 +228,11 @@ fn a_leader_is_followed_by_the_next_candidate() {
     let other = server.connect();
     let election = Election::new(&one, "/app/e");
     assert_eq!(election.leader().unwrap(), None);
-    let first = election.campaign(b"one", WAIT).unwrap().unwrap();
+    let first = election.lead(b"one", WAIT).unwrap();
     assert_eq!(election.leader().unwrap(), Some((b"one".to_vec(), first.term())));
     let second = Election::new(&other, "/app/e");
     std::thread::scope(|scope| {
-        let candidate = scope.spawn(move || second.campaign(b"other", WAIT).unwrap().unwrap());
+        let candidate = scope.spawn(move || second.lead(b"other", WAIT).unwrap());
         wait::until("both stand", || election.candidates(9).unwrap().len() == 2);
         let term = first.term();
         first.resign().unwrap();

@@ -7,7 +7,7 @@ use std::task::{Context, Wake, Waker};
 use zk_tests::fixture::RawSession;
 use zk_tests::ports::free_address;
 use zk_tests::wait::{self, DEADLINE};
-use zkclient::multi::{Outcome, Write};
+use zkclient::multi::Write;
 use zkclient::recipes::{
     Cache, CacheStatus, Contender, ContenderState, Election, FOREVER, Grant, Holding, Lock,
     LockKind, NO_WAIT, Registration, RegistrationState, RwLock, Semaphore,
@@ -51,18 +51,19 @@ fn a_former_holder_cannot_write_and_rejoins_with_a_larger_token() {
     let client = connect_with(Settings { servers, recreate: true, ..server.settings() });
     let (contender, states) = contend(&client, "/locks/one");
     let write = |grant: &Grant| {
-        client.multi(&[grant.check(), Write::Set("/", None, -1)]).unwrap().remove(0)
+        let result = client.commit(&[grant.check(), Write::Set("/", None, -1)]);
+        result.map(drop).map_err(|failure| (failure.index, failure.error.code()))
     };
     let first = next_grant(&states);
-    assert_eq!(write(&first), Outcome::Checked);
+    assert_eq!(write(&first), Ok(()));
 
     server.expire(&client);
     assert_eq!(next_loss(&states), Code::SESSION_EXPIRED);
     contender.rejoin().unwrap();
     let second = next_grant(&states);
     assert!(second.token() > first.token());
-    assert_eq!(write(&first), Outcome::Failed(Code::NO_NODE));
-    assert_eq!(write(&second), Outcome::Checked);
+    assert_eq!(write(&first), Err((Some(0), Code::NO_NODE)));
+    assert_eq!(write(&second), Ok(()));
 
     let stranger = Client::connect_to(&server.process.address().to_string()).unwrap();
     let removed = stranger.remove(&format!("/app{}", second.path()));
@@ -73,7 +74,7 @@ fn a_former_holder_cannot_write_and_rejoins_with_a_larger_token() {
 fn a_waiter_that_cannot_read_the_holder_reports_each_failure_and_leaves() {
     let server = SecuredServer::start();
     let client = server.connect();
-    let held = Lock::new(&client, LOCK).acquire(FOREVER).unwrap().unwrap();
+    let held = Lock::new(&client, LOCK).hold(FOREVER).unwrap();
     client.set_acl(held.path(), &[Acl::new(perms::ADMIN, "auth", "")], -1).unwrap();
     let (contender, states) = contend(&client, LOCK);
     // The later attempts need the backoff timer.
@@ -88,7 +89,7 @@ fn a_waiter_that_cannot_read_the_holder_reports_each_failure_and_leaves() {
 #[test]
 fn a_canceled_future_leaves_the_queue_and_keeps_the_watches_of_the_application() {
     let server = SecuredServer::start();
-    let held = Lock::new(&server.connect(), LOCK).acquire(FOREVER).unwrap().unwrap();
+    let held = Lock::new(&server.connect(), LOCK).hold(FOREVER).unwrap();
     let client = server.connect();
     let acquire = || AsyncClient::from(client.clone()).acquire(LOCK, LockKind::Exclusive, b"");
     let is_watched = || client.check_watches(held.path(), WatcherType::Data).is_ok();
@@ -118,7 +119,7 @@ fn a_lock_needs_neither_the_callback_thread_nor_space_in_the_request_queue() {
     let (resume, blocked) = channel::<()>();
     client.start(calls::sync("/"), move |_| _ = blocked.recv()).unwrap();
     for _ in 0..20 {
-        assert!(Lock::new(&client, LOCK).acquire(NO_WAIT).unwrap().is_some());
+        assert!(Lock::new(&client, LOCK).hold(NO_WAIT).is_ok());
     }
     drop(resume);
 }
@@ -176,7 +177,7 @@ fn a_registration_outlasts_a_conflict_an_expiry_a_deletion_and_an_outage() {
 
     server.expire(&client);
     wait_for(b"first", &client);
-    other.multi(&[Write::Delete(INSTANCE, -1), Write::Delete("/app/services", -1)]).unwrap();
+    other.commit(&[Write::Delete(INSTANCE, -1), Write::Delete("/app/services", -1)]).unwrap();
     wait_for(b"first", &client);
 
     server.process.kill();
@@ -217,7 +218,7 @@ fn a_recipe_names_the_request_that_failed_or_the_reason_why_it_has_no_connection
     let assert_starts = |text: String, start: &str| assert!(text.starts_with(start), "{text}");
     assert_starts(reason(&client, "/typo/leader"), "create /typo: not permitted");
 
-    let held = Lock::new(&client, LOCK).acquire(FOREVER).unwrap().unwrap();
+    let held = Lock::new(&client, LOCK).hold(FOREVER).unwrap();
     client.set_acl(held.path(), &[Acl::new(perms::ADMIN, "auth", "")], -1).unwrap();
     assert_starts(reason(&client, LOCK), &format!("getData {}: not permitted", held.path()));
 
@@ -246,10 +247,10 @@ fn a_recipe_names_the_request_that_failed_or_the_reason_why_it_has_no_connection
 fn a_waiter_can_tell_a_deleted_znode_from_an_expired_session() {
     let server = SecuredServer::start();
     let holder = server.connect();
-    let held = Lock::new(&holder, LOCK).acquire(FOREVER).unwrap().unwrap();
+    let held = Lock::new(&holder, LOCK).hold(FOREVER).unwrap();
     let client = server.recreating();
     let waits: [&(dyn Fn() -> Error + Sync); 2] =
-        [&|| Lock::new(&client, LOCK).acquire(FOREVER).unwrap_err(), &|| {
+        [&|| Lock::new(&client, LOCK).hold(FOREVER).unwrap_err().error, &|| {
             let client = AsyncClient::from(client.clone());
             block_on(client.acquire(LOCK, LockKind::Exclusive, b"")).unwrap_err()
         }];
@@ -299,7 +300,7 @@ fn a_task_that_reads_late_still_learns_of_a_lost_leadership() {
 fn tasks_are_woken_when_a_lock_a_registration_and_a_cache_are_in_doubt() {
     let mut server = SecuredServer::start();
     let client = server.connect();
-    let held = Lock::new(&client, LOCK).acquire(FOREVER).unwrap().unwrap();
+    let held = Lock::new(&client, LOCK).hold(FOREVER).unwrap();
     let registration = Registration::open(&client, INSTANCE, b"").unwrap();
     let cache = Cache::open(&client, "/app", |_| (), |_| ()).unwrap();
     let mut holding = held.states();
@@ -390,7 +391,7 @@ fn each_wait_takes_its_own_kind_of_lock() {
 
     let semaphore = Semaphore::new(&client, "/app/permits", 2).unwrap();
     let _permits = [semaphore.hold(FOREVER).unwrap(), semaphore.hold(FOREVER).unwrap()];
-    assert!(semaphore.acquire(NO_WAIT).unwrap().is_none());
+    assert!(semaphore.hold(NO_WAIT).unwrap_err().timed_out);
 
     let election = Election::new(&client, "/app/election");
     let leader = election.lead(b"ann", FOREVER).unwrap();

@@ -30,7 +30,7 @@ fn a_subtree_goes_and_its_neighbour_stays() {
             acl: &acl,
             mode: Mode::Persistent,
         });
-        clients[0].multi(&creates.collect::<Vec<_>>()).unwrap();
+        clients[0].commit(&creates.collect::<Vec<_>>()).unwrap();
         assert_eq!(top.all_children_number("/top/tree").unwrap(), 250, "seed {seed}");
         std::thread::scope(|scope| {
             for client in &clients {

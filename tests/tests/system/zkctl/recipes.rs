@@ -141,8 +141,7 @@ fn a_silent_server_ends_the_command_but_not_the_wait() {
     let settings =
         zkclient::Settings { servers: address, call_timeout_ms: 3000, ..Default::default() };
     let client = zkclient::Client::connect(settings).unwrap();
-    let waiter =
-        std::thread::spawn(move || zkclient::recipes::Lock::new(&client, "/l").acquire(None));
+    let waiter = std::thread::spawn(move || zkclient::recipes::Lock::new(&client, "/l").hold(None));
     wait::until("another waits", || good(&server, &["ls", "/l"]).lines().count() == 2);
     let mut server = server;
     server.signal("STOP");
@@ -150,7 +149,7 @@ fn a_silent_server_ends_the_command_but_not_the_wait() {
     server.kill();
     std::thread::sleep(std::time::Duration::from_secs(4));
     server.respawn();
-    assert!(matches!(waiter.join().unwrap(), Ok(Some(_))));
+    assert!(waiter.join().unwrap().is_ok());
     assert_eq!(ended(holder).exit, 1);
 }
 

@@ -137,7 +137,7 @@ fn create_big(server: &TestServer) {
     let paths: Vec<String> = ["/big".into(), "/big/web".into()].into_iter().chain(nodes).collect();
     for paths in paths.chunks(5000) {
         let create = |path| Write::Create { path, data: None, acl: &acl, mode: Mode::Persistent };
-        client.multi(&paths.iter().map(String::as_str).map(create).collect::<Vec<_>>()).unwrap();
+        client.commit(&paths.iter().map(String::as_str).map(create).collect::<Vec<_>>()).unwrap();
     }
 }
 
