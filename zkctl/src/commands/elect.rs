@@ -49,7 +49,7 @@ fn elect_in_session(
     let value = args.value.clone().unwrap_or_else(own_name);
     let limit = ctx.time_left();
     let recipe = recipes::Election::new(conn.client(), &root);
-    let campaign = || Ok(recipe.campaign(value.as_bytes(), limit)?.map(HeldLock::Leadership));
+    let campaign = || recipe.lead(value.as_bytes(), limit).map(HeldLock::Leadership);
     let leadership = wait(ctx, conn, &root, campaign)?;
     run_while_held(ctx, conn, &root, leadership, &args.command, ("ZKCTL_ELECTION", root.clone()))
 }

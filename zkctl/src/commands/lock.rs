@@ -57,7 +57,7 @@ fn lock_in_session(
     let limit = if args.try_once { Some(Duration::ZERO) } else { ctx.time_left() };
     let recipe = recipes::Lock::new(conn.client(), &root);
     let acquired = wait(ctx, conn, &root, || {
-        Ok(recipe.acquire_as(own_name().as_bytes(), limit)?.map(HeldLock::Lock))
+        recipe.hold_as(own_name().as_bytes(), limit).map(HeldLock::Lock)
     })?;
     let path = match &acquired {
         HeldLock::Lock(held) => held.path().to_owned(),

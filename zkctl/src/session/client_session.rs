@@ -11,10 +11,10 @@ use std::time::Duration;
 use zk_wire::path::check;
 use zk_wire::request::ReconfigRequest;
 use zk_wire::{Acl, Code, Stat};
-use zkclient::call::{Call, Encode};
 use zkclient::calls::{self, AddWatchMode, Mode, WatcherType};
 use zkclient::hosts::{ConnectString, repeated_chroot_warning};
 use zkclient::multi::{self, Outcome, Write};
+use zkclient::{Call, Encode};
 use zkclient::{Client, Error, Settings};
 
 use crate::base::failure::{CommandFailure, Result, exit};

@@ -4,7 +4,7 @@
 
 use std::sync::mpsc::channel;
 
-use zkclient::call::{Call, Encode};
+use zkclient::{Call, Encode};
 use zkclient::{Client, Error, Result, Watcher};
 
 use crate::base::interrupt;

@@ -5,7 +5,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use zkclient::calls;
-use zkclient::recipes::{Held, Holding, Leader};
+use zkclient::recipes::{AcquireError, Held, Holding, Leader};
 
 use crate::base::child_job::{ChildJob, GRACE_PERIOD};
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -75,7 +75,7 @@ pub fn wait(
     ctx: &CommandContext<'_>,
     conn: &ClientSession,
     root: &str,
-    acquire: impl FnOnce() -> zkclient::Result<Option<HeldLock>> + Send,
+    acquire: impl FnOnce() -> std::result::Result<HeldLock, AcquireError> + Send,
 ) -> Result<HeldLock> {
     let (sender, receiver) = channel();
     std::thread::scope(|scope| {
@@ -85,10 +85,10 @@ pub fn wait(
         });
         loop {
             match receiver.recv_timeout(POLL_INTERVAL) {
-                Ok(Ok(Some(acquired))) => return Ok(acquired),
-                Ok(Ok(None)) => return Err(timeout_failure(conn, root)),
-                Ok(Err(error)) => {
-                    return Err(CommandFailure::from_client_error("acquire", root, &error));
+                Ok(Ok(acquired)) => return Ok(acquired),
+                Ok(Err(failure)) if failure.timed_out => return Err(timeout_failure(conn, root)),
+                Ok(Err(failure)) => {
+                    return Err(CommandFailure::from_client_error("acquire", root, &failure.error));
                 }
                 Err(_) => {
                     if let Err(interrupted) = ctx.check_interrupt() {
