@@ -17,7 +17,6 @@ pub const DEVELOPMENT: &[&str] =
 /// The pages of `libzkclient-compat`.
 pub const DROP_IN: &[&str] = &[DROP_IN_PAGE];
 
-const CHANGELOG_PAGE: &str = "CHANGELOG.md";
 const DISK_PAGE: &str = "agent/src/disk/README.md";
 const C_API_PAGE: &str = "libzkclient/capi/README.md";
 const DROP_IN_PAGE: &str = "libzkclient/dropin/README.md";
@@ -90,7 +89,6 @@ fn is_installed(root: &Path, source: &str) -> bool {
 /// Maps a path in the repository to its path in the documentation directory.
 fn installed_path(source: &str) -> String {
     match source {
-        CHANGELOG_PAGE => source.to_owned(),
         DISK_PAGE => "DISK.md".to_owned(),
         C_API_PAGE => "CAPI.md".to_owned(),
         DROP_IN_PAGE => "DROPIN.md".to_owned(),
@@ -150,7 +148,7 @@ mod tests {
     #[test]
     fn the_changelog_and_the_examples_are_installed() {
         let server = collect(&crate::root(), SERVER).unwrap();
-        assert!(server.contains_key("CHANGELOG.md"));
+        assert!(server.contains_key("source/CHANGELOG.md"));
         let development = collect(&crate::root(), DEVELOPMENT).unwrap();
         for name in ["config", "election", "lock", "queue", "registry"] {
             assert!(development.contains_key(&format!("examples/c/{name}.c")), "{name}");
