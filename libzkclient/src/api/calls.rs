@@ -130,7 +130,7 @@ fn decode_data(body: &[u8], _: &str) -> Result<Data> {
     Ok((data, Stat::decode(&mut reader)?))
 }
 
-fn decode_names(reader: &mut Reader<'_>) -> Result<Vec<String>> {
+pub(super) fn decode_names(reader: &mut Reader<'_>) -> Result<Vec<String>> {
     let list = reader.strings("children")?.unwrap_or_default();
     Ok(list.into_iter().map(|text| text.into_owned()).collect())
 }

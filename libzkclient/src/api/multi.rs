@@ -8,7 +8,7 @@ use zk_wire::request::{encode_create, encode_path_int, encode_path_watch, encode
 use zk_wire::{Code, Op, Reader, Stat};
 
 use crate::api::call::{Call, Encode, join, strip};
-use crate::api::calls::Mode;
+use crate::api::calls::{Mode, decode_names};
 use crate::api::client::Client;
 use crate::error::{Error, Result};
 
@@ -281,10 +281,7 @@ pub fn outcomes(body: &[u8]) -> Result<Vec<Outcome>> {
                 let data = reader.buffer("GetDataResponse.data")?.map(<[u8]>::to_vec);
                 Outcome::Data(data, Stat::decode(&mut reader)?)
             }
-            Op::GET_CHILDREN => {
-                let names = reader.strings("GetChildrenResponse.children")?.unwrap_or_default();
-                Outcome::Children(names.into_iter().map(|name| name.into_owned()).collect())
-            }
+            Op::GET_CHILDREN => Outcome::Children(decode_names(&mut reader)?),
             Op::ERROR => Outcome::Failed(Code(reader.int("ErrorResponse.err")?)),
             other => {
                 return Err(Error::Protocol(format!(

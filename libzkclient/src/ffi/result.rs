@@ -177,15 +177,6 @@ impl zkc_result_t {
     }
 }
 
-/// Converts a result pointer to a reference, or to `None` if it is NULL.
-///
-/// # Safety
-/// `result` must be NULL, or point to a result from this library that has not been freed.
-unsafe fn borrow<'a>(result: *const zkc_result_t) -> Option<&'a zkc_result_t> {
-    // SAFETY: the caller guarantees that `result` is valid or NULL.
-    unsafe { result.as_ref() }
-}
-
 /// Frees the result of a blocking call, or does nothing if `result` is NULL. Do not free a result
 /// that was passed to a completion.
 #[unsafe(no_mangle)]
@@ -200,7 +191,7 @@ pub unsafe extern "C" fn zkc_result_free(result: *mut zkc_result_t) {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_code(result: *const zkc_result_t) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe { borrow(result) }.map_or(super::codes::ZKC_BAD_ARGUMENTS, |result| result.code)
+    unsafe { result.as_ref() }.map_or(super::codes::ZKC_BAD_ARGUMENTS, |result| result.code)
 }
 
 /// Returns a message that describes the result, including the details of any failure. Never returns
@@ -208,7 +199,7 @@ pub unsafe extern "C" fn zkc_result_code(result: *const zkc_result_t) -> i32 {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_message(result: *const zkc_result_t) -> *const c_char {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    match unsafe { borrow(result) } {
+    match unsafe { result.as_ref() } {
         Some(result) => match &result.message {
             Some(message) => message.as_ptr(),
             None => zkc_strerror(result.code),
@@ -221,14 +212,14 @@ pub unsafe extern "C" fn zkc_result_message(result: *const zkc_result_t) -> *con
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_maybe_executed(result: *const zkc_result_t) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe { borrow(result) }.map_or(0, |result| i32::from(result.maybe_executed))
+    unsafe { result.as_ref() }.map_or(0, |result| i32::from(result.maybe_executed))
 }
 
 /// Returns the path of the created znode, or NULL if the call did not create one.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_path(result: *const zkc_result_t) -> *const c_char {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    let path = unsafe { borrow(result) }.and_then(|result| result.path.as_ref());
+    let path = unsafe { result.as_ref() }.and_then(|result| result.path.as_ref());
     path.map_or(std::ptr::null(), |path| path.as_ptr())
 }
 
@@ -241,7 +232,7 @@ pub unsafe extern "C" fn zkc_result_data(
     length: *mut usize,
 ) -> *const c_void {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    let data = unsafe { borrow(result) }.and_then(|result| result.data.as_ref());
+    let data = unsafe { result.as_ref() }.and_then(|result| result.data.as_ref());
     if !length.is_null() {
         // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
         unsafe { length.write(data.map_or(0, Vec::len)) };
@@ -253,7 +244,7 @@ pub unsafe extern "C" fn zkc_result_data(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_stat(result: *const zkc_result_t) -> *const zkc_stat_t {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    let stat = unsafe { borrow(result) }.and_then(|result| result.stat.as_ref());
+    let stat = unsafe { result.as_ref() }.and_then(|result| result.stat.as_ref());
     stat.map_or(std::ptr::null(), std::ptr::from_ref)
 }
 
@@ -261,7 +252,7 @@ pub unsafe extern "C" fn zkc_result_stat(result: *const zkc_result_t) -> *const 
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_count(result: *const zkc_result_t) -> usize {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe { borrow(result) }
+    unsafe { result.as_ref() }
         .map_or(0, |result| result.strings.len().max(result.acl.len()).max(result.items.len()))
 }
 
@@ -272,7 +263,7 @@ pub unsafe extern "C" fn zkc_result_string(
     index: usize,
 ) -> *const c_char {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    let text = unsafe { borrow(result) }.and_then(|result| result.strings.get(index));
+    let text = unsafe { result.as_ref() }.and_then(|result| result.strings.get(index));
     text.map_or(std::ptr::null(), |text| text.as_ptr())
 }
 
@@ -285,7 +276,7 @@ pub unsafe extern "C" fn zkc_result_acl(
     out: *mut super::types::zkc_acl_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    let entry = unsafe { borrow(result) }.and_then(|result| result.acl.get(index));
+    let entry = unsafe { result.as_ref() }.and_then(|result| result.acl.get(index));
     match entry {
         Some((perms, scheme, id)) if !out.is_null() => {
             let entry =
@@ -302,7 +293,7 @@ pub unsafe extern "C" fn zkc_result_acl(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_number(result: *const zkc_result_t) -> i64 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe { borrow(result) }.map_or(0, |result| result.number)
+    unsafe { result.as_ref() }.map_or(0, |result| result.number)
 }
 
 /// Returns the result of one operation in a multi, or NULL if `index` is out of range. The item
@@ -313,6 +304,6 @@ pub unsafe extern "C" fn zkc_result_item(
     index: usize,
 ) -> *const zkc_result_t {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    let item = unsafe { borrow(result) }.and_then(|result| result.items.get(index));
+    let item = unsafe { result.as_ref() }.and_then(|result| result.items.get(index));
     item.map_or(std::ptr::null(), std::ptr::from_ref)
 }

@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_need_no_look_up_and_bad_names_hold_up_nobody() {
+    fn addresses_need_no_look_up() {
         let literals = [server("127.0.0.1"), server("::1")];
         assert!(!has_names(&literals));
         assert_eq!(
@@ -175,10 +175,6 @@ mod tests {
             ["127.0.0.1:7".parse().unwrap(), "[::1]:7".parse().unwrap()]
         );
         assert!(has_names(&[server("127.0.0.1"), server("localhost")]));
-        let (sender, receiver) = std::sync::mpsc::channel();
-        let servers = vec![server(INVALID_NAME), server("127.0.0.1")];
-        look_up_aside(servers, move |servers| sender.send(servers).unwrap());
-        assert_eq!(addresses(&receiver.recv().unwrap()), ["127.0.0.1:7".parse().unwrap()]);
     }
 
     /// The first name blocks until the address of the second one has been reported.

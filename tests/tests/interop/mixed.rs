@@ -13,13 +13,13 @@ use zk_tests::ensemble::load::{RecordedWorkload, ServerAccess, WorkloadPlan};
 use zk_tests::ensemble::{TestEnsemble, TestMember, compare};
 use zk_tests::fixture::RawSession;
 use zk_tests::history::CheckedGuarantees;
+use zk_tests::keeper;
 use zk_tests::ports::free_address;
 use zk_tests::raw::new_session;
 use zk_tests::rng::Rng;
 use zk_tests::rolling::CONFIG_LINES;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::tools::ZooKeeperRelease;
-use zk_tests::{keeper, wait};
 use zk_wire::{Code, Op};
 
 const OURS: ServerKind = ServerKind::Ours;

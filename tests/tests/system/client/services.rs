@@ -384,10 +384,10 @@ fn each_wait_takes_its_own_kind_of_lock() {
     let client = server.connect();
     let shared = RwLock::new(&client, "/app/shared");
     let readers = [shared.hold_read(FOREVER).unwrap(), shared.hold_read(FOREVER).unwrap()];
-    assert!(shared.write(NO_WAIT).unwrap().is_none());
+    assert!(shared.hold_write(NO_WAIT).unwrap_err().timed_out);
     drop(readers);
     let _writer = shared.hold_write(FOREVER).unwrap();
-    assert!(shared.read(NO_WAIT).unwrap().is_none());
+    assert!(shared.hold_read(NO_WAIT).unwrap_err().timed_out);
 
     let semaphore = Semaphore::new(&client, "/app/permits", 2).unwrap();
     let _permits = [semaphore.hold(FOREVER).unwrap(), semaphore.hold(FOREVER).unwrap()];
