@@ -12,7 +12,7 @@
 //! are removed from zoo.cfg. All other lines stay as the operator wrote them.
 
 use std::path::{Path, PathBuf};
-use std::{fmt, fs, io};
+use std::{fs, io};
 
 use zk_config::keys::is_membership_key;
 use zk_core::EnsembleMembership;
@@ -25,32 +25,17 @@ use crate::settings::ensemble::pending_file;
 use crate::sys::file::is_full;
 
 /// An error from saving the active membership.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum DynamicFileError {
     /// A file could not be backed up or replaced.
-    Disk(DiskError),
+    #[error(transparent)]
+    Disk(#[from] DiskError),
     /// A file could not be read or removed.
+    #[error("{path}: {error}")]
     Io { path: PathBuf, error: io::Error },
     /// The configuration file has a syntax error.
+    #[error("{path}: {detail}")]
     Syntax { path: PathBuf, detail: String },
-}
-
-impl fmt::Display for DynamicFileError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Disk(error) => write!(f, "{error}"),
-            Self::Io { path, error } => write!(f, "{}: {error}", path.display()),
-            Self::Syntax { path, detail } => write!(f, "{}: {detail}", path.display()),
-        }
-    }
-}
-
-impl std::error::Error for DynamicFileError {}
-
-impl From<DiskError> for DynamicFileError {
-    fn from(error: DiskError) -> Self {
-        Self::Disk(error)
-    }
 }
 
 /// A writer for the dynamic configuration files, which are stored next to zoo.cfg.

@@ -30,26 +30,17 @@ pub const BATCH_TEXT_BYTES: usize = 8 << 20;
 pub type AdminQuery = Box<dyn FnOnce(&mut ServerView<'_>) + Send>;
 
 /// The reason why the event loop did not answer a query.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
     /// The server is loading its data.
+    #[error("the server is loading its data; try again soon")]
     Starting,
     /// The event loop has been unresponsive for this many milliseconds.
+    #[error("the server's loop has been busy for {0} ms; see its log")]
     Stalled(i64),
     /// The server has shut down.
+    #[error("the server has stopped")]
     Stopped,
-}
-
-impl std::fmt::Display for QueryError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            QueryError::Starting => f.write_str("the server is loading its data; try again soon"),
-            QueryError::Stalled(ms) => {
-                write!(f, "the server's loop has been busy for {ms} ms; see its log")
-            }
-            QueryError::Stopped => f.write_str("the server has stopped"),
-        }
-    }
 }
 
 /// Locks a mutex and ignores poisoning, which cannot occur because a panic aborts the server.

@@ -4,7 +4,6 @@
 //! commands. A test checks the shell completions against it.
 
 use std::ffi::OsString;
-use std::fmt;
 use std::path::PathBuf;
 
 use lexopt::{Arg, Error, Parser, ValueExt};
@@ -234,7 +233,8 @@ pub enum AgentCommand {
 }
 
 /// An invalid command line.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{cause}{}", self.hint())]
 pub struct UsageError {
     cause: Error,
     style: UsageStyle,
@@ -252,22 +252,19 @@ impl From<Error> for UsageError {
     }
 }
 
-impl fmt::Display for UsageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let cause = &self.cause;
+impl UsageError {
+    fn hint(&self) -> String {
         if self.style == UsageStyle::Zkctl {
-            write!(f, "{cause}")
-        } else if let Error::UnexpectedOption(option) = cause
+            String::new()
+        } else if let Error::UnexpectedOption(option) = &self.cause
             && let Some(suggestion) = nearest(option, OPTIONS)
         {
-            write!(f, "{cause}; did you mean {suggestion}?")
+            format!("; did you mean {suggestion}?")
         } else {
-            write!(f, "{cause}; see --help")
+            "; see --help".to_owned()
         }
     }
 }
-
-impl std::error::Error for UsageError {}
 
 /// Returns the output of `--help`.
 pub fn help() -> String {

@@ -17,9 +17,10 @@ pub const EXIT_LOCKED: i32 = 1;
 pub const EXIT_REFUSED: i32 = 78;
 
 /// An error from an operation on the data directory.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum DiskError {
     /// A system call failed.
+    #[error("cannot {what} {path}: {error}")]
     Io {
         /// The failed action, which completes the message "cannot {what} PATH".
         what: &'static str,
@@ -27,17 +28,20 @@ pub enum DiskError {
         error: io::Error,
     },
     /// Another process has locked the directory.
+    #[error("{}; stop that process or set another dataDir", self.cause())]
     Locked {
         /// The lock file.
         path: PathBuf,
     },
     /// The directory belongs to another server or version, or one of its metadata files is invalid.
+    #[error("{path}: {detail}")]
     InvalidMetadata {
         path: PathBuf,
         /// A description of the problem, including the suggested fix.
         detail: String,
     },
     /// Data that was durably written has since been corrupted.
+    #[error("{}; restore the file from a copy{}", self.cause(), cut_advice(.path, *.offset))]
     Corrupt {
         path: PathBuf,
         /// The offset of the damaged record or piece.
@@ -47,24 +51,28 @@ pub enum DiskError {
         detail: String,
     },
     /// Files are missing or contradict each other.
+    #[error("{detail}; {remedy}")]
     Inconsistent {
         detail: String,
         /// The suggested fix.
         remedy: String,
     },
     /// An operator's command cannot be carried out, for example because an argument is wrong.
+    #[error("{detail}; {remedy}")]
     Refused {
         detail: String,
         /// The suggested fix.
         remedy: String,
     },
     /// The segments or snapshots are so damaged that the state cannot be rebuilt.
+    #[error("{detail}; {remedy}")]
     Damaged {
         detail: String,
         /// The suggested fix for a standalone server.
         remedy: String,
     },
     /// The core rejected the stored data.
+    #[error("{path} cannot be loaded: {detail}")]
     Replay {
         /// The file that contains the rejected data.
         path: PathBuf,
@@ -115,16 +123,12 @@ impl DiskError {
     /// [`DiskError::InvalidMetadata`], whose advice applies to any server.
     pub fn cause(&self) -> String {
         match self {
-            DiskError::Io { what, path, error } => {
-                format!("cannot {what} {}: {error}", path.display())
-            }
             DiskError::Locked { path } => {
                 format!(
                     "{} is locked: another zk-agent is using this data directory",
                     path.display()
                 )
             }
-            DiskError::InvalidMetadata { path, detail } => format!("{}: {detail}", path.display()),
             DiskError::Corrupt { path, offset, last_good, detail } => format!(
                 "{} is damaged at offset {offset}: {detail}; everything up to zxid {last_good} is \
                  intact",
@@ -133,8 +137,8 @@ impl DiskError {
             DiskError::Inconsistent { detail, .. }
             | DiskError::Refused { detail, .. }
             | DiskError::Damaged { detail, .. } => detail.clone(),
-            DiskError::Replay { path, detail } => {
-                format!("{} cannot be loaded: {detail}", path.display())
+            DiskError::Io { .. } | DiskError::InvalidMetadata { .. } | DiskError::Replay { .. } => {
+                self.to_string()
             }
         }
     }
@@ -144,32 +148,14 @@ fn is_segment(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.to_string_lossy().contains("log-"))
 }
 
-impl std::fmt::Display for DiskError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.cause())?;
-        match self {
-            DiskError::Locked { .. } => f.write_str("; stop that process or set another dataDir"),
-            // Only zk-agent's segments can be truncated. ZooKeeper's files are never modified.
-            DiskError::Corrupt { path, offset, .. } if is_segment(path) => write!(
-                f,
-                "; restore the file from a copy, or discard the rest of the log with `zk-agent \
-                 log --cut {offset} {}`",
-                path.display()
-            ),
-            DiskError::Corrupt { .. } => f.write_str("; restore the file from a copy"),
-            DiskError::Inconsistent { remedy, .. }
-            | DiskError::Refused { remedy, .. }
-            | DiskError::Damaged { remedy, .. } => {
-                write!(f, "; {remedy}")
-            }
-            DiskError::Io { .. } | DiskError::InvalidMetadata { .. } | DiskError::Replay { .. } => {
-                Ok(())
-            }
-        }
+/// Only zk-agent's segments can be truncated. ZooKeeper's files are never modified.
+fn cut_advice(path: &Path, offset: u64) -> String {
+    if !is_segment(path) {
+        return String::new();
     }
+    let path = path.display();
+    format!(", or discard the rest of the log with `zk-agent log --cut {offset} {path}`")
 }
-
-impl std::error::Error for DiskError {}
 
 pub type Result<T> = std::result::Result<T, DiskError>;
 

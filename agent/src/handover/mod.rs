@@ -14,7 +14,6 @@
 mod tls_state;
 pub mod state;
 
-use std::fmt;
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -70,48 +69,29 @@ pub struct AdoptedConnections {
 }
 
 /// The reason why the inherited connections cannot be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 enum HandoverAdoptError {
+    #[error("cannot receive the sockets: {0}")]
     ReceiveSockets(io::Error),
+    #[error("the service manager passed no state file, or more than one")]
     NoUniqueState,
+    #[error("cannot read the state file: {0}")]
     ReadState(io::Error),
-    StateTooLarge {
-        bytes: u64,
-    },
+    #[error("the state file is too large ({bytes} bytes)")]
+    StateTooLarge { bytes: u64 },
+    #[error(transparent)]
     Decode(HandoverDecodeError),
     /// The authentication or access control settings have changed.
+    #[error(transparent)]
     SettingsChanged(AdmissionChange),
-    SocketCountMismatch {
-        expected: usize,
-    },
+    #[error(
+        "the handover file lists {expected} connections, but a different number of sockets arrived"
+    )]
+    SocketCountMismatch { expected: usize },
+    #[error("the sockets were stored with another state file")]
     ForeignSockets,
+    #[error("cannot start a thread for the inherited connections: {0}")]
     SpawnThread(io::Error),
-}
-
-impl fmt::Display for HandoverAdoptError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::ReceiveSockets(error) => write!(f, "cannot receive the sockets: {error}"),
-            Self::NoUniqueState => {
-                f.write_str("the service manager passed no state file, or more than one")
-            }
-            Self::ReadState(error) => write!(f, "cannot read the state file: {error}"),
-            Self::StateTooLarge { bytes } => {
-                write!(f, "the state file is too large ({bytes} bytes)")
-            }
-            Self::Decode(error) => write!(f, "{error}"),
-            Self::SettingsChanged(change) => write!(f, "{change}"),
-            Self::SocketCountMismatch { expected } => write!(
-                f,
-                "the handover file lists {expected} connections, but a different number of \
-                 sockets arrived"
-            ),
-            Self::ForeignSockets => f.write_str("the sockets were stored with another state file"),
-            Self::SpawnThread(error) => {
-                write!(f, "cannot start a thread for the inherited connections: {error}")
-            }
-        }
-    }
 }
 
 /// Logs the reason for closing connections that were inherited from the previous process.

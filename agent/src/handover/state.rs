@@ -25,7 +25,6 @@
 //! next release must still be able to read the previous formats.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::net::SocketAddr;
 
 use zk_wire::Writer;
@@ -81,30 +80,17 @@ pub struct SavedConnection {
 }
 
 /// An error from decoding the handover state.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HandoverDecodeError {
+    #[error("the saved connection state has an unknown format")]
     UnknownFormat,
+    #[error("the saved connection state is truncated")]
     Truncated,
+    #[error("the saved connection state has an invalid checksum")]
     ChecksumMismatch,
+    #[error("the saved connection state is invalid: {0}")]
     InvalidField(DecodeError),
 }
-
-impl fmt::Display for HandoverDecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::UnknownFormat => f.write_str("the saved connection state has an unknown format"),
-            Self::Truncated => f.write_str("the saved connection state is truncated"),
-            Self::ChecksumMismatch => {
-                f.write_str("the saved connection state has an invalid checksum")
-            }
-            Self::InvalidField(error) => {
-                write!(f, "the saved connection state is invalid: {error}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for HandoverDecodeError {}
 
 impl HandoverState {
     /// Returns the label of the sockets that belong to this state.

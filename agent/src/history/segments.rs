@@ -30,7 +30,11 @@ pub struct HistorySegment {
 }
 
 /// Transactions that this server never received, because a leader sent it a snapshot instead.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "this server's history has a gap after {after} up to and including {through}, because the \
+     server received a snapshot from the leader; ask another member for the changes in between"
+)]
 pub struct HistoryGap {
     pub after: Zxid,
     /// The zxid of the snapshot that the leader sent.
@@ -40,17 +44,6 @@ pub struct HistoryGap {
 impl HistoryGap {
     pub fn overlaps(&self, txns: &Range<Zxid>) -> bool {
         txns.start <= self.through && self.after.0 + 1 < txns.end.0
-    }
-}
-
-impl std::fmt::Display for HistoryGap {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "this server's history has a gap after {} up to and including {}, because the server \
-             received a snapshot from the leader; ask another member for the changes in between",
-            self.after, self.through
-        )
     }
 }
 

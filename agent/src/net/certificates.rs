@@ -5,7 +5,6 @@
 //! again. Expiry warnings also cover the certificates of other servers.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 
 use zk_config::tls_stores::TlsDirection;
@@ -73,20 +72,15 @@ pub struct LoadedCertificates {
 }
 
 /// The error for a replacement certificate that has already expired.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{file} was not loaded: it expired on {}; issue a new certificate",
+    certificate::format_date(*.expired_s)
+)]
 pub struct ExpiredCertificate {
     file: String,
     expired_s: i64,
 }
-
-impl fmt::Display for ExpiredCertificate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let day = certificate::format_date(self.expired_s);
-        write!(f, "{} was not loaded: it expired on {day}; issue a new certificate", self.file)
-    }
-}
-
-impl std::error::Error for ExpiredCertificate {}
 
 /// The result of checking the certificate files for changes.
 #[derive(Debug)]

@@ -8,7 +8,6 @@
 //! with additional settings still produces the same fingerprint.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::net::SocketAddr;
 
 use zk_core::hash::hash;
@@ -46,21 +45,12 @@ impl Default for SaslLogins {
 }
 
 /// A configuration change that invalidates existing connections.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AdmissionChange {
     /// The setting with this name has a different value.
+    #[error("{0} has changed")]
     Setting(String),
 }
-
-impl fmt::Display for AdmissionChange {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Setting(name) => write!(f, "{name} has changed"),
-        }
-    }
-}
-
-impl std::error::Error for AdmissionChange {}
 
 fn affects_admission(key: &SettingKey) -> bool {
     let applies_to_clients = matches!(

@@ -7,7 +7,6 @@ mod data;
 mod directories;
 mod ports;
 
-use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -42,23 +41,31 @@ use ports::{enable_tls, listen_to_peers, open_admin, open_ports, release_unused_
 const DESCRIPTORS_RESERVED: u64 = 64;
 
 /// An error that prevents the server from starting or forces it to exit.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ServerError {
     /// The settings are invalid.
+    #[error(transparent)]
     Settings(SettingError),
     /// The data directory is unusable. Contains the exit code and the message.
+    #[error("{1}")]
     Data(i32, String),
     /// The disk failed while the server was running.
+    #[error("the disk failed: {0}")]
     Disk(String),
     /// The service manager passed sockets that this server cannot use.
+    #[error("{0}")]
     Sockets(String),
     /// A quorum or election port cannot be bound.
+    #[error("{0}")]
     Peers(String),
     /// An HTTP port cannot be bound.
+    #[error("{0}")]
     Admin(String),
     /// A client port cannot be bound. Contains the name of its setting, the address and the error.
+    #[error("cannot listen on {1}: {reason}", reason = ports::explain_bind_error(.0, *.1, .2))]
     Port(&'static str, SocketAddr, io::Error),
     /// A system call failed. Contains the attempted action and the error.
+    #[error("cannot {0}: {1}")]
     System(String, io::Error),
 }
 
@@ -72,27 +79,6 @@ impl ServerError {
             ServerError::Peers(_) => 14,
             ServerError::Admin(_) => 4,
             ServerError::Port(..) | ServerError::System(..) => 1,
-        }
-    }
-}
-
-impl fmt::Display for ServerError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ServerError::Settings(refusal) => refusal.fmt(f),
-            ServerError::Data(_, message)
-            | ServerError::Sockets(message)
-            | ServerError::Peers(message)
-            | ServerError::Admin(message) => f.write_str(message),
-            ServerError::Disk(message) => write!(f, "the disk failed: {message}"),
-            ServerError::Port(key, address, error) => {
-                write!(
-                    f,
-                    "cannot listen on {address}: {}",
-                    ports::explain_bind_error(key, *address, error)
-                )
-            }
-            ServerError::System(action, error) => write!(f, "cannot {action}: {error}"),
         }
     }
 }

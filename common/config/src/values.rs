@@ -38,7 +38,8 @@ impl fmt::Display for SettingOrigin {
 }
 
 /// An invalid or missing setting, with an explanation and a suggested fix.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", printable(&self.line()))]
 pub struct SettingError {
     pub origin: SettingOrigin,
     /// The setting as `key=value`, or just the key if the setting is missing.
@@ -57,19 +58,12 @@ impl SettingError {
     pub fn key(&self) -> &str {
         self.setting.split_once('=').map_or(&self.setting, |(key, _)| key)
     }
-}
 
-impl fmt::Display for SettingError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut line = format!("{}: {}: {}", self.origin, self.setting, self.reason);
-        if !self.remedy.is_empty() {
-            line = format!("{line}; {}", self.remedy);
-        }
-        f.write_str(&printable(&line))
+    fn line(&self) -> String {
+        let separator = if self.remedy.is_empty() { "" } else { "; " };
+        format!("{}: {}: {}{separator}{}", self.origin, self.setting, self.reason, self.remedy)
     }
 }
-
-impl std::error::Error for SettingError {}
 
 /// How widely a configuration error applies. The variants are ordered from widest to narrowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,8 +6,6 @@
 //! `docs/reference/tls-and-authentication.md` describes the supported syntax, and
 //! `tests/tests/interop/rules` compares the two implementations.
 
-use std::fmt;
-
 use regex_lite::{Captures, Regex, RegexBuilder};
 
 /// The maximum size of a compiled pattern, after counted repetitions have been expanded.
@@ -21,68 +19,43 @@ const POSIX_CLASSES: [&str; 13] = [
 ];
 
 /// A pattern is invalid, or uses syntax that cannot be translated faithfully.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 enum SyntaxError {
     /// This closing delimiter is missing.
+    #[error("a closing {0} is missing")]
     Unclosed(char),
+    #[error("the pattern has an unmatched closing parenthesis")]
     UnopenedGroup,
+    #[error("the pattern has more than {DEPTH_MAX} nested groups")]
     TooDeep,
+    #[error("a possessive quantifier is not supported; remove the trailing +")]
     PossessiveQuantifier,
+    #[error(
+        "repeating an expression that can be empty is not supported in this form; make it match at \
+         least one character"
+    )]
     EmptyRepetition,
     /// A special group with this prefix, such as `?=`.
+    #[error("({0} is not supported; use only (?:…), (?<name>…), (?i), (?-i) and (?s)")]
     UnsupportedGroup(String),
+    #[error("two groups have the same name")]
     DuplicateGroupName,
+    #[error("invalid repetition count after `{{`; write \\{{ to match it literally")]
     InvalidCount,
+    #[error("{0} has nothing to repeat; write \\{0} to match it literally")]
     NothingToRepeat(char),
+    #[error("`[` and `&&` inside a character class are not supported; list the characters instead")]
     NestedClass,
+    #[error("a range ends with a character class; write \\- to match a hyphen")]
     ClassInRange,
+    #[error("the pattern ends with a backslash")]
     TrailingBackslash,
+    #[error("\\p is supported only with a POSIX class, such as Alpha")]
     UnsupportedProperty,
+    #[error("\\{0} is not supported")]
     UnsupportedEscape(char),
+    #[error("\\x or \\u is not followed by a valid hexadecimal code point")]
     InvalidCodePoint,
-}
-
-impl fmt::Display for SyntaxError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unclosed(delimiter) => write!(f, "a closing {delimiter} is missing"),
-            Self::UnopenedGroup => f.write_str("the pattern has an unmatched closing parenthesis"),
-            Self::TooDeep => write!(f, "the pattern has more than {DEPTH_MAX} nested groups"),
-            Self::PossessiveQuantifier => {
-                f.write_str("a possessive quantifier is not supported; remove the trailing +")
-            }
-            Self::EmptyRepetition => f.write_str(
-                "repeating an expression that can be empty is not supported in this form; make \
-                 it match at least one character",
-            ),
-            Self::UnsupportedGroup(prefix) => write!(
-                f,
-                "({prefix} is not supported; use only (?:…), (?<name>…), (?i), (?-i) and (?s)"
-            ),
-            Self::DuplicateGroupName => f.write_str("two groups have the same name"),
-            Self::InvalidCount => {
-                f.write_str("invalid repetition count after `{`; write \\{ to match it literally")
-            }
-            Self::NothingToRepeat(symbol) => {
-                write!(f, "{symbol} has nothing to repeat; write \\{symbol} to match it literally")
-            }
-            Self::NestedClass => f.write_str(
-                "`[` and `&&` inside a character class are not supported; list the characters \
-                 instead",
-            ),
-            Self::ClassInRange => {
-                f.write_str("a range ends with a character class; write \\- to match a hyphen")
-            }
-            Self::TrailingBackslash => f.write_str("the pattern ends with a backslash"),
-            Self::UnsupportedProperty => {
-                f.write_str("\\p is supported only with a POSIX class, such as Alpha")
-            }
-            Self::UnsupportedEscape(letter) => write!(f, "\\{letter} is not supported"),
-            Self::InvalidCodePoint => {
-                f.write_str("\\x or \\u is not followed by a valid hexadecimal code point")
-            }
-        }
-    }
 }
 
 /// A compiled Java regular expression.

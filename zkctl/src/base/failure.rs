@@ -70,7 +70,8 @@ The lock and elect commands return the exit code of the command that they run.";
 pub type Result<T> = std::result::Result<T, CommandFailure>;
 
 /// An error that ends a command.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
 pub struct CommandFailure {
     /// A one-line message, or an empty string if nothing should be printed.
     pub message: String,
@@ -169,12 +170,6 @@ impl From<std::io::Error> for CommandFailure {
                 format!("cannot write to standard output: {error}"),
             ),
         }
-    }
-}
-
-impl std::fmt::Display for CommandFailure {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.message)
     }
 }
 

@@ -6,7 +6,6 @@
 //! byte of the server ID. Neither method needs a login or a whitelist entry.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::time::Duration;
 
 use zk_wire::Zxid;
@@ -88,7 +87,8 @@ impl ServingState {
 
 /// The reason why a running server does not count toward a quorum. Its `Display` output is meant to
 /// follow the server's name.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}{}", self.verb(), self.label())]
 pub enum ServerFault {
     NotServing,
     SrvrForbidden,
@@ -113,15 +113,12 @@ impl ServerFault {
             ServerFault::NotSynced => "not in sync with the leader".to_owned(),
         }
     }
-}
 
-impl fmt::Display for ServerFault {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let verb = match self {
+    fn verb(&self) -> &'static str {
+        match self {
             ServerFault::NotServing | ServerFault::SrvrForbidden | ServerFault::NoMode => "",
             ServerFault::InMode(_) | ServerFault::Unhealthy(_) | ServerFault::NotSynced => "is ",
-        };
-        write!(out, "{verb}{}", self.label())
+        }
     }
 }
 

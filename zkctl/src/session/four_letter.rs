@@ -5,7 +5,6 @@
 //! forbidden word is therefore treated as a normal response rather than a failure.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
@@ -56,18 +55,24 @@ pub enum FourLetterResponse {
 }
 
 /// The reason why a server did not respond.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FourLetterError {
     /// This host name does not resolve.
+    #[error("unknown host {0}")]
     UnknownHost(String),
     /// The server accepted the connection and then reset it. Contains the error message.
+    #[error("{0}")]
     Reset(String),
     /// The host answered, but nothing listens on the port. Contains the error message.
+    #[error("{0}")]
     Refused(String),
     /// The host did not answer. Contains the error message.
+    #[error("{0}")]
     NoContact(String),
     /// The server accepted the connection, but did not answer within this time.
+    #[error("no answer within {} ms", .0.as_millis())]
     Silent(Duration),
+    #[error("{0}")]
     Other(String),
 }
 
@@ -92,23 +97,6 @@ impl FourLetterError {
         }
     }
 }
-
-impl fmt::Display for FourLetterError {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            FourLetterError::UnknownHost(host) => write!(out, "unknown host {host}"),
-            FourLetterError::Silent(timeout) => {
-                write!(out, "no answer within {} ms", timeout.as_millis())
-            }
-            FourLetterError::Reset(message)
-            | FourLetterError::Refused(message)
-            | FourLetterError::NoContact(message)
-            | FourLetterError::Other(message) => out.write_str(message),
-        }
-    }
-}
-
-impl std::error::Error for FourLetterError {}
 
 /// Returns a message that explains how to allow a forbidden word.
 pub fn forbidden_message(word: &str) -> String {

@@ -4,8 +4,6 @@
 //! A value follows a space or `=`, or is attached directly (`-v3`). Error messages match the
 //! exceptions of Commons CLI.
 
-use std::fmt;
-
 /// A command's options, each given as its name and whether it takes a value.
 pub type OptionSpec = &'static [(&'static str, bool)];
 
@@ -33,24 +31,12 @@ impl ParsedOptions {
 }
 
 /// An invalid option. It is displayed as the exception that Commons CLI would throw.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum OptionError {
+    #[error("org.apache.commons.cli.UnrecognizedOptionException: Unrecognized option: {0}")]
     Unrecognized(String),
+    #[error("org.apache.commons.cli.MissingArgumentException: Missing argument for option: {0}")]
     MissingArgument(&'static str),
-}
-
-impl fmt::Display for OptionError {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("org.apache.commons.cli.")?;
-        match self {
-            OptionError::Unrecognized(word) => {
-                write!(out, "UnrecognizedOptionException: Unrecognized option: {word}")
-            }
-            OptionError::MissingArgument(name) => {
-                write!(out, "MissingArgumentException: Missing argument for option: {name}")
-            }
-        }
-    }
 }
 
 struct OptionParser {

@@ -53,17 +53,22 @@ options:
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// An error that ends a command.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ToolError {
     /// The arguments are invalid.
+    #[error("{0}; see --help")]
     Usage(String),
     /// A data file cannot be read, written or used.
-    Disk(DiskError),
+    #[error(transparent)]
+    Disk(#[from] DiskError),
     /// `verify` found damage and has printed it.
+    #[error("damage was found")]
     DamageFound,
     /// A history search failed.
-    History(HistoryError),
+    #[error(transparent)]
+    History(#[from] HistoryError),
     /// The requested znode does not exist.
+    #[error("{0}")]
     NoZnode(String),
 }
 
@@ -80,30 +85,6 @@ impl ToolError {
             ToolError::DamageFound | ToolError::History(_) => 1,
             ToolError::NoZnode(_) => 3,
         }
-    }
-}
-
-impl std::fmt::Display for ToolError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            ToolError::Usage(line) => write!(f, "{line}; see --help"),
-            ToolError::Disk(error) => write!(f, "{error}"),
-            ToolError::DamageFound => write!(f, "damage was found"),
-            ToolError::History(error) => write!(f, "{error}"),
-            ToolError::NoZnode(line) => f.write_str(line),
-        }
-    }
-}
-
-impl From<DiskError> for ToolError {
-    fn from(error: DiskError) -> ToolError {
-        ToolError::Disk(error)
-    }
-}
-
-impl From<HistoryError> for ToolError {
-    fn from(error: HistoryError) -> ToolError {
-        ToolError::History(error)
     }
 }
 

@@ -11,7 +11,6 @@
 //! A seal consists of the Adler-32 checksum of all preceding bytes as an i64, followed by the
 //! ustring "/".
 
-use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
@@ -50,39 +49,34 @@ pub struct SnapshotSummary {
 }
 
 /// An error from loading a snapshot in ZooKeeper's format.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ZooKeeperSnapshotError {
     /// An I/O operation failed before decoding started.
+    #[error(transparent)]
     Io(io::Error),
     /// The file failed the [`looks_complete`] check.
+    #[error("the file is not complete")]
     Incomplete,
     /// Decoding stopped at this offset in the decompressed stream.
+    #[error("{}", describe_decode_error(*.offset, .error))]
     Decode { offset: u64, error: io::Error },
     /// The core rejected the decoded state.
+    #[error("{0}")]
     Rejected(LoadError),
     /// A znode refers to an ACL that is not in the snapshot.
+    #[error("the ACL of {path:?} is missing")]
     MissingAcl { path: String },
     /// The snapshot's zxid is negative, or too high for a server to continue from it.
+    #[error("its zxid {0} is out of range")]
     ZxidOutOfRange(Zxid),
 }
 
-impl fmt::Display for ZooKeeperSnapshotError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io(error) => write!(f, "{error}"),
-            Self::Incomplete => f.write_str("the file is not complete"),
-            Self::Decode { offset, error } if error.kind() == io::ErrorKind::UnexpectedEof => {
-                write!(f, "the snapshot ends too early, at offset {offset}")
-            }
-            Self::Decode { offset, error } => write!(f, "{error}, before offset {offset}"),
-            Self::Rejected(error) => write!(f, "{error}"),
-            Self::MissingAcl { path } => write!(f, "the ACL of {path:?} is missing"),
-            Self::ZxidOutOfRange(zxid) => write!(f, "its zxid {zxid} is out of range"),
-        }
+fn describe_decode_error(offset: u64, error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::UnexpectedEof => format!("the snapshot ends too early, at offset {offset}"),
+        _ => format!("{error}, before offset {offset}"),
     }
 }
-
-impl std::error::Error for ZooKeeperSnapshotError {}
 
 /// Performs the same quick completeness check that ZooKeeper makes before loading a snapshot.
 pub fn looks_complete(path: &Path, compression: SnapshotCompression) -> io::Result<bool> {

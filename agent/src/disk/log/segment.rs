@@ -60,45 +60,26 @@ pub struct SegmentHeader {
 }
 
 /// The reason why a segment header is invalid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
-    TooShort {
-        size: u64,
-    },
+    #[error("the file has {size} bytes, too few for a header")]
+    TooShort { size: u64 },
+    #[error("this is not a log segment: the first eight bytes are wrong")]
     WrongMagic,
+    #[error("the header checksum does not match")]
     WrongChecksum,
     /// The segment was written by another release. This is not treated as damage.
+    #[error("format {0} is not supported by this version")]
     UnknownFormat(u32),
     /// The header is intact, but the file has been truncated or extended.
-    WrongSize {
-        size: u64,
-        header: SegmentHeader,
-    },
+    #[error("the file has {size} bytes instead of {}", .header.size)]
+    WrongSize { size: u64, header: SegmentHeader },
     /// The header does not match the file name, for example because the segment was recycled while
     /// it was being copied.
+    #[error(
+        "this segment belongs elsewhere: the serial number in its header does not match its name"
+    )]
     WrongSerial,
-}
-
-impl std::fmt::Display for HeaderError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::TooShort { size } => write!(f, "the file has {size} bytes, too few for a header"),
-            Self::WrongMagic => {
-                f.write_str("this is not a log segment: the first eight bytes are wrong")
-            }
-            Self::WrongChecksum => f.write_str("the header checksum does not match"),
-            Self::UnknownFormat(format) => {
-                write!(f, "format {format} is not supported by this version")
-            }
-            Self::WrongSize { size, header } => {
-                write!(f, "the file has {size} bytes instead of {}", header.size)
-            }
-            Self::WrongSerial => f.write_str(
-                "this segment belongs elsewhere: the serial number in its header does not match \
-                 its name",
-            ),
-        }
-    }
 }
 
 impl SegmentHeader {

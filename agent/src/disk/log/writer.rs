@@ -5,7 +5,6 @@
 //! reported as durable only after that write has returned. A failed write is fatal, and nothing is
 //! written after it. Buffers are reused, so the steady state needs no allocation.
 
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -61,31 +60,18 @@ pub struct LogStats {
 }
 
 /// An error from closing the log.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum LogCloseError {
     /// The log thread failed to write or sync a segment.
+    #[error(transparent)]
     Write(DiskError),
     /// The disk had no space for the transactions after `durable`.
+    #[error("no free space on the disk for the transactions after {durable}")]
     DiskFull { durable: Zxid },
     /// A [fault](LogWriter::fault) kept the transactions after `durable` from being written.
+    #[error("the transactions after {durable} were not written: {fault}")]
     Blocked { durable: Zxid, fault: String },
 }
-
-impl fmt::Display for LogCloseError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Write(error) => write!(f, "{error}"),
-            Self::Blocked { durable, fault } => {
-                write!(f, "the transactions after {durable} were not written: {fault}")
-            }
-            Self::DiskFull { durable } => {
-                write!(f, "no free space on the disk for the transactions after {durable}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for LogCloseError {}
 
 /// The event loop's handle to the log thread.
 pub struct LogWriter {

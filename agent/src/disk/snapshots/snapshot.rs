@@ -184,38 +184,23 @@ fn crc_of(salt: u64, index: u64, lengths: &[u8], bytes: &[u8]) -> u32 {
 }
 
 /// An error from reading a snapshot.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    Io(io::Error),
+    #[error("cannot be read: {0}")]
+    Io(#[from] io::Error),
     /// The file is damaged or incomplete.
+    #[error("offset {offset}: {detail}")]
     Corrupt {
         /// The offset of the damage.
         offset: u64,
         detail: String,
     },
     /// The file is intact, but it belongs to another directory.
+    #[error("{0}")]
     Refused(String),
     /// The file is intact, but the core rejected its contents.
+    #[error("{0}")]
     Load(LoadError),
-}
-
-impl std::fmt::Display for SnapshotError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            SnapshotError::Io(error) => write!(f, "cannot be read: {error}"),
-            SnapshotError::Corrupt { offset, detail } => write!(f, "offset {offset}: {detail}"),
-            SnapshotError::Load(error) => write!(f, "{error}"),
-            SnapshotError::Refused(detail) => f.write_str(detail),
-        }
-    }
-}
-
-impl std::error::Error for SnapshotError {}
-
-impl From<io::Error> for SnapshotError {
-    fn from(error: io::Error) -> SnapshotError {
-        SnapshotError::Io(error)
-    }
 }
 
 /// Reads a snapshot sequentially and verifies all of its checksums.

@@ -4,8 +4,6 @@
 //! first frame. Everything after the word is ignored, except for the mask of `stmk` or `self`,
 //! which must arrive in the same read.
 
-use std::fmt;
-
 use zk_wire::frame::{FrameStatus, peek};
 use zk_wire::jute::Reader;
 use zk_wire::keeper::WIDE_XID_VERSION;
@@ -95,7 +93,8 @@ pub enum ClientInput<'a> {
 }
 
 /// An invalid frame length.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.describe())]
 pub struct InvalidFrameLength {
     pub length: i32,
 }
@@ -105,26 +104,22 @@ impl InvalidFrameLength {
     pub fn is_tls(self) -> bool {
         self.length >> 16 == 0x1603
     }
-}
 
-/// The TLS `protocol_version` alert, which is sent to a client that attempts TLS on a plaintext
-/// port. It lets the client report a more useful error than a closed connection.
-pub const NO_TLS_ALERT: [u8; 7] = [0x15, 3, 1, 0, 2, 2, 70];
-
-impl fmt::Display for InvalidFrameLength {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn describe(self) -> String {
         if self.is_tls() {
-            return f
-                .write_str("the client is using TLS on a plaintext port; use secureClientPort");
+            return "the client is using TLS on a plaintext port; use secureClientPort".to_owned();
         }
-        write!(
-            f,
+        format!(
             "invalid frame length {}; the client uses another protocol, or its request is far \
              larger than jute.maxbuffer",
             self.length
         )
     }
 }
+
+/// The TLS `protocol_version` alert, which is sent to a client that attempts TLS on a plaintext
+/// port. It lets the client report a more useful error than a closed connection.
+pub const NO_TLS_ALERT: [u8; 7] = [0x15, 3, 1, 0, 2, 2, 70];
 
 impl FrameDecoder {
     /// Returns whether the first frame has been received.

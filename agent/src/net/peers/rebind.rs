@@ -4,7 +4,6 @@
 //! an address was unavailable at startup. Established connections stay open, and the old listener
 //! stays open until a new one is bound. A failed bind is retried every second with a fresh lookup.
 
-use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 
@@ -25,30 +24,14 @@ const RETRY_INTERVAL_MS: i64 = 1000;
 const LOOKUP_INTERVAL_MS: i64 = 5000;
 
 /// The reason why a listener could not be opened.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 enum RebindError {
+    #[error("no such host")]
     UnknownHost,
+    #[error("too many listening addresses")]
     TooManyListeners,
+    #[error(transparent)]
     Io(io::Error),
-}
-
-impl fmt::Display for RebindError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::UnknownHost => f.write_str("no such host"),
-            Self::TooManyListeners => f.write_str("too many listening addresses"),
-            Self::Io(error) => write!(f, "{error}"),
-        }
-    }
-}
-
-impl std::error::Error for RebindError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Io(error) => Some(error),
-            _ => None,
-        }
-    }
 }
 
 /// The current and the desired addresses of the listeners.

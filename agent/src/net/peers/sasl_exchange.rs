@@ -36,24 +36,13 @@ const DONE: i32 = 1;
 const REFUSED: i32 = -1;
 
 /// The reason why input could not be parsed as a SASL packet.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SaslPacketError {
+    #[error("the peer sent data that is not a SASL packet")]
     WrongMagic,
+    #[error("the peer's SASL token is larger than {TOKEN_BYTES_MAX} bytes")]
     TokenTooLarge,
 }
-
-impl fmt::Display for SaslPacketError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::WrongMagic => f.write_str("the peer sent data that is not a SASL packet"),
-            Self::TokenTooLarge => {
-                write!(f, "the peer's SASL token is larger than {TOKEN_BYTES_MAX} bytes")
-            }
-        }
-    }
-}
-
-impl std::error::Error for SaslPacketError {}
 
 /// A SASL packet received from the peer.
 #[derive(Clone, Debug, PartialEq, Eq)]

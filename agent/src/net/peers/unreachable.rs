@@ -4,7 +4,6 @@
 //! times a second.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::io::ErrorKind;
 
 use zk_core::PeerPort;
@@ -28,14 +27,19 @@ const DIALS_GAP_MS: i64 = 5_000;
 const RECENT_MS: i64 = 30_000;
 
 /// The reason why a connection to another server could not be established.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DialFailure {
+    #[error("{}", phrases::UNKNOWN_HOST)]
     UnknownHost,
     /// The host answers, but nothing listens on the port.
+    #[error("refused")]
     Refused,
+    #[error("{}", phrases::TIMEOUT)]
     Timeout,
+    #[error("unreachable")]
     NoRoute,
     /// Any other failure, such as a TLS or SASL error, with its message.
+    #[error("{0}")]
     Other(String),
 }
 
@@ -60,18 +64,6 @@ impl DialFailure {
             DialFailure::NoRoute => format!("{label}{}", phrases::NO_ROUTE),
             other => format!("{label}{other}"),
         }
-    }
-}
-
-impl fmt::Display for DialFailure {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(match self {
-            DialFailure::UnknownHost => phrases::UNKNOWN_HOST,
-            DialFailure::Refused => "refused",
-            DialFailure::Timeout => phrases::TIMEOUT,
-            DialFailure::NoRoute => "unreachable",
-            DialFailure::Other(message) => message.as_str(),
-        })
     }
 }
 

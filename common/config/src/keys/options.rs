@@ -3,7 +3,6 @@
 //! Java interprets the quotes in the variables that it reads itself. The start scripts only split
 //! the other variables at whitespace, so a quote in them is an ordinary character.
 
-use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -216,7 +215,8 @@ impl JavaOptions {
 }
 
 /// An option file that cannot be read, a setting that misplaced quotes hide, or JMX monitoring.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("${variable}: {subject}: {reason}; {remedy}")]
 pub struct IgnoredJavaOption {
     pub variable: String,
     /// The path of the file, the key of the setting, or the name of the option.
@@ -224,12 +224,6 @@ pub struct IgnoredJavaOption {
     pub reason: String,
     pub remedy: &'static str,
     may_protect: bool,
-}
-
-impl fmt::Display for IgnoredJavaOption {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "${}: {}: {}; {}", self.variable, self.subject, self.reason, self.remedy)
-    }
 }
 
 impl IgnoredJavaOption {

@@ -9,7 +9,6 @@ pub mod oid;
 mod name;
 mod unsupported;
 
-use std::fmt;
 use std::net::IpAddr;
 
 use crate::calendar::{days_since_1970, year_month_day};
@@ -22,18 +21,11 @@ pub use unsupported::UnsupportedAlgorithm;
 const PRINTABLE_CHARS_MAX: usize = 200;
 
 /// An encoding error in a field of a certificate or key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the {field} is damaged; reissue the certificate or export it again")]
 pub struct MalformedField {
     pub field: &'static str,
 }
-
-impl fmt::Display for MalformedField {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "the {} is damaged; reissue the certificate or export it again", self.field)
-    }
-}
-
-impl std::error::Error for MalformedField {}
 
 /// The decoded contents of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,5 @@
 //! Detects key and signature algorithms that Java accepts but this crate does not support.
 
-use std::fmt;
-
 use super::MalformedField;
 use super::der::{self, DerReader};
 use super::oid;
@@ -17,17 +15,25 @@ const WEAK_SIGNATURES: &[&[u8]] = &[
 const RSA_BITS_MIN: usize = 2048;
 
 /// An algorithm that makes a certificate unusable. The `Display` output suggests a fix.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnsupportedAlgorithm {
     /// The signature uses SHA-1 or MD5.
+    #[error(
+        "the certificate is signed with SHA-1 or MD5, which are not accepted; reissue it with \
+         SHA-256 (openssl x509 -req -sha256)"
+    )]
     WeakSignature,
     /// An RSA key with fewer than 2048 bits.
+    #[error("the certificate has an RSA key of only {0} bits, {UNSUPPORTED_KEY}")]
     RsaBits(usize),
     /// An RSA key that is restricted to RSASSA-PSS.
+    #[error("the certificate has an RSASSA-PSS key, {UNSUPPORTED_KEY}")]
     RsaPss,
     /// An elliptic curve key with an unsupported curve or encoding, which the string describes.
+    #[error("the certificate has an EC key {0}, {UNSUPPORTED_KEY}")]
     Curve(&'static str),
     /// A key type other than RSA, ECDSA and Ed25519.
+    #[error("the certificate has a key type other than RSA, ECDSA and Ed25519, {UNSUPPORTED_KEY}")]
     KeyType,
 }
 
@@ -39,28 +45,8 @@ impl UnsupportedAlgorithm {
     }
 }
 
-impl fmt::Display for UnsupportedAlgorithm {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let cause = match self {
-            UnsupportedAlgorithm::WeakSignature => {
-                return write!(
-                    out,
-                    "the certificate is signed with SHA-1 or MD5, which are not accepted; \
-                     reissue it with SHA-256 (openssl x509 -req -sha256)"
-                );
-            }
-            UnsupportedAlgorithm::RsaBits(bits) => &format!("an RSA key of only {bits} bits"),
-            UnsupportedAlgorithm::RsaPss => "an RSASSA-PSS key",
-            UnsupportedAlgorithm::Curve(curve) => &format!("an EC key {curve}"),
-            UnsupportedAlgorithm::KeyType => "a key type other than RSA, ECDSA and Ed25519",
-        };
-        write!(
-            out,
-            "the certificate has {cause}, which is not supported; create a new key that uses \
-             P-256 or 2048-bit RSA"
-        )
-    }
-}
+const UNSUPPORTED_KEY: &str =
+    "which is not supported; create a new key that uses P-256 or 2048-bit RSA";
 
 /// Checks a certificate's key and then its signature algorithm, and returns the first problem.
 ///

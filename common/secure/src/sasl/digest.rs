@@ -145,45 +145,26 @@ pub fn user_lines(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The reason for rejecting a challenge or a response.
+#[derive(Debug, thiserror::Error)]
 enum DigestError {
-    Field(FieldError),
+    #[error(transparent)]
+    Field(#[from] FieldError),
+    #[error("the response's charset is not utf-8")]
     UnsupportedCharset,
     /// The described field is not valid UTF-8.
+    #[error("the {0} is not valid UTF-8")]
     InvalidUtf8(&'static str),
+    #[error("no such user: {}", sanitize(.0))]
     UnknownUser(String),
+    #[error("wrong password: {}", sanitize(.0))]
     WrongPassword(String),
     /// This user sent an authorization ID other than its own name.
+    #[error("{} tried to act as another user", sanitize(.0))]
     Impersonation(String),
+    #[error("the server sent no challenge, so it does not offer DIGEST-MD5")]
     NoChallenge,
+    #[error("the server requires signed or encrypted packets (qop), which are not supported")]
     SecurityLayerRequired,
-}
-
-impl From<FieldError> for DigestError {
-    fn from(error: FieldError) -> DigestError {
-        DigestError::Field(error)
-    }
-}
-
-impl fmt::Display for DigestError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            DigestError::Field(error) => write!(f, "{error}"),
-            DigestError::UnsupportedCharset => f.write_str("the response's charset is not utf-8"),
-            DigestError::InvalidUtf8(field) => write!(f, "the {field} is not valid UTF-8"),
-            DigestError::UnknownUser(user) => write!(f, "no such user: {}", sanitize(user)),
-            DigestError::WrongPassword(user) => write!(f, "wrong password: {}", sanitize(user)),
-            DigestError::Impersonation(user) => {
-                write!(f, "{} tried to act as another user", sanitize(user))
-            }
-            DigestError::NoChallenge => {
-                f.write_str("the server sent no challenge, so it does not offer DIGEST-MD5")
-            }
-            DigestError::SecurityLayerRequired => f.write_str(
-                "the server requires signed or encrypted packets (qop), which are not \
-                     supported",
-            ),
-        }
-    }
 }
 
 enum DigestServerState {

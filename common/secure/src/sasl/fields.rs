@@ -5,7 +5,6 @@
 //! token unless they contain a backslash.
 
 use std::borrow::Cow;
-use std::fmt;
 
 /// The keys that are recognized in any token of the exchange.
 const KEYS: [&str; 12] = [
@@ -24,30 +23,21 @@ const KEYS: [&str; 12] = [
 ];
 
 /// An invalid field in a token. The error names the field, but never contains the received value.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum FieldError {
+    #[error("{0} has no value")]
     NoValue(&'static str),
+    #[error("the value of {0} has no closing quote")]
     UnclosedQuote(&'static str),
+    #[error("no comma after {0}")]
     NoComma(&'static str),
+    #[error("{0} appears twice")]
     Duplicate(&'static str),
+    #[error("{0} is missing")]
     Missing(&'static str),
+    #[error("{key} is not {expected}")]
     WrongValue { key: &'static str, expected: String },
 }
-
-impl fmt::Display for FieldError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            FieldError::NoValue(key) => write!(f, "{key} has no value"),
-            FieldError::UnclosedQuote(key) => write!(f, "the value of {key} has no closing quote"),
-            FieldError::NoComma(key) => write!(f, "no comma after {key}"),
-            FieldError::Duplicate(key) => write!(f, "{key} appears twice"),
-            FieldError::Missing(key) => write!(f, "{key} is missing"),
-            FieldError::WrongValue { key, expected } => write!(f, "{key} is not {expected}"),
-        }
-    }
-}
-
-impl std::error::Error for FieldError {}
 
 /// The recognized fields of one token.
 pub struct TokenFields<'a> {

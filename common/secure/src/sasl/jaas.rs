@@ -15,7 +15,6 @@
 mod sections;
 
 use std::collections::HashMap;
-use std::fmt;
 
 pub use sections::{JaasFile, JaasSection, LoginModule, SaslMechanism, config_path};
 
@@ -29,7 +28,8 @@ fn is_invisible(char: char) -> bool {
 }
 
 /// An error in a JAAS file. The caller adds the file name when reporting it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}, column {column}: {message}")]
 pub struct JaasError {
     /// The line number, starting at 1.
     pub line: usize,
@@ -38,14 +38,6 @@ pub struct JaasError {
     /// A description of the problem and how to fix it.
     pub message: String,
 }
-
-impl fmt::Display for JaasError {
-    fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
-        write!(out, "line {}, column {}: {}", self.line, self.column, self.message)
-    }
-}
-
-impl std::error::Error for JaasError {}
 
 /// Parses a JAAS file. `property` resolves `${name}` references, which Java looks up in its system
 /// properties.

@@ -1,7 +1,6 @@
 //! TLS server and client endpoints. Each is built once from the settings and then creates streams.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
@@ -33,61 +32,39 @@ const SESSIONS_MAX: usize = 64;
 const HINT_BYTES_MAX: usize = 30_000;
 
 /// An error caused by unusable TLS settings or an invalid server name.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TlsConfigError {
     /// A server has no certificate or no private key.
+    #[error("the server has no certificate with a private key; configure a key store")]
     NoCertificate,
     /// Peer certificates must be verified, but no certificate is trusted.
+    #[error("no trusted certificates are available to verify the peer; configure a trust store")]
     NothingTrusted,
     /// Our own certificate, or its key, cannot be used.
+    #[error("the certificate of {subject} cannot be used: {cause}")]
     Certificate { subject: String, cause: String },
     /// A certificate in the trust store cannot be parsed.
+    #[error(
+        "the trusted certificate of {subject} cannot be read ({cause}); remove it or export it \
+         again"
+    )]
     Trusted { subject: String, cause: String },
     /// A revocation list is malformed or unsupported.
+    #[error("the certificate revocation list cannot be read ({cause}); get it from the CA again")]
     Revoked { cause: String },
     /// TLS 1.2 is enabled, but none of its configured cipher suites is supported.
+    #[error(
+        "no supported cipher suite is configured for TLSv1.2; add a suite such as \
+         TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, or enable only TLSv1.3"
+    )]
     NoCiphers,
     /// The server name is neither a valid host name nor an IP address.
+    #[error("{0:?} is neither a host name nor an address; correct it")]
     Name(String),
     /// The system's random number generator failed, or rustls rejected the settings.
+    #[error("cannot set up TLS: {0}")]
     Other(String),
 }
-
-impl fmt::Display for TlsConfigError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            TlsConfigError::NoCertificate => f.write_str(
-                "the server has no certificate with a private key; configure a key store",
-            ),
-            TlsConfigError::NothingTrusted => f.write_str(
-                "no trusted certificates are available to verify the peer; configure a trust store",
-            ),
-            TlsConfigError::Certificate { subject, cause } => {
-                write!(f, "the certificate of {subject} cannot be used: {cause}")
-            }
-            TlsConfigError::Trusted { subject, cause } => write!(
-                f,
-                "the trusted certificate of {subject} cannot be read ({cause}); remove it or \
-                 export it again"
-            ),
-            TlsConfigError::Revoked { cause } => write!(
-                f,
-                "the certificate revocation list cannot be read ({cause}); get it from the CA \
-                 again"
-            ),
-            TlsConfigError::NoCiphers => f.write_str(
-                "no supported cipher suite is configured for TLSv1.2; add a suite such as \
-                 TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, or enable only TLSv1.3",
-            ),
-            TlsConfigError::Name(name) => {
-                write!(f, "{name:?} is neither a host name nor an address; correct it")
-            }
-            TlsConfigError::Other(cause) => write!(f, "cannot set up TLS: {cause}"),
-        }
-    }
-}
-
-impl std::error::Error for TlsConfigError {}
 
 /// A TLS server endpoint. Clones are cheap and share all state.
 ///

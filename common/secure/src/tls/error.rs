@@ -1,6 +1,6 @@
 //! Translates TLS failures into messages that tell the local operator the cause and a fix.
 
-use std::{fmt, io};
+use std::io;
 
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, PeerIncompatible};
@@ -14,7 +14,8 @@ const KEYS_EXHAUSTED: &str = "the keys of this connection have encrypted as many
      TLSv1.2 allows; connect again, or enable TLSv1.3, which renews keys";
 
 /// A TLS connection failure. Its `Display` output is one line that gives the cause and a fix.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
 pub struct Error {
     text: String,
     pub(super) outcome: Outcome,
@@ -188,14 +189,6 @@ fn alert_text(alert: AlertDescription) -> String {
     let number = u8::from(alert);
     format!("the peer closed the connection with alert {number} ({alert:?}): {text}")
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
-}
-
-impl std::error::Error for Error {}
 
 impl From<ChainError> for Error {
     fn from(fault: ChainError) -> Error {

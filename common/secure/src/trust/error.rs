@@ -17,7 +17,8 @@ pub enum ChainErrorKind {
 
 /// A chain validation error. Its `Display` output is one line that names the certificate, the cause
 /// and a fix.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
 pub struct ChainError {
     pub kind: ChainErrorKind,
     text: String,
@@ -42,11 +43,3 @@ impl From<MalformedField> for ChainError {
         ChainError { kind: ChainErrorKind::Untrusted, text }
     }
 }
-
-impl fmt::Display for ChainError {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(&self.text)
-    }
-}
-
-impl std::error::Error for ChainError {}

@@ -4,7 +4,6 @@
 //! many children therefore costs only one stat request per visible child.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
@@ -30,21 +29,14 @@ pub struct FetchRequest {
 pub type FetchedValue<T> = std::result::Result<T, FetchError>;
 
 /// The reason why the server rejected a read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FetchError {
+    #[error("no such znode")]
     NoNode,
+    #[error("not permitted; restart with --auth")]
     NotPermitted,
+    #[error("the server returned {0}")]
     Other(Code),
-}
-
-impl fmt::Display for FetchError {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            FetchError::NoNode => out.write_str("no such znode"),
-            FetchError::NotPermitted => out.write_str("not permitted; restart with --auth"),
-            FetchError::Other(code) => write!(out, "the server returned {code}"),
-        }
-    }
 }
 
 /// A znode's child list.
