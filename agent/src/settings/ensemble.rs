@@ -8,7 +8,7 @@ use zk_config::membership::{check_standalone_line, check_unique_addresses, is_en
 use zk_core::{EmptyDiskPolicy, EnsembleConfig, EnsembleMembership};
 use zk_wire::tool_output::NO_EFFECT;
 
-use crate::settings::files::{self, strip_byte_order_mark};
+use crate::settings::files;
 use crate::settings::servers::{ConfiguredMembership, ServerLine};
 use crate::settings::values::{SettingError, SettingOrigin, SettingValues};
 use crate::settings::{EnsembleSettings, PeerSettings, hosts};
@@ -87,15 +87,12 @@ fn proposed(
     }
 
     let path = pending_file(file);
-    let contents = fs::read(&path);
+    let contents = zk_config::text::read(&path);
     if contents.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
         return Ok(None);
     }
     let is_transient = contents.as_ref().is_err_and(files::is_transient);
-    let text = contents.map_err(|error| error.to_string()).and_then(|bytes| {
-        let text = strip_byte_order_mark(&bytes).map_err(str::to_owned)?;
-        String::from_utf8(text.to_owned()).map_err(|error| error.to_string())
-    });
+    let text = contents.map_err(|error| error.to_string());
     let members =
         text.and_then(|text| EnsembleMembership::parse(&text).map_err(|error| error.to_string()));
     members.map(Some).map_err(|reason| SettingError {

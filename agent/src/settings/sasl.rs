@@ -4,8 +4,7 @@
 //! Passwords never appear in messages, `Debug` output or printed settings.
 
 use std::fmt;
-use std::fs::File;
-use std::io::{self, Read};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -19,7 +18,7 @@ use zk_secure::sasl::principal::{AuthToLocalRules, PrincipalMapper};
 use zk_wire::tool_output::NO_EFFECT;
 
 use crate::settings::PortTlsMode;
-use crate::settings::files::{SAVE_AS_UTF8, error_scope, is_transient, strip_byte_order_mark};
+use crate::settings::files::{error_scope, is_transient};
 use crate::settings::paths::as_utf8;
 use crate::settings::source::SettingsSource;
 use crate::settings::values::{ErrorScope, SettingError, SettingOrigin, SettingValues};
@@ -50,8 +49,6 @@ pub const BETWEEN_SERVERS: &str = "quorum.auth.enableSasl";
 /// Keys that have an effect only if clients can authenticate.
 const DEPENDENT_KEYS: [&str; 7] =
     [SUPER_PASSWORD, SUPER_USER, ANYONE, ADMITS_FAILED, REMOVE_HOST, REMOVE_REALM, RULES];
-/// The size limit for a JAAS file or a users file. Larger files are rejected.
-const FILE_BYTES_MAX: u64 = 4 << 20;
 const NO_USERS_REMEDY: &str =
     "define users with java.security.auth.login.config=/path or sasl.users=/path";
 
@@ -234,7 +231,7 @@ pub fn jaas_file(values: &SettingValues) -> Option<PathBuf> {
     text(values, JAAS).map(|text| jaas::config_path(&text).into())
 }
 
-/// Reads a text file as UTF-8, falling back to ISO-8859-1.
+/// Reads a JAAS file or a users file. Their parsers reject invalid bytes outside comments.
 ///
 /// If the file cannot be read, defers the error and returns `None`, because the configuration may
 /// be meant for another host.
@@ -243,13 +240,11 @@ pub fn read_file(
     key: &str,
     path: &Path,
 ) -> Result<Option<String>, SettingError> {
-    let read = || -> io::Result<Vec<u8>> {
-        let mut bytes = Vec::new();
-        File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-        Ok(bytes)
-    };
-    let bytes = match read() {
-        Ok(bytes) => bytes,
+    match zk_config::text::read_lossy(path) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == ErrorKind::InvalidData => {
+            Err(values.refuse(key, &error.to_string(), String::new()))
+        }
         Err(error) => {
             let refusal = values.refuse(
                 key,
@@ -260,20 +255,9 @@ pub fn read_file(
                 error_scope(path, &error),
                 SettingError { is_transient: is_transient(&error), ..refusal },
             );
-            return Ok(None);
+            Ok(None)
         }
-    };
-
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        let reason = format!("the file has more than {FILE_BYTES_MAX} bytes");
-        return Err(values.refuse(key, &reason, "check that the path is correct".to_owned()));
     }
-    let bytes = strip_byte_order_mark(&bytes)
-        .map_err(|reason| values.refuse(key, &format!("the file {reason}"), SAVE_AS_UTF8.into()))?;
-    Ok(Some(match std::str::from_utf8(bytes) {
-        Ok(text) => text.to_owned(),
-        Err(_) => bytes.iter().copied().map(char::from).collect(),
-    }))
 }
 
 /// Builds an error about the contents of a file. `reason` should include any suggested fix.
@@ -579,7 +563,28 @@ mod tests {
         assert_eq!(users(&again), r#"{"ann", "bob"}"#, "what is shown can be read");
         let utf16: Vec<u8> = jaas.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let refusal = load_in(&dir, utf16, "jaas").unwrap_err();
-        assert!(refusal.ends_with("the file is UTF-16; save it as UTF-8"), "{refusal}");
+        assert!(refusal.ends_with("UTF-16 without a BOM; save it as UTF-8"), "{refusal}");
+    }
+
+    #[test]
+    fn only_comments_may_be_in_another_encoding() {
+        let dir = tempfile::tempdir().unwrap();
+        let latin_1 = |text: &str| text.chars().map(|c| c as u8).collect::<Vec<u8>>();
+        let load = |jaas_options: &str, users_file: &str| {
+            fs::write(dir.path().join("users"), latin_1(users_file)).unwrap();
+            let jaas = format!("// größe\nServer {{ {MODULE} /* é */ {jaas_options}; }};");
+            load_in(&dir, latin_1(&jaas), "jaas\nsasl.users=HERE/users")
+        };
+        assert_eq!(users(&load("user_a=\"b\"", "# é\nc:d").unwrap()), r#"{"a", "c"}"#);
+        for (jaas_options, users_file) in [
+            ("user_a=\"hiddén\"", ""),
+            ("user_é=\"hidden\"", ""),
+            ("", "c:hiddén"),
+            ("", "é:hidden"),
+        ] {
+            let refusal = load(jaas_options, users_file).unwrap_err();
+            assert!(refusal.contains("not valid UTF-8") && !refusal.contains("hidd"), "{refusal}");
+        }
     }
 
     #[test]

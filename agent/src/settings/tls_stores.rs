@@ -296,9 +296,10 @@ impl TlsStores {
                     let text = "every user can read this password; run chmod o-r on the file";
                     warnings.push((key("passwordPath"), format!("{}: {text}", path.display())));
                 }
-                contents.store_password(|password| {
+                let opens = |password: &str| {
                     bytes.as_ref().is_ok_and(|bytes| open(bytes, password).is_ok())
-                })
+                };
+                contents.store_password(opens).map_err(|error| read_error(path, error))?
             }
         };
         let bytes = bytes.map_err(|error| read_error(&file.path, error))?;

@@ -21,7 +21,7 @@ fn refuse_file(path: &Path, label: &str, reason: String, remedy: &str) -> Settin
     }
 }
 
-pub const SAVE_AS_UTF8: &str = "save it as UTF-8";
+const SAVE_AS_UTF8: &str = "save it as UTF-8";
 
 /// Parses the contents of a file into entries. Error messages refer to the file as `label`.
 pub fn parse(path: &Path, label: &str, bytes: &[u8]) -> Result<Vec<PropertyEntry>, SettingError> {

@@ -5,9 +5,10 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::files::{self, read_entries, strip_byte_order_mark};
+use crate::files::{self, read_entries};
 use crate::names::{DYNAMIC_CONFIG_FILE, STANDALONE_ENABLED};
 use crate::servers::{ConfiguredEndpoint, ConfiguredMembership};
+use crate::text;
 use crate::values::{ErrorScope, SettingError, SettingOrigin, SettingValues};
 use crate::{keys, own_id, paths};
 
@@ -232,13 +233,13 @@ pub fn check_unique_addresses(list: &ConfiguredMembership) -> Result<(), Setting
 
 /// Returns the number in `myid`, or `None` if the file is missing, unreadable or invalid.
 pub fn stored_id(data_dir: &Path) -> Option<i64> {
-    first_line(&fs::read(data_dir.join("myid")).ok()?).ok()?.parse().ok()
+    first_line(&fs::read(data_dir.join("myid")).ok()?).parse().ok()
 }
 
 /// Returns the first non-blank line of a `myid` file.
-fn first_line(text: &[u8]) -> Result<String, &'static str> {
-    let text = strip_byte_order_mark(&text[..text.len().min(MYID_BYTES_MAX)])?;
-    Ok(String::from_utf8_lossy(text).trim_start().lines().next().unwrap_or("").trim().to_owned())
+pub fn first_line(bytes: &[u8]) -> String {
+    let (text, _) = text::decode_unchecked(&bytes[..bytes.len().min(MYID_BYTES_MAX)]);
+    text.trim_start().lines().next().unwrap_or("").trim().to_owned()
 }
 
 /// Reads this server's ID from `myid` and checks that the ID is in the membership.
@@ -287,8 +288,7 @@ pub fn my_id(
             return Ok(None);
         }
         (Ok(text), _) => {
-            let line = first_line(&text)
-                .map_err(|error| refuse("myid", error.to_owned(), files::SAVE_AS_UTF8))?;
+            let line = first_line(&text);
             line.parse().map_err(|_| {
                 refuse(&format!("myid={line:?}"), "not a whole number".to_owned(), REMEDY)
             })?

@@ -5,13 +5,10 @@
 //! rules agree for an ordinary one-line file. Errors and warnings never contain any part of the
 //! password.
 
-use std::fs::File;
-use std::io::{self, ErrorKind, Read};
+use std::io;
 use std::path::Path;
 
-/// The size limit for a password file. Larger files are rejected.
-const FILE_BYTES_MAX: u64 = 1 << 20;
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+use crate::text;
 
 /// The part of a file that is used as the password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,10 +16,24 @@ pub enum PasswordFilePart {
     FirstLine,
     /// Everything except the line endings at the end of the file.
     AllLines,
-    /// Like `AllLines`, but a byte order mark is part of the password.
+    /// Like `AllLines`, but the exact bytes are used, including a byte order mark.
     AllLinesWithMark,
     /// Everything except one final line ending, as in ZooKeeper's `passwordPath` settings.
     UpToLastLineEnding,
+}
+
+impl PasswordFilePart {
+    fn of(self, contents: &[u8]) -> &[u8] {
+        match self {
+            Self::FirstLine => {
+                trim_end(contents.split(|byte| *byte == b'\n').next().unwrap_or_default(), b"\r")
+            }
+            Self::AllLines | Self::AllLinesWithMark => trim_end(contents, b"\r\n"),
+            Self::UpToLastLineEnding => {
+                trim_end(contents.strip_suffix(b"\n").unwrap_or(contents), b"\r")
+            }
+        }
+    }
 }
 
 /// The contents of a password file.
@@ -39,48 +50,36 @@ impl PasswordFile {
     /// # Errors
     /// Fails if the file cannot be read or is too large.
     pub fn read(path: &Path) -> io::Result<PasswordFile> {
-        let mut contents = Vec::new();
-        File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut contents)?;
-        if contents.len() as u64 > FILE_BYTES_MAX {
-            return Err(io::Error::new(
-                ErrorKind::InvalidData,
-                "the file is too large for a password",
-            ));
-        }
-        Ok(PasswordFile(contents))
+        text::read_bytes(path).map(PasswordFile)
     }
 
     /// Returns the password, which may be empty.
-    pub fn bytes(&self, extent: PasswordFilePart) -> &[u8] {
-        let unmarked = self.0.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&self.0);
+    pub fn bytes(&self, extent: PasswordFilePart) -> Vec<u8> {
         match extent {
-            PasswordFilePart::FirstLine => {
-                trim_end(unmarked.split(|byte| *byte == b'\n').next().unwrap_or_default(), b"\r")
-            }
-            PasswordFilePart::AllLines => trim_end(unmarked, b"\r\n"),
-            PasswordFilePart::AllLinesWithMark => trim_end(&self.0, b"\r\n"),
-            PasswordFilePart::UpToLastLineEnding => {
-                trim_end(unmarked.strip_suffix(b"\n").unwrap_or(unmarked), b"\r")
-            }
+            PasswordFilePart::AllLinesWithMark => extent.of(&self.0).to_vec(),
+            _ => extent.of(text::decode_unchecked(&self.0).0.as_bytes()).to_vec(),
         }
     }
 
     /// Returns the password as text.
     ///
     /// # Errors
-    /// Fails if the password is not valid UTF-8.
+    /// Fails if the password has invalid bytes. The rest of the file may have any.
     pub fn text(&self, extent: PasswordFilePart) -> io::Result<String> {
-        String::from_utf8(self.bytes(extent).to_vec())
-            .map_err(|_| io::Error::new(ErrorKind::InvalidData, "the file is not valid UTF-8"))
+        let password = String::from_utf8_lossy(&self.bytes(extent)).into_owned();
+        if password.contains(char::REPLACEMENT_CHARACTER) {
+            text::decode(&self.0)?;
+        }
+        Ok(password)
     }
 
     /// Returns a warning if the password includes something that is easy to overlook in an editor.
     pub fn warning(&self, extent: PasswordFilePart) -> Option<&'static str> {
         let password = self.bytes(extent);
-        if password.contains(&b'\n') || password.contains(&b'\r') {
-            Some("the file has an extra line, which is used as part of the password")
-        } else if password.starts_with(BYTE_ORDER_MARK) {
+        if encoding_rs::Encoding::for_bom(&password).is_some() {
             Some("the file begins with a byte order mark, which is used as part of the credential")
+        } else if password.contains(&b'\n') || password.contains(&b'\r') {
+            Some("the file has an extra line, which is used as part of the password")
         } else {
             None
         }
@@ -88,13 +87,27 @@ impl PasswordFile {
 
     /// Returns the password for a key store. This is the first line of the file, unless the `opens`
     /// callback accepts a password that spans several lines.
-    pub fn store_password(&self, opens: impl Fn(&str) -> bool) -> String {
-        let text = |extent| String::from_utf8_lossy(self.bytes(extent)).into_owned();
-        let first_line = text(PasswordFilePart::FirstLine);
-        let longer = [PasswordFilePart::UpToLastLineEnding, PasswordFilePart::AllLines].map(text);
-        let accepted =
-            longer.into_iter().find(|password| *password != first_line && opens(password));
-        accepted.unwrap_or(first_line)
+    ///
+    /// # Errors
+    /// Fails if the first line is not valid text, and `opens` accepts no reading of the file.
+    pub fn store_password(&self, opens: impl Fn(&str) -> bool) -> io::Result<String> {
+        use PasswordFilePart::{AllLines, FirstLine, UpToLastLineEnding};
+        let lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let first_line = lossy(&self.bytes(FirstLine));
+        let is_text = !first_line.contains(['\0', char::REPLACEMENT_CHARACTER]);
+
+        // Java reads any file as UTF-8, so a store may have been created with that reading.
+        let mut readings: Vec<String> = [UpToLastLineEnding, AllLines, FirstLine]
+            .into_iter()
+            .flat_map(|extent| [lossy(&self.bytes(extent)), lossy(extent.of(&self.0))])
+            .filter(|password| *password != first_line || !is_text)
+            .collect();
+        readings.dedup();
+        match readings.into_iter().find(|password| opens(password)) {
+            Some(password) => Ok(password),
+            None if is_text => Ok(first_line),
+            None => text::decode(&self.0).map(|_| first_line),
+        }
     }
 }
 
@@ -132,7 +145,40 @@ mod tests {
     fn a_store_opens_with_any_reading_of_the_file() {
         let file = PasswordFile::new(" pw \nx\n\n".into());
         for actual in [" pw ", " pw \nx", " pw \nx\n"] {
-            assert_eq!(file.store_password(|password| password == actual), actual);
+            assert_eq!(file.store_password(|password| password == actual).unwrap(), actual);
+        }
+    }
+
+    #[test]
+    fn utf_16_is_decoded_except_for_a_digest() {
+        let contents = b"\xff\xfep\0\xe4\0\r\0\n\0";
+        let file = PasswordFile::new(contents.into());
+        assert_eq!(file.text(FirstLine).unwrap(), "pä");
+        assert_eq!(file.text(AllLines).unwrap(), "pä");
+        assert_eq!(file.store_password(|password| password == "pä").unwrap(), "pä");
+        assert_eq!(file.bytes(AllLinesWithMark), contents);
+        assert!(file.warning(AllLinesWithMark).unwrap().contains("byte order mark"));
+    }
+
+    #[test]
+    fn invalid_bytes_matter_only_in_the_password() {
+        let file = PasswordFile::new(b"pw\n# gr\xf6\xdfe\n".into());
+        assert_eq!(file.text(FirstLine).unwrap(), "pw");
+        assert_eq!(file.store_password(|_| false).unwrap(), "pw");
+        assert!(file.text(AllLines).unwrap_err().to_string().contains("line 2 is not valid UTF-8"));
+    }
+
+    #[test]
+    fn a_store_password_that_is_not_text_must_open_the_store() {
+        for (contents, as_java_reads_it) in [
+            (&b"p\xe4\n"[..], "p\u{fffd}"),
+            (b"p\0w\0", "p\0w\0"),
+            (b"\xff\xfep", "\u{fffd}\u{fffd}p"),
+        ] {
+            let file = PasswordFile::new(contents.into());
+            let opens = |password: &str| password == as_java_reads_it;
+            assert_eq!(file.store_password(opens).unwrap(), as_java_reads_it);
+            assert!(file.store_password(|_| false).unwrap_err().to_string().contains("UTF-8"));
         }
     }
 }

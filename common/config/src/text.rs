@@ -53,8 +53,9 @@ pub fn decode_lossy(bytes: &[u8]) -> io::Result<String> {
     reject_nul(decode_unchecked(bytes).0)
 }
 
-/// Returns the text, and whether invalid bytes were replaced in it.
-pub(crate) fn decode_unchecked(bytes: &[u8]) -> (Cow<'_, str>, bool) {
+/// Returns the text, and whether invalid bytes were replaced in it. This suits a parser that must
+/// skip damaged parts of a file.
+pub fn decode_unchecked(bytes: &[u8]) -> (Cow<'_, str>, bool) {
     let (text, _, has_invalid_bytes) = encoding_rs::UTF_8.decode(bytes);
     (text, has_invalid_bytes)
 }

@@ -1,17 +1,21 @@
 //! Reads line-based input files for commands such as `import`, `multi` and `reconfig`.
 //!
-//! The files are often edited by hand, so a byte order mark and LF, CRLF or CR line endings are all
-//! accepted. Invalid UTF-8 and unknown JSON fields are reported with their line number.
+//! The files are often edited by hand, so LF, CRLF and CR line endings are all accepted. They may be
+//! too large for `zk_config::text`, so they are decoded as a stream, in the same encodings. Invalid
+//! bytes and unknown JSON fields are reported with their line number.
 
-use std::io::{BufRead, Read};
+use std::io::BufRead;
 
+use encoding_rs::{DecoderResult, UTF_8};
 use serde_json::{Map, Value};
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::suggest;
 
 /// The maximum line length, which fits the largest znode data in base64 plus its path and ACL.
-const LINE_BYTES_MAX: u64 = 400 << 20;
+const LINE_BYTES_MAX: usize = 400 << 20;
+/// The amount of text that is decoded at a time.
+const PIECE_BYTES: usize = 64 << 10;
 
 /// Returns the name to use for an input file in messages.
 pub fn file_name(argument: &str) -> &str {
@@ -24,43 +28,52 @@ pub fn for_each_line(
     mut input: impl BufRead,
     mut on_line: impl FnMut(&str) -> Result<()>,
 ) -> Result<()> {
-    let mut bytes = Vec::new();
-    let mut line_number = 0u64;
+    let mut decoder = UTF_8.new_decoder();
+    let mut piece = String::with_capacity(PIECE_BYTES);
+    let mut pending = String::new();
+    let mut line_number = 0;
+    let line_error = |number: usize, reason: &str| {
+        Err(CommandFailure::usage(reason).with_context(format_args!("line {number}")))
+    };
     loop {
-        bytes.clear();
-        let read = input.by_ref().take(LINE_BYTES_MAX + 1).read_until(b'\n', &mut bytes);
-        if read.map_err(|error| CommandFailure::new(exit::FAILED, error.to_string()))? == 0 {
-            return Ok(());
-        }
-        if bytes.len() as u64 > LINE_BYTES_MAX {
-            let message = format!("longer than {LINE_BYTES_MAX} bytes; write one znode per line");
-            return Err(CommandFailure::usage(message)
-                .with_context(format_args!("line {}", line_number + 1)));
+        let bytes = input
+            .fill_buf()
+            .map_err(|error| CommandFailure::new(exit::FAILED, error.to_string()))?;
+        let is_last = bytes.is_empty();
+        piece.clear();
+        let (result, count) =
+            decoder.decode_to_string_without_replacement(bytes, &mut piece, is_last);
+        input.consume(count);
+        if line_number == 0 && pending.is_empty() && piece.bytes().take(2).any(|byte| byte == 0) {
+            return line_error(1, "the text is UTF-16 without a BOM; save it as UTF-8");
         }
 
-        let text = match (line_number, &bytes[..]) {
-            (0, [0xef, 0xbb, 0xbf, text @ ..]) => text,
-            (0, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=255, ..] | [1..=255, 0, ..]) => {
-                return Err(CommandFailure::usage("the text is UTF-16; save it as UTF-8"));
-            }
-            (_, text) => text,
-        };
-        let text = text.strip_suffix(b"\n").unwrap_or(text);
-
-        for line in text.strip_suffix(b"\r").unwrap_or(text).split(|byte| *byte == b'\r') {
+        let is_malformed = matches!(result, DecoderResult::Malformed(..));
+        if is_last && !is_malformed {
+            piece.push('\n');
+        }
+        let complete_bytes = piece.rfind('\n').map_or(0, |index| pending.len() + index + 1);
+        pending.push_str(&piece);
+        for line in pending[..complete_bytes].lines().flat_map(|line| line.split('\r')) {
             line_number += 1;
-            let result = match std::str::from_utf8(line).map(str::trim) {
-                Ok(line) if line.is_empty() || line.starts_with('#') => Ok(()),
-                Ok(line) => on_line(line),
-                Err(error) => Err(CommandFailure::usage(format!(
-                    "byte {} is not UTF-8; save the file as UTF-8, and write binary data as data64",
-                    error.valid_up_to() + 1
-                ))),
-            };
-            result.map_err(|failure| match (failure.exit_code, failure.code) {
-                (exit::USAGE, None) => failure.with_context(format_args!("line {line_number}")),
-                _ => failure,
-            })?;
+            let line = line.trim();
+            if !line.is_empty() && !line.starts_with('#') {
+                on_line(line).map_err(|failure| match (failure.exit_code, failure.code) {
+                    (exit::USAGE, None) => failure.with_context(format_args!("line {line_number}")),
+                    _ => failure,
+                })?;
+            }
+        }
+        pending.drain(..complete_bytes);
+
+        if is_malformed {
+            let reason = "not valid UTF-8; save the file as UTF-8, and write binary data as data64";
+            return line_error(line_number + pending.split('\r').count(), reason);
+        } else if pending.len() > LINE_BYTES_MAX {
+            let reason = format!("longer than {LINE_BYTES_MAX} bytes; write one znode per line");
+            return line_error(line_number + 1, &reason);
+        } else if is_last {
+            return Ok(());
         }
     }
 }
@@ -155,7 +168,25 @@ mod tests {
         for text in ["a\n\nwrong", "a\r\n\r\nwrong\r\n", "a\r\rwrong"] {
             assert_eq!(lines(text.as_bytes()).unwrap_err().message, "line 3: no");
         }
-        assert!(lines(b"a\nb\xe4").unwrap_err().message.starts_with("line 2: byte 2 is not UTF-8"));
-        assert!(lines(b"\xff\xfea\0").unwrap_err().message.contains("UTF-16"));
+        for bytes in [&b"a\nb\xe4"[..], b"a\rb\xe4c\n", b"a\r\n\xe4\n"] {
+            assert!(lines(bytes).unwrap_err().message.starts_with("line 2: not valid UTF-8"));
+        }
+        assert!(lines(b"a\0\n\0").unwrap_err().message.contains("UTF-16"));
+    }
+
+    #[test]
+    fn characters_and_lines_may_span_reads() {
+        let long = "ä".repeat(PIECE_BYTES);
+        let text = format!("\u{feff}größe\r\n{long}\r\nend");
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [text.as_bytes(), &utf16] {
+            assert_eq!(lines(bytes).unwrap(), ["größe", &long, "end"]);
+            let mut lengths = Vec::new();
+            let result = for_each_line(std::io::BufReader::with_capacity(1, bytes), |line| {
+                lengths.push(line.len());
+                Ok(())
+            });
+            assert_eq!((result, lengths), (Ok(()), vec![7, long.len(), 3]));
+        }
     }
 }

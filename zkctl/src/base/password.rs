@@ -1,6 +1,6 @@
 //! Reads a new password from a file, from standard input, or from a hidden terminal prompt.
 
-use std::io::{IsTerminal, stdin};
+use std::io::{BufRead, IsTerminal, stdin};
 
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use zk_config::password::{PasswordFile, PasswordFilePart};
@@ -20,13 +20,12 @@ pub struct PasswordArgs {
 impl PasswordArgs {
     /// Reads and validates the password. Error messages never include the password.
     pub fn read(&self) -> Result<String> {
-        let first_line = |contents: PasswordFile| contents.text(PasswordFilePart::FirstLine);
         let password = match &self.password_file {
             Some(file) => PasswordFile::read(file)
-                .and_then(first_line)
+                .and_then(|contents| contents.text(PasswordFilePart::FirstLine))
                 .map_err(|error| host::file_failure(file, &error))?,
             None if stdin().is_terminal() => prompt_twice()?,
-            None => first_line(PasswordFile::new(read_line()?.into()))?,
+            None => read_line()?,
         };
         if password.is_empty() || password.contains(char::is_control) {
             return Err(CommandFailure::usage(
@@ -39,7 +38,11 @@ impl PasswordArgs {
 }
 
 fn read_line() -> Result<String> {
-    Ok(interrupt::run_blocking(|| stdin().lines().next().transpose())??.unwrap_or_default())
+    interrupt::run_blocking(|| stdin().lock().split(b'\n').next().transpose())?
+        .and_then(|line| {
+            PasswordFile::new(line.unwrap_or_default()).text(PasswordFilePart::FirstLine)
+        })
+        .map_err(|error| CommandFailure::usage(format!("standard input: {error}")))
 }
 
 fn prompt_twice() -> Result<String> {

@@ -183,7 +183,7 @@ fn identity(text: &str) -> Result<(String, Vec<u8>)> {
             if let ("digest", Some(warning)) = (scheme, contents.warning(extent)) {
                 crate::output::printer::print_notice(&format!("--auth digest:@{file}: {warning}"));
             }
-            contents.bytes(extent).to_vec()
+            contents.bytes(extent)
         }
     };
     Ok((scheme.to_owned(), credential))

@@ -119,14 +119,15 @@ impl UserFiles {
         }
 
         let exists = path.try_exists().map_err(|error| file_failure(&path, &error))?;
-        let text = if exists { host::read(&path)? } else { String::new() };
+        let text = if exists { zk_config::text::read(&path) } else { Ok(String::new()) };
+        let text = text.map_err(|error| file_failure(&path, &error))?;
         if settings.value(SASL_USERS).is_none() && !text.is_empty() {
             return refused(format!(
                 "{} exists but is not in use; set {SASL_USERS} to this file, or move the file elsewhere",
                 path.display()
             ));
         }
-        let lines = user_lines(text.trim_start_matches('\u{feff}')).map(str::to_owned).collect();
+        let lines = user_lines(&text).map(str::to_owned).collect();
         Ok(UserFiles { conf, settings, path, lines })
     }
 

@@ -138,8 +138,10 @@ impl RemoteConfig {
 
     /// Returns the text of the file that a setting names, which is empty if the setting is missing.
     pub fn read_named_file(&self, key: &str) -> Result<String> {
-        let bytes = self.document.path(key).map(|path| self.remote.read_file(&path)).transpose()?;
-        Ok(String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned())
+        let Some(path) = self.document.path(key) else { return Ok(String::new()) };
+        zk_config::text::decode_lossy(&self.remote.read_file(&path)?).map_err(|error| {
+            CommandFailure::new(exit::FAILED, format!("{}: {path}: {error}", self.remote.name))
+        })
     }
 
     /// Fails if the server would reject `text` as its configuration. Otherwise returns the server's

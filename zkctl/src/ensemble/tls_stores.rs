@@ -56,8 +56,8 @@ pub fn configured(
     let password = match password {
         StorePassword::Text(text) => text,
         StorePassword::File(file) => PasswordFile::read(&file)
-            .map_err(|error| unreadable(&file, error))?
-            .store_password(opens),
+            .and_then(|contents| contents.store_password(opens))
+            .map_err(|error| unreadable(&file, error))?,
     };
     Ok(Some((path, password)))
 }

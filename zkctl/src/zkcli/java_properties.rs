@@ -112,15 +112,14 @@ impl JavaProperties {
         let path = Path::new(jaas::config_path(&path));
         let invalid =
             |reason: String| CommandFailure::usage(format!("{JAAS}={}: {reason}", path.display()));
-        let text = std::fs::read(path).map_err(|error| {
+        let text = zk_config::text::read_lossy(path).map_err(|error| {
             CommandFailure::usage(format!("{JAAS}={}", host::file_failure(path, &error)))
         })?;
         let property = |name: &str| match name {
             "user.home" => std::env::var("HOME").ok(),
             name => self.0.path(name),
         };
-        let file = jaas::parse(&String::from_utf8_lossy(&text), &property)
-            .map_err(|error| invalid(error.to_string()))?;
+        let file = jaas::parse(&text, &property).map_err(|error| invalid(error.to_string()))?;
 
         let named = self.get("sasl.clientconfig");
         let name = named.as_deref().unwrap_or("Client");

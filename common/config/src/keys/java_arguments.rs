@@ -8,10 +8,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use zk_wire::properties::strip_byte_order_mark;
-
-/// The size limit for an option file. A larger file is reported as unreadable.
-const FILE_BYTES_MAX: u64 = 1 << 20;
+use crate::text;
 
 /// The limit on option files in one argument list, which also ends a cycle. The next file is
 /// reported as unreadable, and the rest are skipped.
@@ -60,13 +57,7 @@ fn read_option_file(path: &Path, is_argument_file: bool) -> io::Result<Vec<Strin
     if metadata.len() == 0 {
         return Ok(Vec::new());
     }
-    if metadata.len() > FILE_BYTES_MAX {
-        return Err(ErrorKind::FileTooLarge.into());
-    }
-    let bytes = fs::read(path)?;
-    let bytes = strip_byte_order_mark(&bytes)
-        .map_err(|reason| io::Error::other(format!("the file {reason}")))?;
-    let text = String::from_utf8_lossy(bytes);
+    let text = text::read_lossy(path)?;
     if is_argument_file {
         return Ok(split_arguments(&text, true));
     }

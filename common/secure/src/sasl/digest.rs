@@ -111,6 +111,12 @@ impl DigestUsers {
             if line.trim().is_empty() || line.starts_with('#') {
                 continue;
             }
+            if line.contains(char::REPLACEMENT_CHARACTER) {
+                return Err(format!(
+                    "line {} is not valid UTF-8; save the file as UTF-8",
+                    index + 1
+                ));
+            }
             let line_error =
                 |problem| format!("line {}: {problem}; use the format name:password", index + 1);
             let (name, password) = line.split_once(':').ok_or_else(|| line_error("no colon"))?;

@@ -40,9 +40,8 @@ pub struct JaasError {
 }
 
 /// Parses a JAAS file. `property` resolves `${name}` references, which Java looks up in its system
-/// properties.
+/// properties. U+FFFD stands for bytes that could not be decoded, and is allowed only in comments.
 pub fn parse(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<JaasFile, JaasError> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     read(text, property, ParseMode::Java).or_else(|_| read(text, property, ParseMode::Lenient))
 }
 
@@ -327,6 +326,12 @@ impl JaasParser<'_> {
             '#' => return Err(self.position.error("a value with # needs double quotes")),
             _ => JaasToken::Word(self.bare(expected)?),
         };
+        if let JaasToken::Word(word) = &self.token
+            && word.contains(char::REPLACEMENT_CHARACTER)
+        {
+            let message = "this name or value is not valid UTF-8; save the file as UTF-8";
+            return Err(self.token_position.error(message));
+        }
         Ok(())
     }
 

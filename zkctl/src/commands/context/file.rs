@@ -8,8 +8,10 @@
 //! An ambiguous line is an error, so that a command never reaches the wrong ensemble. Error
 //! messages do not quote values, which may be passwords.
 
-use std::io::Read;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+
+use zk_config::text;
 
 use crate::base::durable_file::{FileAccess, IfExists, create_dirs, parent, write_file};
 use crate::base::duration;
@@ -18,8 +20,6 @@ use crate::base::host::file_failure;
 use crate::base::suggest::nearest;
 use crate::output::printer::print_notice;
 use crate::session::client_session::addresses;
-
-const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The environment variable that overrides the file's location.
 const PATH_VARIABLE: &str = "ZKCTL_CONFIG";
@@ -191,20 +191,14 @@ impl ContextsFile {
             ))
         };
         let path = file_path().ok_or_else(no_home)?;
-        let mut bytes = Vec::new();
-        let read = std::fs::File::open(&path)
-            .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-
         let usage_error =
             |reason: &str| CommandFailure::usage(format!("{}: {reason}", path.display()));
-        match read {
-            Ok(count) if count as u64 > FILE_BYTES_MAX => {
-                Err(usage_error("the file is larger than 1 MiB"))
+        match text::read(&path) {
+            Ok(text) => ContextsFile::parse(&path, &text),
+            Err(error) if error.kind() == ErrorKind::InvalidData => {
+                Err(usage_error(&error.to_string()))
             }
-            Ok(_) => ContextsFile::parse(&path, &decode(&bytes).map_err(usage_error)?),
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(file_failure(&path, &error))
-            }
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(file_failure(&path, &error)),
             Err(_) if allow_missing => ContextsFile::parse(&path, ""),
             Err(_) => Err(usage_error(
                 "the contexts file does not exist; create it with zkctl context set",
@@ -393,26 +387,6 @@ impl ContextSection {
     }
 }
 
-/// Decodes the file as UTF-8, or as UTF-16 if it starts with a UTF-16 byte order mark.
-fn decode(bytes: &[u8]) -> std::result::Result<String, &'static str> {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = rest.chunks(2).map(|pair| pair.try_into().ok().map(unit));
-        String::from_utf16(&units.collect::<Option<Vec<u16>>>()?).ok()
-    };
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
-    };
-    match text {
-        Some(text) if !text.contains('\0') => Ok(text),
-        Some(_) => {
-            Err("the file contains NUL bytes and may be UTF-16 without a BOM; save it as UTF-8")
-        }
-        None => Err("the file is neither UTF-8 nor UTF-16; save it as UTF-8"),
-    }
-}
-
 /// Strips the quotes around a value, if it has any. Escape sequences are not supported.
 fn unquoted(value: &str) -> std::result::Result<&str, &'static str> {
     let has_comment = [" #", "\t#", " ;", "\t;"].iter().any(|mark| value.contains(mark));
@@ -435,7 +409,8 @@ mod tests {
     use super::*;
 
     fn parse(bytes: &[u8]) -> std::result::Result<ContextsFile, String> {
-        ContextsFile::parse(Path::new("/c/f"), &decode(bytes)?).map_err(|failure| failure.message)
+        let text = text::decode(bytes).map_err(|error| error.to_string())?;
+        ContextsFile::parse(Path::new("/c/f"), &text).map_err(|failure| failure.message)
     }
 
     #[test]
@@ -474,7 +449,7 @@ mod tests {
             (b"[a]\nauth: digest:u:secret", "f:2: expected [name] or key = value"),
             (b"[a]\nauth: digest:u:secret=", "f:2: unknown key;"),
             (b"[\0a\0]\0", "UTF-16 without a BOM"),
-            (b"[gr\xf6\xdfe]", "neither UTF-8 nor UTF-16"),
+            (b"[gr\xf6\xdfe]", "line 1 is not valid UTF-8"),
         ] {
             let error = parse(bytes).unwrap_err();
             assert!(error.contains(cause) && !error.contains("secret"), "{error}");

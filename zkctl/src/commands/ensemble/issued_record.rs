@@ -94,8 +94,8 @@ impl IssuedRecord {
     pub fn add_host(&mut self, conf: &RemoteConfig) -> Result<Vec<u8>> {
         let path = conf.sibling_path(FILE_NAME);
         let bytes = conf.remote.read_file(&path)?;
-        let text = String::from_utf8_lossy(&bytes);
-        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
+        let text = zk_config::text::decode_unchecked(&bytes).0;
+        for (number, line) in (1..).zip(text.lines()) {
             match IssuedCertificate::parse(line.trim()) {
                 Some(entry) => self.insert(entry),
                 None if line.trim().is_empty() => {}

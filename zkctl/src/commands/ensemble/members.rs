@@ -349,7 +349,7 @@ pub fn find_by_id<'a>(
 ) -> Result<Option<&'a ListedMember>> {
     let id_file = conf.document.path(DATA_DIR).map(|dir| format!("{dir}/myid"));
     let bytes = id_file.map(|path| conf.remote.read_file(&path)).transpose()?.unwrap_or_default();
-    let id = match String::from_utf8_lossy(&bytes).trim().parse::<i64>() {
+    let id = match zk_config::membership::first_line(&bytes).parse::<i64>() {
         Ok(id) => Some(id),
         Err(_) => own_stop_verdict(&conf.remote)?["id"].as_i64(),
     };

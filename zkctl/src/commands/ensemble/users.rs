@@ -197,7 +197,7 @@ fn complete(
 /// Returns the password of each user in a member's users file.
 pub fn passwords(member: &ManagedMember) -> Result<BTreeMap<String, String>> {
     let text = member.conf.read_named_file(SASL_USERS)?;
-    let lines = user_lines(text.trim_start_matches('\u{feff}'));
+    let lines = user_lines(&text);
     let users = lines.filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(':'));
     Ok(users.map(|(name, password)| (name.to_owned(), password.to_owned())).collect())
 }
