@@ -6,8 +6,8 @@ use crate::base::failure::{CommandFailure, Result};
 
 /// Splits a line into words at unquoted whitespace.
 ///
-/// Both single and double quotes are supported. A backslash escapes the next character, except
-/// inside single quotes.
+/// Both single and double quotes are supported. As in sh, a backslash outside quotes escapes any
+/// character, and inside double quotes only `"`, `\`, `$` and the backtick.
 pub fn split(line: &str) -> Result<Vec<String>> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
@@ -15,7 +15,10 @@ pub fn split(line: &str) -> Result<Vec<String>> {
     let mut chars = line.chars();
     while let Some(c) = chars.next() {
         match (c, quote) {
-            ('\\', None | Some('"')) => {
+            ('\\', Some('"')) if chars.as_str().starts_with(['"', '\\', '$', '`']) => {
+                word.get_or_insert_default().extend(chars.next());
+            }
+            ('\\', None) => {
                 let next = chars.next().ok_or_else(|| {
                     CommandFailure::usage(
                         "the line ends with a backslash; write \\\\ for a literal backslash",
@@ -91,5 +94,15 @@ mod tests {
         for word in ["", "a", "a b", "a\"b", "a\\b", "/x/y-1", "ä"] {
             assert_eq!(split(&quoted(word)).unwrap(), [word]);
         }
+    }
+
+    #[test]
+    fn double_quotes_keep_the_backslashes_that_sh_keeps() {
+        assert_eq!(
+            split(r#""^\d+\.\d+$" "C:\temp\new""#).unwrap(),
+            [r"^\d+\.\d+$", r"C:\temp\new"]
+        );
+        assert_eq!(split(r#""\" \\ \$ \` \'""#).unwrap(), [r#"" \ $ ` \'"#]);
+        assert!(split(r#""a\"#).is_err());
     }
 }
