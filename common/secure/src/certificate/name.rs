@@ -2,7 +2,7 @@
 //!
 //! These strings are stored in ACLs and compared byte for byte, so all of Java's quirks must be
 //! reproduced. Components appear in reverse order, only a few attributes have a keyword, and string
-//! values are decoded as UTF-8 regardless of their type.
+//! values are decoded as in Java 25.
 
 use super::MalformedField;
 use super::der::{self, DerReader};
@@ -19,10 +19,6 @@ const KEYWORDS: &[(&[u8], &str)] = &[
     (&[0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 0x64, 1, 25], "DC"),
     (&[0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 0x64, 1, 1], "UID"),
 ];
-
-/// The types whose value is printed as text: UTF8String, PrintableString, T61String, IA5String,
-/// GeneralString and BMPString.
-const STRING_TAGS: &[u8] = &[0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e];
 
 /// Returns whether Java prints this attribute by keyword rather than by object identifier.
 pub fn has_keyword(oid: &[u8]) -> bool {
@@ -49,12 +45,26 @@ fn format_attribute(mut reader: DerReader<'_>) -> Result<String, MalformedField>
     let oid = reader.body(der::OID, "name attribute type")?;
     let value = reader.next_element("name attribute value")?;
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid).map(|(_, keyword)| *keyword);
-    match keyword {
-        Some(keyword) if STRING_TAGS.contains(&value.tag) => {
-            Ok(format!("{keyword}={}", escape(&decode_utf8_like_java(value.body))))
+    match (keyword, decode_string(value)) {
+        (Some(keyword), Some(text)) => Ok(format!("{keyword}={}", escape(&text))),
+        (Some(keyword), None) => Ok(format!("{keyword}=#{}", super::hex(value.encoded))),
+        (None, _) => Ok(format!("{}=#{}", der::format_oid(oid)?, super::hex(value.encoded))),
+    }
+}
+
+/// Returns the text of a value, or `None` if Java prints its type in hexadecimal.
+fn decode_string(value: der::DerElement<'_>) -> Option<String> {
+    match value.tag {
+        // UTF8String.
+        0x0c => Some(decode_utf8_like_java(value.body)),
+        // PrintableString, T61String, IA5String and GeneralString are read as ISO-8859-1.
+        0x13 | 0x14 | 0x16 | 0x1b => Some(value.body.iter().copied().map(char::from).collect()),
+        // BMPString.
+        0x1e => {
+            let unit = |pair: &[u8]| pair.try_into().map_or(0xfffd, u16::from_be_bytes);
+            Some(String::from_utf16_lossy(&Vec::from_iter(value.body.chunks(2).map(unit))))
         }
-        Some(keyword) => Ok(format!("{keyword}=#{}", super::hex(value.encoded))),
-        None => Ok(format!("{}=#{}", der::format_oid(oid)?, super::hex(value.encoded))),
+        _ => None,
     }
 }
 

@@ -33,9 +33,12 @@ fn a_subject_is_printed_as_java_prints_it() {
         (12, b"\ta\n", "\ta\n"),
         (12, b"a\0b", "a\\00b"),
         (12, b"+<>#;\"\\=", "\\+\\<\\>\\#\\;\\\"\\\\\\="),
-        (20, b"M\xfcller", "M\u{fffd}ller"),
+        (20, b"M\xfcller", "Müller"),
+        (20, b"M\xf6ller", "Möller"),
+        (22, "ü".as_bytes(), "Ã¼"),
         (12, b"a\xed\xa0\x80\xed\xbf", "a\u{fffd}\u{fffd}"),
-        (30, b"\0a", "\\00a"),
+        (30, b"\0a\x20\xac", "a€"),
+        (30, b"\0a\0", "a\u{fffd}"),
         (18, b"12", "#12023132"),
     ] {
         assert_eq!(name_of(&[&[attribute(CN, tag, value)]]), format!("CN={printed}"));
