@@ -214,9 +214,12 @@ fn p521_keys_are_read_and_compared_with_their_certificate() {
 fn of_several_keys_a_valid_and_usable_one_is_taken() {
     let folder = Folder::new("several");
     for store in ["JKS", "PKCS12"] {
-        for (name, options) in
-            [("a", "-startdate -400d"), ("b", "-keysize 521"), ("c", ""), ("d", "-startdate +9d")]
-        {
+        for (name, options) in [
+            ("a", "-startdate -400d"),
+            ("b", "-keyalg RSA -keysize 1024"),
+            ("c", ""),
+            ("d", "-startdate +9d"),
+        ] {
             folder.run(&format!(
                 "keytool -J-XX:TieredStopAtLevel=1 -storepass secret -keypass secret -genkeypair \
                  -keyalg EC -alias {name} -dname CN={name} -storetype {store} -keystore {store} {options}"

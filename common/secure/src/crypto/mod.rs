@@ -12,8 +12,8 @@ use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::SigningKey;
 
+pub use secp521r1::P521Group;
 use secp521r1::P521Key;
-pub use secp521r1::{P521Group, is_p521};
 pub use verification::signature_algorithms;
 
 /// Loads a private key for signing handshakes.

@@ -110,14 +110,6 @@ impl ActiveKeyExchange for P521Exchange {
     }
 }
 
-/// Returns whether a SubjectPublicKeyInfo contains a P-521 key.
-pub fn is_p521(public_key: &[u8]) -> bool {
-    DerReader::new(public_key)
-        .nested(der::SEQUENCE, FIELD)
-        .and_then(|mut fields| fields.body(der::SEQUENCE, FIELD))
-        .is_ok_and(|algorithm| *algorithm == *alg_id::ECDSA_P521)
-}
-
 /// Returns the public key in uncompressed form.
 fn public_point(secret: &SecretKey) -> EncodedPoint {
     secret.public_key().to_encoded_point(false)

@@ -24,8 +24,7 @@ use rustls::pki_types::{
 };
 
 use crate::certificate::{self, CertificateInfo, UnsupportedAlgorithm, der, printable};
-use crate::crypto::is_p521;
-use crate::trust::TrustStore;
+use crate::trust::{SignedData, TrustStore};
 use cipher::HashingBudget;
 pub use error::{KeyError, StoreError};
 
@@ -33,8 +32,8 @@ pub use error::{KeyError, StoreError};
 pub const BYTES_MAX: usize = 4 << 20;
 /// The maximum size of a file of revocation lists, which is enough for about a million entries.
 pub const CRL_BYTES_MAX: usize = 64 << 20;
-/// The warning for a PKCS#12 trust store that was written by OpenSSL. Every release of
-/// `zkctl migrate` searches for this text, so it must not change.
+/// The warning for a PKCS#12 trust store that was written by OpenSSL. `zkctl migrate` searches
+/// for this text.
 pub const NO_TRUST_ATTRIBUTE_WARNING: &str = "Java would trust none of its certificates, but they \
     are trusted here; import the intended certificates with keytool -importcert, or use a PEM file";
 
@@ -44,7 +43,7 @@ const ROUNDS_MAX: u64 = 10_000_000;
 
 /// The maximum length of the certificate chain that is sent to a peer.
 const CHAIN_MAX: usize = 10;
-/// The maximum number of certificates that are tried when matching a key in a PKCS#12 store.
+/// The maximum number of certificates that are tried when looking for a leaf or an issuer.
 const CANDIDATES_MAX: usize = 64;
 /// The maximum number of keys that are tried in one store.
 const KEYS_MAX: usize = 16;
@@ -220,24 +219,22 @@ fn identity_within(
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum KeyRank {
     Valid,
-    /// Members and clients of version 0.1.0 cannot verify such a key.
-    ValidP521,
     OutsideValidity,
     Unusable,
 }
 
 impl KeyRank {
     fn of(identity: &TlsIdentity) -> KeyRank {
-        let now_s = UnixTime::now().as_secs() as i64;
         match certificate::read(&identity.chain[0]) {
-            Ok(leaf) if !(leaf.not_before..=leaf.not_after).contains(&now_s) => {
-                KeyRank::OutsideValidity
-            }
-            Ok(leaf) if is_p521(&leaf.key) => KeyRank::ValidP521,
-            Ok(_) => KeyRank::Valid,
+            Ok(leaf) if is_current(&leaf) => KeyRank::Valid,
+            Ok(_) => KeyRank::OutsideValidity,
             Err(_) => KeyRank::Unusable,
         }
     }
+}
+
+fn is_current(certificate: &CertificateInfo) -> bool {
+    (certificate.not_before..=certificate.not_after).contains(&(UnixTime::now().as_secs() as i64))
 }
 
 /// Returns the highest-ranked key, preferring the first in a tie. If no key is usable, returns the
@@ -342,9 +339,18 @@ fn build_identity(
     let mut chain = vec![CertificateDer::from(leaf.to_vec())];
     // TLS requires each certificate to be followed by its issuer's certificate.
     while last.issuer_der != last.subject_der && chain.len() < CHAIN_MAX {
-        let issuer = others.iter().position(|(_, info)| info.subject_der == last.issuer_der);
-        let Some(issuer) = issuer else { break };
-        let (der, info) = others.swap_remove(issuer);
+        // A CA that has changed its key or renewed its certificate appears twice under one name.
+        let signed = SignedData::read(&chain[chain.len() - 1], "certificate").ok();
+        let has_signed = |ca: &CertificateInfo| {
+            signed.as_ref().is_some_and(|signed| signed.is_signed_by(&ca.key))
+        };
+        let named =
+            others.iter().enumerate().filter(|(_, (_, ca))| ca.subject_der == last.issuer_der);
+        let issuer = named
+            .take(CANDIDATES_MAX)
+            .min_by_key(|(_, (_, ca))| (!has_signed(ca), !is_current(ca)));
+        let Some((index, _)) = issuer else { break };
+        let (der, info) = others.remove(index);
         if let Some(problem) = authority_problem(&info) {
             warnings.push(format!("{}: {problem}", printable(&info.subject)));
         }

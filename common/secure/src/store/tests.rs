@@ -240,3 +240,27 @@ fn a_der_list_next_to_a_pem_list_is_refused_but_text_is_not() {
     let commented = ["\u{feff}Issuer: Zürich 01\r\n".as_bytes(), &pem, b"\0\x1a"].concat();
     assert_eq!(load_crls(&commented).unwrap().len(), 1);
 }
+
+#[test]
+fn of_several_issuers_with_one_name_the_current_signer_is_sent() {
+    let mut authority = parameters("middle");
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let root = CertifiedIssuer::self_signed(parameters("root"), KeyPair::generate().unwrap());
+    let root = root.unwrap();
+    let other_key = authority.signed_by(&KeyPair::generate().unwrap(), &root).unwrap().pem();
+    let middle_key = KeyPair::generate().unwrap();
+    let mut expired = authority.clone();
+    expired.not_after = rcgen::date_time_ymd(2001, 1, 1);
+    let expired = expired.signed_by(&middle_key, &root).unwrap().pem();
+    let middle = CertifiedIssuer::signed_by(authority, middle_key, &root).unwrap();
+    let key = KeyPair::generate().unwrap();
+    let leaf = parameters("leaf").signed_by(&key, &middle).unwrap();
+
+    let mut issuers = [other_key, expired, middle.pem()];
+    for _ in 0..issuers.len() {
+        let file = format!("{}{}{}", leaf.pem(), issuers.concat(), key.serialize_pem());
+        let chain = load_identity(file.as_bytes(), "").unwrap().value.chain;
+        assert_eq!(chain, [leaf.der().clone(), middle.der().clone()]);
+        issuers.rotate_left(1);
+    }
+}
