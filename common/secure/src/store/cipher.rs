@@ -5,8 +5,8 @@
 
 use std::num::NonZeroU32;
 
-use aes::cipher::generic_array::GenericArray;
-use aes::cipher::{BlockDecrypt, KeyInit};
+use cbc::cipher::block_padding::Pkcs7;
+use cbc::cipher::{BlockCipher, BlockDecryptMut, InnerIvInit, KeyInit};
 use md5::{Digest, Md5};
 use ring::{digest, hmac, pbkdf2};
 
@@ -104,7 +104,7 @@ pub fn decrypt(
         let iv = pkcs12_key(hash, DerivedKeyPurpose::Iv, &password, salt, rounds, iv_bytes);
         let plaintext = match cipher {
             3 | 4 => block_cipher(CipherFamily::Des, &key, &iv, data),
-            _ => decrypt_cbc(&rc2::Rc2::new_with_eff_key_len(&key, key.len() * 8), &iv, data),
+            _ => decrypt_cbc(rc2::Rc2::new_with_eff_key_len(&key, key.len() * 8), &iv, data),
         };
         if let Some(plaintext) = plaintext.filter(|plaintext| is_sequence(plaintext)) {
             return Ok(plaintext);
@@ -139,7 +139,7 @@ fn pbes1(
     let iv = &derived[8..16];
     Ok(match scheme {
         3 | 10 => block_cipher(CipherFamily::Des, key, iv, data),
-        _ => decrypt_cbc(&rc2::Rc2::new_with_eff_key_len(key, 64), iv, data),
+        _ => decrypt_cbc(rc2::Rc2::new_with_eff_key_len(key, 64), iv, data),
     })
 }
 
@@ -181,12 +181,12 @@ enum CipherFamily {
 /// Decrypts `data` in CBC mode. The key length selects the cipher within the family.
 fn block_cipher(family: CipherFamily, key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     match (family, key.len()) {
-        (CipherFamily::Des, 8) => decrypt_cbc(&des::Des::new(key.into()), iv, data),
-        (CipherFamily::Des, 16) => decrypt_cbc(&des::TdesEde2::new(key.into()), iv, data),
-        (CipherFamily::Des, _) => decrypt_cbc(&des::TdesEde3::new(key.into()), iv, data),
-        (CipherFamily::Aes, 16) => decrypt_cbc(&aes::Aes128::new(key.into()), iv, data),
-        (CipherFamily::Aes, 24) => decrypt_cbc(&aes::Aes192::new(key.into()), iv, data),
-        (CipherFamily::Aes, _) => decrypt_cbc(&aes::Aes256::new(key.into()), iv, data),
+        (CipherFamily::Des, 8) => decrypt_cbc(des::Des::new(key.into()), iv, data),
+        (CipherFamily::Des, 16) => decrypt_cbc(des::TdesEde2::new(key.into()), iv, data),
+        (CipherFamily::Des, _) => decrypt_cbc(des::TdesEde3::new(key.into()), iv, data),
+        (CipherFamily::Aes, 16) => decrypt_cbc(aes::Aes128::new(key.into()), iv, data),
+        (CipherFamily::Aes, 24) => decrypt_cbc(aes::Aes192::new(key.into()), iv, data),
+        (CipherFamily::Aes, _) => decrypt_cbc(aes::Aes256::new(key.into()), iv, data),
     }
 }
 
@@ -255,28 +255,13 @@ fn pbkdf2_key(
 
 /// Decrypts in CBC mode and removes the padding. Returns `None` if the length or padding is
 /// invalid.
-fn decrypt_cbc<C: BlockDecrypt>(cipher: &C, iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
-    let size = C::block_size();
-    if iv.len() != size || !data.len().is_multiple_of(size) {
-        return None;
-    }
-
-    let mut plaintext = data.to_vec();
-    for block in plaintext.chunks_exact_mut(size) {
-        cipher.decrypt_block(GenericArray::from_mut_slice(block));
-    }
-    for (byte, previous) in plaintext.iter_mut().zip(iv.iter().chain(data)) {
-        *byte ^= previous;
-    }
-
-    let padding = usize::from(*plaintext.last()?);
-    if !(1..=size).contains(&padding)
-        || plaintext[plaintext.len() - padding..].iter().any(|byte| usize::from(*byte) != padding)
-    {
-        return None;
-    }
-    plaintext.truncate(plaintext.len() - padding);
-    Some(plaintext)
+fn decrypt_cbc(
+    cipher: impl BlockCipher + BlockDecryptMut,
+    iv: &[u8],
+    data: &[u8],
+) -> Option<Vec<u8>> {
+    let decryptor = cbc::Decryptor::inner_iv_slice_init(cipher, iv).ok()?;
+    Some(decryptor.decrypt_padded_mut::<Pkcs7>(&mut data.to_vec()).ok()?.to_vec())
 }
 
 /// Returns the possible PKCS#12 encodings of a password.
