@@ -8,10 +8,13 @@ pub mod der;
 pub mod oid;
 mod name;
 mod unsupported;
+mod crl;
 
 use std::net::IpAddr;
 
 use crate::calendar::{days_since_1970, year_month_day};
+pub(crate) use crl::CRL_FIELD;
+pub use crl::{CrlEntry, CrlFields};
 use der::DerReader;
 pub(crate) use name::has_keyword;
 pub use name::print as name;
@@ -91,18 +94,6 @@ pub fn read(der: &[u8]) -> Result<CertificateInfo, MalformedField> {
         read_extensions(extensions, &mut info)?;
     }
     Ok(info)
-}
-
-/// Returns the `nextUpdate` time of a revocation list, in seconds since the Unix epoch.
-pub fn next_update(list: &[u8]) -> Result<i64, MalformedField> {
-    const FIELD: &str = "certificate revocation list";
-    let mut reader =
-        DerReader::new(list).nested(der::SEQUENCE, FIELD)?.nested(der::SEQUENCE, FIELD)?;
-    reader.optional(der::INTEGER, "version")?;
-    for field in ["signature algorithm", "issuer", "thisUpdate date"] {
-        reader.next_element(field)?;
-    }
-    parse_time(reader.next_element("nextUpdate date")?, "nextUpdate date")
 }
 
 /// The undecoded fields of a certificate, in the order in which they are encoded.

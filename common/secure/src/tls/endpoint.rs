@@ -112,7 +112,10 @@ impl TlsServer {
         config.send_tls13_tickets = 1;
 
         let stats = TlsStats::default();
-        let dates = settings.revoked.iter().filter_map(|list| certificate::next_update(list).ok());
+        let dates = settings
+            .revoked
+            .iter()
+            .filter_map(|list| certificate::CrlFields::read(list).ok()?.next_update_s);
         stats.set_revoked_until_s(dates.min());
         stats.set_trust_checksum(checksum(&settings.trusted));
         stats.set_authorities_expire_s([

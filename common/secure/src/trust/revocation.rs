@@ -10,13 +10,12 @@ use std::sync::Once;
 use super::names::NormalizedName;
 use super::parsed_certificate::{AUTHORITY_KEY_ID, AuthorityId, ParsedCertificate};
 use super::signature::SignedData;
-use crate::certificate::der::{self, DerReader};
-use crate::certificate::{MalformedField, extensions, printable};
+use crate::certificate::der::DerReader;
+use crate::certificate::{CRL_FIELD, CrlFields, MalformedField, extensions, printable};
 
 /// The problem that an error reports for a revoked certificate.
 pub(super) const REVOKED: &str = "was revoked by its issuer; replace it";
 
-const FIELD: &str = "certificate revocation list";
 const ISSUING_DISTRIBUTION_POINT: &[u8] = &[85, 29, 28];
 /// Serial numbers up to this length may come from a counter, so two CAs can issue the same one.
 const COUNTER_BYTES_MAX: usize = 3;
@@ -51,31 +50,22 @@ impl RevocationList {
 
     /// Parses a list, and also returns whether all of its critical extensions are supported.
     fn parse(bytes: &[u8]) -> Result<(RevocationList, bool), MalformedField> {
-        let signed = SignedData::read(bytes, FIELD)?;
-        let mut fields = DerReader::new(&signed.content).nested(der::SEQUENCE, FIELD)?;
-        fields.optional(der::INTEGER, "version")?;
-        fields.body(der::SEQUENCE, "signature algorithm")?;
-        let issuer = NormalizedName::read(fields.element(der::SEQUENCE, "issuer")?.encoded)?;
-        while matches!(fields.next_tag(), Some(0x17 | 0x18)) {
-            fields.next_element("date")?;
-        }
+        let signed = SignedData::read(bytes, CRL_FIELD)?;
+        let fields = CrlFields::read(bytes)?;
+        let issuer = NormalizedName::read(fields.issuer)?;
 
         let mut serials = HashSet::new();
-        let mut entries = DerReader::new(fields.optional(der::SEQUENCE, FIELD)?.unwrap_or(&[]));
         let mut is_understood = true;
-        while !entries.is_empty() {
-            let mut entry = entries.nested(der::SEQUENCE, FIELD)?;
-            serials.insert(entry.body(der::INTEGER, "serial number")?.to_vec());
-            entry.next_element("date")?;
-            if !entry.is_empty() {
-                is_understood &= extensions(entry.next_element(FIELD)?.encoded)?
-                    .iter()
-                    .all(|extension| !extension.is_critical);
+        fields.for_each_entry(|entry| {
+            serials.insert(entry.serial.to_vec());
+            if let Some(list) = entry.extensions {
+                is_understood &= extensions(list)?.iter().all(|extension| !extension.is_critical);
             }
-        }
+            Ok(())
+        })?;
 
         let mut authority = AuthorityId::default();
-        if let Some(list) = fields.optional(der::context(0), FIELD)? {
+        if let Some(list) = fields.extensions {
             for extension in extensions(list)? {
                 match extension.oid {
                     AUTHORITY_KEY_ID => {
@@ -85,9 +75,6 @@ impl RevocationList {
                     _ => is_understood &= !extension.is_critical,
                 }
             }
-        }
-        if !fields.is_empty() {
-            return Err(MalformedField { field: FIELD });
         }
         Ok((
             RevocationList { signed, issuer, authority, serials, ambiguity_warning: Once::new() },

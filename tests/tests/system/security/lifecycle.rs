@@ -289,7 +289,7 @@ fn the_crl_is_valid_as_long_as_the_ca() {
     let lists = store::load_crls(dir.read(CRL).as_bytes()).unwrap();
     let trusted = store::load_trusted(dir.read("zk-tls/ca.pem").as_bytes(), "").unwrap().value;
     let ca = certificate::read(&trusted[0]).unwrap();
-    assert_eq!(certificate::next_update(&lists[0]), Ok(ca.not_after));
+    assert_eq!(certificate::CrlFields::read(&lists[0]).unwrap().next_update_s, Some(ca.not_after));
 }
 
 #[test]

@@ -10,8 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use rcgen::{CertificateRevocationListParams, KeyIdMethod, RevokedCertParams, SerialNumber};
-use zk_secure::certificate::der::{self, DerReader};
-use zk_secure::certificate::{self, CertificateInfo, MalformedField};
+use zk_secure::certificate::{self, CertificateInfo, CrlFields, MalformedField};
 use zk_secure::store;
 use zk_secure::trust::SignedData;
 
@@ -143,27 +142,14 @@ impl CrlFile {
     }
 
     fn decode(bytes: &[u8]) -> std::result::Result<CrlFile, MalformedField> {
-        let mut signed = DerReader::new(bytes).nested(der::SEQUENCE, "envelope")?;
-        let mut fields = signed.nested(der::SEQUENCE, "content")?;
-        fields.optional(der::INTEGER, "version")?;
-        fields.body(der::SEQUENCE, "signature algorithm")?;
-        let issuer_der = fields.element(der::SEQUENCE, "issuer")?.encoded.to_vec();
-        for field in ["thisUpdate", "nextUpdate"] {
-            certificate::parse_time(fields.next_element(field)?, field)?;
-        }
-        let mut entries = DerReader::new(fields.optional(der::SEQUENCE, "entries")?.unwrap_or(&[]));
-        let mut revoked_at_s = BTreeMap::new();
-        while !entries.is_empty() {
-            let mut entry = entries.nested(der::SEQUENCE, "entry")?;
-            let serial = CertificateSerial(entry.body(der::INTEGER, "serial number")?.to_vec());
-            revoked_at_s
-                .insert(serial, certificate::parse_time(entry.next_element("date")?, "date")?);
-        }
-        fields.optional(der::context(0), "extensions")?;
-        if !fields.is_empty() {
-            return Err(MalformedField { field: "content" });
-        }
-        Ok(CrlFile { issuer_der, revoked_at_s })
+        let fields = CrlFields::read(bytes)?;
+        let mut list = CrlFile::empty(fields.issuer);
+        fields.for_each_entry(|entry| {
+            let time_s = certificate::parse_time(entry.date, "date")?;
+            list.revoked_at_s.insert(CertificateSerial(entry.serial.to_vec()), time_s);
+            Ok(())
+        })?;
+        Ok(list)
     }
 }
 
@@ -221,6 +207,7 @@ fn system_time(unix_s: i64) -> SystemTime {
 mod tests {
     use base64::Engine;
     use base64::engine::general_purpose::STANDARD;
+    use zk_secure::certificate::der;
 
     use super::*;
 
