@@ -316,14 +316,14 @@ fn write_data_dir(
     dir: &Path,
     now_ms: i64,
 ) -> Result<()> {
-    let new_identity = || DirectoryIdentity::generate(0, now_ms).context("generate an ID for", dir);
+    let new_identity = || DirectoryIdentity::generate(0, now_ms);
     let zxid = state.tree.last_zxid();
-    let EnsembleId { id, agreed } = old_cluster.after_recovery(new_identity()?.directory_id as u64);
+    let EnsembleId { id, agreed } = old_cluster.after_recovery(new_identity().directory_id as u64);
     let epoch = zxid.epoch();
     let identity = DirectoryIdentity {
         ensemble: Some((id, agreed)),
         recovered_epoch: Some(epoch),
-        ..new_identity()?
+        ..new_identity()
     };
 
     let path = snapshot_path(dir, zxid);

@@ -5,6 +5,7 @@ use std::os::fd::OwnedFd;
 use std::time::{Duration, Instant};
 
 use zk_core::{ConnId, Event};
+use zk_secure::process::random_u64;
 
 use super::RunningServer;
 use crate::handover::state::{HandoverState, SavedConnection, TlsHandover};
@@ -15,7 +16,6 @@ use crate::net::clients::framing::XidWidth;
 use crate::net::clients::readmission::TlsReadmission;
 use crate::settings::PortTlsMode;
 use crate::sys::clock;
-use crate::sys::random::random_seed;
 
 /// A shorter hold is likely to expire before the server serves, so it does not limit verification.
 const USEFUL_HOLD_MS_MIN: i64 = 150;
@@ -82,7 +82,7 @@ impl RunningServer {
             admission.users.extend(self.clients.sasl.loaded_user_hashes());
             let directory = self.disk.dir().identity().directory_id;
             let tls = conns.iter().any(|conn| conn.tls.is_some()).then(|| TlsHandover {
-                label: random_seed().max(1),
+                label: random_u64().max(1),
                 admission: self.clients.tls_admission.clone(),
             });
             let state = HandoverState { directory, admission, head, conns, tls };

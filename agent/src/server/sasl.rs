@@ -8,6 +8,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+use zk_secure::process::random_bytes;
 use zk_secure::sasl::digest::{self, DigestUsers};
 use zk_secure::sasl::{SaslServerStep, gssapi};
 
@@ -16,7 +17,6 @@ use crate::metrics::tls::count_sasl;
 use crate::settings::SaslSettings;
 use crate::settings::admission::{SaslLogins, user_hash, user_hashes};
 use crate::settings::sasl::SaslVerifier;
-use crate::sys::file::random_bytes;
 use crate::worker::{ThreadPool, WakeFn};
 
 /// The number of worker threads for Kerberos.
@@ -242,14 +242,10 @@ impl SaslAuthenticator {
 
     fn begin(&self) -> Result<SaslMechanismState, String> {
         match self.settings.as_ref().map(|settings| &settings.verifier) {
-            Some(SaslVerifier::DigestMd5(users)) => {
-                let nonce =
-                    random_bytes().map_err(|error| format!("cannot generate a nonce: {error}"))?;
-                Ok(SaslMechanismState::DigestMd5(
-                    digest::DigestServer::new(nonce),
-                    Arc::clone(users),
-                ))
-            }
+            Some(SaslVerifier::DigestMd5(users)) => Ok(SaslMechanismState::DigestMd5(
+                digest::DigestServer::new(random_bytes()),
+                Arc::clone(users),
+            )),
             Some(SaslVerifier::Gssapi(acceptor)) => {
                 Ok(SaslMechanismState::Gssapi(Box::new(acceptor.open())))
             }

@@ -5,6 +5,7 @@ use std::path::Path;
 use zk_core::provenance::Provenance;
 use zk_core::start::{StartupDecision, StoredMetadata};
 use zk_core::{Config, EmptyDiskPolicy, EnsembleId, LoadedState, Replica, StoredEpochs};
+use zk_secure::process::random_u64;
 use zk_wire::Zxid;
 
 use super::{ServerError, system_error};
@@ -19,7 +20,6 @@ use crate::disk::{DataDir, DiskError, DiskService, EXIT_REFUSED, RecoveredLogSta
 use crate::log_events::REPAIR_BEGUN;
 use crate::settings::ServerSettings;
 use crate::sys::clock;
-use crate::sys::random::random_seed;
 use crate::worker::WakeFn;
 
 impl From<DiskError> for ServerError {
@@ -36,7 +36,7 @@ pub fn recover(
     settings: &ServerSettings,
     wake: &WakeFn,
 ) -> Result<(Replica, DiskService, LoadSummary, i64), ServerError> {
-    let mut config = Config { seed: random_seed(), ..settings.core.clone() };
+    let mut config = Config { seed: random_u64(), ..settings.core.clone() };
     if !settings.disk.has_snap_count {
         // The snapshot schedule applies the default count instead, and also considers the log size.
         config.snapshot_txns = u32::MAX;
@@ -81,8 +81,7 @@ pub fn recover(
         }
         let (id, agreed) = dir.identity().ensemble.unwrap_or_default();
         ensemble.ensemble_id = EnsembleId { id, agreed };
-        let fresh = DirectoryIdentity::generate(server_id, wall_ms)
-            .map_err(system_error("generate a cluster ID"))?;
+        let fresh = DirectoryIdentity::generate(server_id, wall_ms);
         ensemble.startup_nonce = fresh.directory_id;
     }
 

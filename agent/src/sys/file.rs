@@ -1,5 +1,5 @@
 //! Wraps file operations that `std` lacks, such as preallocation, locking, directory sync and page
-//! cache hints. It also provides random bytes and thread priorities.
+//! cache hints. It also provides thread priorities.
 
 use std::fs::File;
 use std::io;
@@ -210,30 +210,6 @@ fn advise(file: &File, offset: u64, bytes: u64, advice: PosixFadviseAdvice) {
     }
 }
 
-/// Returns a random number from the kernel.
-///
-/// # Errors
-/// Returns any error from `getrandom`.
-pub fn random_u64() -> io::Result<u64> {
-    let mut bytes = [0u8; 8];
-    // SAFETY: the buffer is exclusively borrowed and valid for the given length.
-    let length = unsafe { libc::getrandom(bytes.as_mut_ptr().cast(), bytes.len(), 0) };
-    // Once the entropy pool is ready, getrandom(2) never returns a short read for up to 256 bytes.
-    if length == 8 { Ok(u64::from_ne_bytes(bytes)) } else { Err(io::Error::last_os_error()) }
-}
-
-/// Returns `COUNT` random bytes from the kernel.
-///
-/// # Errors
-/// Returns any error from `getrandom`.
-pub fn random_bytes<const COUNT: usize>() -> io::Result<[u8; COUNT]> {
-    let mut bytes = [0; COUNT];
-    for part in bytes.chunks_mut(size_of::<u64>()) {
-        part.copy_from_slice(&random_u64()?.to_ne_bytes()[..part.len()]);
-    }
-    Ok(bytes)
-}
-
 /// Returns the available and total bytes of the file system that contains `path`.
 ///
 /// # Errors
@@ -315,6 +291,5 @@ mod tests {
         start_writeback(&file, 0, 10_000).unwrap();
         finish_writeback(&file, 0, 10_000).unwrap();
         drop_cache(&file, 0, 10_000);
-        assert_ne!(random_u64().unwrap(), random_u64().unwrap());
     }
 }

@@ -6,7 +6,6 @@ pub mod file;
 pub mod mmap;
 pub mod clock;
 pub mod date;
-pub mod random;
 pub mod limits;
 pub mod process;
 pub mod heap;

@@ -102,8 +102,7 @@ pub fn peer_sasl(bytes: &[u8]) {
         let Ok(Some(length)) = sasl_exchange::initial_message_length(bytes, port) else { continue };
 
         let mut input = bytes[length..].to_vec();
-        let mut party = PeerSaslExchange::accepting(&logins)
-            .expect("the system's random number generator failed");
+        let mut party = PeerSaslExchange::accepting(&logins);
         while let Ok(Some(packet)) = SaslPacket::take(&mut input) {
             match party.on_packet(&packet, &MemberHosts::default()) {
                 SaslExchangeAction::Send(_) => {}

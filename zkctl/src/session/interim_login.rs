@@ -3,11 +3,11 @@
 //! The password is derived from a random key in the user's state directory, so that rerunning a
 //! command can resume an interrupted copy. If the key cannot be stored, it is used only once.
 
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs;
 use std::path::PathBuf;
 
 use sha1::{Digest, Sha1};
+use zk_secure::process::random_bytes;
 
 use crate::base::durable_file::{FileAccess, IfExists, create_dirs, write_file};
 use crate::base::failure::{Result, exit};
@@ -30,7 +30,7 @@ impl ClientSession {
         }
 
         if self.copy_session.get().is_none() {
-            let auth = vec![("digest".to_owned(), credential(self.servers())?)];
+            let auth = vec![("digest".to_owned(), credential(self.servers()))];
             let opened = match ClientSession::open(&ConnectOptions { auth, ..self.target.clone() })
             {
                 Err(failure) if failure.exit_code == exit::NO_AUTH => return Ok(None),
@@ -44,12 +44,11 @@ impl ClientSession {
 
 /// Returns the `user:password` credential. Servers see the password, so a different one is derived
 /// for each connection string.
-fn credential(servers: &str) -> io::Result<Vec<u8>> {
-    let mut fresh = vec![0; KEY_BYTES];
-    File::open("/dev/urandom")?.read_exact(&mut fresh)?;
+fn credential(servers: &str) -> Vec<u8> {
+    let fresh = random_bytes::<KEY_BYTES>().to_vec();
     let key = stored_key(&fresh).unwrap_or(fresh);
     let password = Sha1::new().chain_update(Sha1::digest(servers)).chain_update(key).finalize();
-    Ok(format!("zkctl-copy:{password:x}").into_bytes())
+    format!("zkctl-copy:{password:x}").into_bytes()
 }
 
 /// Returns the stored key. If no key exists yet, `fresh` is stored first.

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use zk_core::replica::{ServerRole, ZabPhase};
 use zk_core::tree::transfer::END_BYTES;
 use zk_core::{Config, LoadedState};
+use zk_secure::process::random_u64;
 use zk_wire::Zxid;
 
 use super::access::{AdminCaller, HttpRefusal};
@@ -28,7 +29,7 @@ use crate::disk::directory::layout::temporary_path;
 use crate::disk::recovery::restore;
 use crate::disk::snapshots::volumes::StorageVolumes;
 use crate::metrics::table::Metric;
-use crate::sys::file::{is_full, random_u64};
+use crate::sys::file::is_full;
 
 /// The number of bytes that a lightly loaded event loop encodes per turn, as for any snapshot.
 const SLICE_BYTES: usize = 32 << 10;
@@ -259,7 +260,7 @@ fn export(shared: &AdminState) -> Result<CompletedSnapshot, HttpRefusal> {
 
 /// Creates an unlinked temporary file in `dir`.
 fn scratch_file(dir: &Path) -> io::Result<File> {
-    let path = temporary_path(&dir.join(format!("admin-{:x}", random_u64()?)));
+    let path = temporary_path(&dir.join(format!("admin-{:x}"()?)));
     let file = File::options().read(true).write(true).create_new(true).open(&path)?;
     fs::remove_file(&path)?;
     Ok(file)

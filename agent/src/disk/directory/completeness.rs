@@ -237,7 +237,7 @@ mod tests {
         for dir in [&paths.data, &paths.logs] {
             std::fs::create_dir_all(dir).unwrap();
         }
-        DirectoryIdentity::generate(1, 0).unwrap().save(&paths.identity_path()).unwrap();
+        DirectoryIdentity::generate(1, 0).save(&paths.identity_path()).unwrap();
         LogExtentRecord::start_generation(&paths, Zxid(1), true).unwrap();
         std::fs::remove_dir_all(&paths.logs).unwrap();
         assert!(has_new_log_disk(&paths).unwrap());

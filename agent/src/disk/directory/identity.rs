@@ -22,10 +22,10 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 use zk_core::StoredEpochs;
+use zk_secure::process::random_bytes;
 use zk_wire::Zxid;
 
 use crate::disk::error::{DiskError, IoErrorContext, Result};
-use crate::sys::file::random_u64;
 
 /// The only format this version writes and reads.
 pub const FORMAT: u32 = 1;
@@ -71,17 +71,9 @@ impl DirectoryIdentity {
     }
 
     /// Creates an identity with a random directory ID.
-    ///
-    /// # Errors
-    /// Fails if the kernel cannot provide random bytes.
-    pub fn generate(server_id: i64, created_ms: i64) -> io::Result<DirectoryIdentity> {
-        let directory_id = (u128::from(random_u64()?) << 64) | u128::from(random_u64()?);
-        Ok(DirectoryIdentity {
-            directory_id,
-            server_id,
-            created_ms,
-            ..DirectoryIdentity::default()
-        })
+    pub fn generate(server_id: i64, created_ms: i64) -> DirectoryIdentity {
+        let directory_id = u128::from_ne_bytes(random_bytes());
+        DirectoryIdentity { directory_id, server_id, created_ms, ..DirectoryIdentity::default() }
     }
 
     /// Reads the identity file, or returns `None` if it does not exist.
@@ -276,7 +268,7 @@ mod tests {
     fn saved_files_are_loaded_and_every_flipped_bit_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("identity");
-        let mut identity = DirectoryIdentity::generate(3, 1_700_000_000_000).unwrap();
+        let mut identity = DirectoryIdentity::generate(3, 1_700_000_000_000);
         identity.imported_zxid = Some(Zxid::new(5, 0x2a));
         identity.ended_import = Some(Zxid(7));
         identity.recovered_epoch = Some(1005);

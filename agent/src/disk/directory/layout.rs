@@ -95,8 +95,7 @@ impl DataDir {
         let mut identity = match DirectoryIdentity::load(&path)? {
             Some(identity) => identity,
             None => {
-                let identity = DirectoryIdentity::generate(server_id, wall_ms)
-                    .context("generate an ID for", &path)?;
+                let identity = DirectoryIdentity::generate(server_id, wall_ms);
                 // Save the extent first. An identity without an extent would look like the
                 // directory of an older release, which must contain a log.
                 LogExtentRecord::default().save(data)?;

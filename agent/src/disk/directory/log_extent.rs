@@ -21,13 +21,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
+use zk_secure::process::random_u64;
 use zk_wire::Zxid;
 
 use super::identity::{MetadataFields, append_checksum, read_metadata_file, replace_file};
 use super::paths::DataPaths;
 use crate::disk::error::{IoErrorContext, Result};
 use crate::disk::files::{exists, remove};
-use crate::sys::file::random_u64;
 use crate::worker::{WakeFn, WorkerTask, WorkerThread};
 
 /// The name of the extent file, which is stored with the snapshots.
@@ -87,7 +87,7 @@ impl LogExtentRecord {
 
     /// Starts a new generation whose last transaction is `zxid`.
     pub(crate) fn start_generation(paths: &DataPaths, zxid: Zxid, has_log: bool) -> Result<()> {
-        let generation = random_u64().context("generate an ID for", &paths.logs)?;
+        let generation = random_u64();
         LogExtentRecord { generation, zxid, has_log, ..LogExtentRecord::default() }.save_in(paths)
     }
 

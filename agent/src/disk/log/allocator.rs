@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use zk_secure::process::random_u64;
 use zk_wire::Zxid;
 
 use super::cursor::SegmentFile;
@@ -25,7 +26,7 @@ use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
 use crate::disk::error::IoErrorContext;
 use crate::disk::files::{is_purged, remove};
 use crate::log_events::{DISK_FULL, DISK_HAS_SPACE, FILES_REMOVED, SEGMENT_NOT_CREATED};
-use crate::sys::file::{is_full, random_u64, space, sync_dir};
+use crate::sys::file::{is_full, space, sync_dir};
 use crate::worker::{WakeFn, WorkerTask, WorkerThread};
 
 /// The delay between attempts to write to a full disk.
@@ -164,7 +165,7 @@ impl SegmentDir {
 
     fn header(&self, serial: u64, size: u64) -> io::Result<SegmentHeader> {
         // The low half of the salt is the record tag. A tag of 0 would match unused space.
-        let salt = random_u64()? | 1;
+        let salt = random_u64() | 1;
         Ok(SegmentHeader { serial, salt, size, directory_id: self.directory_id })
     }
 }

@@ -23,7 +23,7 @@ const PIECE_BYTES: usize = 64 << 10;
 /// # Errors
 /// Fails if the snapshot is unreadable or invalid.
 pub fn load(snapshot: impl Read, config: &Config) -> Result<LoadedState, ZooKeeperSnapshotError> {
-    let seed = crate::sys::file::random_u64().map_err(ZooKeeperSnapshotError::Io)?;
+    let seed = zk_secure::process::random_u64();
     let mut adapter = LoaderReplayTarget::new(&Config { seed, ..config.clone() }, None);
     let summary = read_stream(snapshot, &mut adapter)?;
     if let Some(path) = adapter.loader.without_acl().first() {

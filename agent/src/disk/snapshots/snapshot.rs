@@ -18,13 +18,14 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use zk_core::LoadError;
+use zk_secure::process::random_u64;
 use zk_wire::Zxid;
 
 use crate::disk::directory::layout::{snapshot_path, temporary_path};
 use crate::disk::log::record::{u32_at, u64_at};
 use crate::disk::log::zero_fill::{YIELDING_BYTES, yielding_pause};
 use crate::disk::source::{ByteSource, MappedFile, ReadWindow};
-use crate::sys::file::{finish_writeback, random_u64, start_writeback, sync_dir};
+use crate::sys::file::{finish_writeback, start_writeback, sync_dir};
 
 /// The maximum uncompressed size of a piece.
 pub const PIECE_BYTES_MAX: usize = 1 << 30;
@@ -66,7 +67,7 @@ impl SnapshotFile {
     /// Like [`Self::create`], but uses `path` as the final name.
     pub fn create_as(path: PathBuf, zxid: Zxid, cluster: u128) -> io::Result<SnapshotFile> {
         let temporary = temporary_path(&path);
-        let salt = random_u64()?;
+        let salt = random_u64();
         let mut header = [0u8; HEADER_BYTES];
         header[..8].copy_from_slice(MAGIC);
         header[8..12].copy_from_slice(&FORMAT.to_le_bytes());

@@ -142,12 +142,8 @@ impl PeerConnections {
         }
 
         let host = link.dialing.names.first().map_or("", |(host, _)| host);
-        match PeerSaslExchange::dialing(&sasl.logins, host) {
-            Ok(exchange) => self.run_sasl_step(peer, exchange, None),
-            Err(error) => {
-                self.fail_connection(peer, &format!("cannot generate a SASL nonce: {error}"))
-            }
-        }
+        let exchange = PeerSaslExchange::dialing(&sasl.logins, host);
+        self.run_sasl_step(peer, exchange, None);
     }
 
     fn set_timeout(&mut self, peer: PeerId, timeout_ms: i64) {
@@ -322,16 +318,9 @@ impl PeerConnections {
 
     fn on_sasl_packet(&mut self, peer: PeerId, packet: SaslPacket) {
         let (Some(sasl), Some(link)) = (&self.sasl, self.links.get_mut(&peer)) else { return };
-        let exchange = match link.auth.as_mut().and_then(|auth| auth.exchange.take()) {
-            Some(exchange) => Ok(exchange),
-            None => PeerSaslExchange::accepting(&sasl.logins),
-        };
-        match exchange {
-            Ok(exchange) => self.run_sasl_step(peer, exchange, Some(packet)),
-            Err(error) => {
-                self.fail_connection(peer, &format!("cannot generate a SASL nonce: {error}"))
-            }
-        }
+        let started = link.auth.as_mut().and_then(|auth| auth.exchange.take());
+        let exchange = started.unwrap_or_else(|| PeerSaslExchange::accepting(&sasl.logins));
+        self.run_sasl_step(peer, exchange, Some(packet));
     }
 
     /// Parses the buffered input. An error contains the final packet for the peer and the reason

@@ -8,11 +8,11 @@
 //! first. The `authenticate` module manages the sockets and threads.
 
 use std::fmt;
-use std::io;
 use std::sync::Arc;
 
 use zk_core::PeerPort;
 use zk_core::zab::links;
+use zk_secure::process::random_bytes;
 use zk_secure::sasl::digest::{self, DigestUsers, QUORUM};
 use zk_secure::sasl::{ClientStep, SaslServerStep, gssapi};
 use zk_wire::Writer;
@@ -20,7 +20,6 @@ use zk_wire::jute::Reader;
 
 use super::hosts::MemberHosts;
 use crate::settings::quorum_sasl::{OutgoingCredentials, QuorumCredentials, QuorumSaslVerifier};
-use crate::sys::file::random_bytes;
 
 /// The first bytes of every packet.
 const MAGIC: [u8; 8] = [0x5f, 0x24, 0x35, 0x01, 0x35, 0x01, 0xed, 0xcc];
@@ -145,36 +144,30 @@ pub enum SaslExchangeAction {
 
 impl PeerSaslExchange {
     /// Creates an exchange that authenticates a connecting peer.
-    ///
-    /// # Errors
-    /// Fails if the system cannot provide random bytes.
-    pub fn accepting(credentials: &QuorumCredentials) -> io::Result<PeerSaslExchange> {
+    pub fn accepting(credentials: &QuorumCredentials) -> PeerSaslExchange {
         let role = match &credentials.incoming {
             QuorumSaslVerifier::DigestMd5(users) => SaslExchangeRole::VerifiesPassword(
-                digest::DigestServer::quorum(random_bytes()?),
+                digest::DigestServer::quorum(random_bytes()),
                 Arc::clone(users),
             ),
             QuorumSaslVerifier::Gssapi(acceptor) => {
                 SaslExchangeRole::VerifiesTicket(Box::new(acceptor.open()))
             }
         };
-        Ok(PeerSaslExchange { role, packets: 0 })
+        PeerSaslExchange { role, packets: 0 }
     }
 
     /// Creates an exchange in which this server authenticates to the peer on `host`.
-    ///
-    /// # Errors
-    /// Fails if the system cannot provide random bytes.
-    pub fn dialing(credentials: &QuorumCredentials, host: &str) -> io::Result<PeerSaslExchange> {
+    pub fn dialing(credentials: &QuorumCredentials, host: &str) -> PeerSaslExchange {
         let role = match &credentials.outgoing {
             OutgoingCredentials::DigestMd5(user, password) => SaslExchangeRole::HasPassword(
-                digest::DigestClient::new(user, password, random_bytes()?, QUORUM),
+                digest::DigestClient::new(user, password, random_bytes(), QUORUM),
             ),
             OutgoingCredentials::Gssapi(tickets) => {
                 SaslExchangeRole::HasTicket(Box::new(tickets.initiator_for(host).open()))
             }
         };
-        Ok(PeerSaslExchange { role, packets: 0 })
+        PeerSaslExchange { role, packets: 0 }
     }
 
     /// Returns whether a step may read files or contact a KDC, and so must run on a worker thread.

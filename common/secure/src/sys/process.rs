@@ -34,11 +34,16 @@ impl ProcessIdentity {
     }
 }
 
-/// Returns a random number from the kernel. It uses no state that a child could inherit.
-pub fn random_u64() -> u64 {
-    let mut bytes = [0; 8];
+/// Returns random bytes from the kernel. It uses no state that a child could inherit.
+pub fn random_bytes<const COUNT: usize>() -> [u8; COUNT] {
+    let mut bytes = [0; COUNT];
     SystemRandom::new().fill(&mut bytes).expect("Linux provides random numbers");
-    u64::from_ne_bytes(bytes)
+    bytes
+}
+
+/// Returns a number made of [`random_bytes`].
+pub fn random_u64() -> u64 {
+    u64::from_ne_bytes(random_bytes())
 }
 
 fn child_identity(parent: u64) -> u64 {
