@@ -1,8 +1,6 @@
 //! Checks that zk-agent's user can read the files that the settings name: key stores, their
 //! passwords, the JAAS file and its keytab.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
 use zk_secure::sasl::jaas::{self, JaasSection, SaslMechanism};
@@ -14,9 +12,6 @@ use crate::base::durable_file::{FileAccess, IfExists, write_file};
 use crate::base::failure::Result;
 use crate::base::host;
 use crate::base::read_access::ServerUser;
-
-/// The maximum number of bytes read from a JAAS file.
-const JAAS_BYTES_MAX: u64 = 4 << 20;
 
 /// Writes the new configuration file. If it contains a password, only root and the server's group
 /// can read it.
@@ -81,11 +76,9 @@ fn section(file: &PropertiesDocument, discovered: &DiscoveredSettings) -> Option
 
 /// Parses the JAAS file at `location`. Returns `None` if it is unreadable or invalid.
 pub fn read_jaas(location: &str, discovered: &DiscoveredSettings) -> Option<jaas::JaasFile> {
-    let mut bytes = Vec::new();
-    let file = File::open(path_of(JAAS_FILE, location)).ok()?;
-    file.take(JAAS_BYTES_MAX).read_to_end(&mut bytes).ok()?;
+    let text = zk_config::text::read_lossy(Path::new(&path_of(JAAS_FILE, location))).ok()?;
     let property = |name: &str| discovered.property(name).map(str::to_owned);
-    jaas::parse(&String::from_utf8_lossy(&bytes), &property).ok()
+    jaas::parse(&text, &property).ok()
 }
 
 #[cfg(test)]
