@@ -9,7 +9,7 @@ use zk_secure::certificate;
 
 use crate::net::ClientTable;
 use crate::net::clients::conn::ClientConnection;
-use crate::sys::date::UtcDateTime;
+use crate::sys::date;
 
 /// The memory needed per byte of response text. The text is copied once and then written to a
 /// buffer that grows by doubling.
@@ -134,12 +134,7 @@ pub fn expiry_sets(out: &mut String, name: &str, now: Now, sets: &[(i64, Vec<Str
     let _ = writeln!(out, "{name} ({})/({members}):", sets.len());
     for (expiry_ms, members) in sets {
         let wall_ms = now.wall_ms + (expiry_ms - now.mono_ms);
-        let _ = writeln!(
-            out,
-            "{} expire at {}:",
-            members.len(),
-            UtcDateTime::from_ms(wall_ms).format_java()
-        );
+        let _ = writeln!(out, "{} expire at {}:", members.len(), date::format(wall_ms, date::JAVA));
         for member in members {
             let _ = writeln!(out, "\t{member}");
         }

@@ -1,13 +1,18 @@
 //! Parses a point in the history, which an operator specifies as a zxid, an age or a time.
 
+use jiff::{Span, SpanRelativeTo, Timestamp, Unit};
 use zk_wire::Zxid;
 use zk_wire::duration::parse_millis;
 
-use crate::sys::date::{UtcDateTime, parse_rfc3339};
+use crate::sys::date;
 
-const MONTHS: [&str; 12] =
-    ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
-const WEEKDAYS: [&str; 7] = ["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"];
+/// The default formats of systemd, of Java and date(1), of Git, and of HTTP and email headers.
+const TIME_FORMATS: [&str; 4] = [
+    "%a %Y-%m-%d %H:%M:%S%.f %z",
+    "%a %b %d %H:%M:%S %z %Y",
+    "%a %b %d %H:%M:%S %Y %z",
+    "%a, %d %b %Y %H:%M:%S %z",
+];
 const DAY_MS: i64 = 86_400_000;
 /// The earliest time, in 2001, for which a bare number is accepted as a Unix timestamp.
 const UNIX_TIME_MS_MIN: i64 = 1_000_000_000_000;
@@ -34,7 +39,7 @@ impl HistoryMoment {
                 .or_else(|| parse_time(text))
                 .map(HistoryMoment::Time),
         };
-        moment.ok_or_else(|| match parse_time(&format!("{text} Z")) {
+        moment.ok_or_else(|| match parse_time(&format!("{text} UTC")) {
             Some(_) => "the time has no time zone; add Z for UTC, or an offset such as +01:00",
             None => "specify a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z)",
         })
@@ -54,24 +59,13 @@ fn parse_age(text: &str) -> Option<f64> {
     if text == "now" {
         return Some(0.0);
     }
-    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
-    let mut rest = text.strip_suffix(" ago").unwrap_or(text);
-    let mut age_ms = None;
-    while !rest.is_empty() {
-        let (number, tail) = rest.split_at(rest.find(|c| !is_numeric(c))?);
-        let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
-        let (unit, factor) = match unit.trim() {
-            "secs" | "second" | "seconds" => ("s", 1.0),
-            "mins" | "minute" | "minutes" => ("m", 1.0),
-            "hr" | "hrs" | "hour" | "hours" => ("h", 1.0),
-            "day" | "days" => ("d", 1.0),
-            "w" | "week" | "weeks" => ("d", 7.0),
-            short => (short, 1.0),
-        };
-        *age_ms.get_or_insert(0.0) += parse_millis(&format!("{number}{unit}"))? * factor;
-        rest = tail;
+    let age = text.strip_suffix(" ago").unwrap_or(text);
+    // These would be accepted as a number of seconds, a time in the future and `HH:MM:SS`.
+    if !age.ends_with(char::is_alphabetic) || age.contains(['-', '+', ':']) {
+        return None;
     }
-    age_ms
+    let unit = (Unit::Millisecond, SpanRelativeTo::days_are_24_hours());
+    parse_millis(age).or_else(|| age.parse::<Span>().ok()?.total(unit).ok())
 }
 
 /// Parses `@SECONDS`, or a bare number that is a plausible time in seconds or in milliseconds.
@@ -84,65 +78,19 @@ fn parse_unix_time(text: &str, now_ms: i64) -> Option<i64> {
     [number, number.checked_mul(1000)?].into_iter().find(|ms| plausible.contains(ms))
 }
 
-/// Parses a date, a time and a zone by rewriting them as RFC 3339.
+/// Parses a time with a zone, in ISO 8601 or one of the [`TIME_FORMATS`].
 fn parse_time(text: &str) -> Option<i64> {
-    let text = with_numeric_date(&text.to_ascii_uppercase())?;
-    let (date, rest) = text.split_once(['T', ' '])?;
-    let date = match date.len() {
-        8 => format!("{}-{}-{}", date.get(..4)?, date.get(4..6)?, date.get(6..)?),
-        _ => date.to_owned(),
-    };
-    let (time, zone) =
-        rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && !":.,".contains(c))?);
-    let (clock, fraction) = time.split_at(time.find(['.', ',']).unwrap_or(time.len()));
-    let mut clock = with_colons(clock)?;
-    if clock.len() == "HH:MM".len() && fraction.is_empty() {
-        clock.push_str(":00");
-    }
-    let zone = match zone.trim() {
-        "Z" | "UTC" | "GMT" => "Z".to_owned(),
-        hours if hours.len() == "+HH".len() => format!("{hours}:00"),
-        offset => format!("{}{}", offset.get(..1)?, with_colons(offset.get(1..)?)?),
-    };
-    if !zone.starts_with(['Z', '+', '-']) {
-        return None;
-    }
-    parse_rfc3339(&format!("{date}T{clock}{}{zone}", fraction.replace(',', ".")))
-}
-
-/// Drops a leading weekday, and rewrites a date that names its month as `YYYY-MM-DD TIME ZONE`.
-fn with_numeric_date(text: &str) -> Option<String> {
-    let is_weekday = |word: &&str| WEEKDAYS.contains(&word.trim_end_matches(','));
-    let words: Vec<&str> = text.split_whitespace().skip_while(is_weekday).collect();
-    let is_year = |word: &str| word.bytes().all(|byte| byte.is_ascii_digit());
-    let [year, month, day, time, zone] = match words[..] {
-        // The format of HTTP and email headers.
-        [day, month, year, time, zone] if MONTHS.contains(&month) => [year, month, day, time, zone],
-        // The default format of Java and date(1).
-        [month, day, time, zone, year] if is_year(year) => [year, month, day, time, zone],
-        // The default format of Git.
-        [month, day, time, year, zone] => [year, month, day, time, zone],
-        _ => return Some(words.join(" ")),
-    };
-    let month = MONTHS.iter().position(|name| *name == month)? + 1;
-    Some(format!("{year}-{month:02}-{day:0>2} {time} {zone}"))
-}
-
-/// Turns `0914` into `09:14`. Text that has colons is returned unchanged.
-fn with_colons(text: &str) -> Option<String> {
-    if text.contains(':') {
-        return Some(text.to_owned());
-    }
-    let pairs: Option<Vec<&str>> =
-        (0..text.len()).step_by(2).map(|start| text.get(start..start + 2)).collect();
-    Some(pairs?.join(":"))
+    let text = text.to_ascii_uppercase().replace("UTC", "+0000").replace("GMT", "+0000");
+    let iso = text.replace(" +", "+").replace(" -", "-").replace(" Z", "Z");
+    let named = || TIME_FORMATS.iter().find_map(|format| Timestamp::strptime(format, &text).ok());
+    iso.parse().ok().or_else(named).map(Timestamp::as_millisecond)
 }
 
 impl std::fmt::Display for HistoryMoment {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             HistoryMoment::Zxid(zxid) => zxid.fmt(f),
-            HistoryMoment::Time(ms) => f.write_str(&UtcDateTime::from_ms(*ms).format_rfc3339()),
+            HistoryMoment::Time(ms) => f.write_str(&date::format(*ms, date::RFC_3339)),
         }
     }
 }
@@ -175,8 +123,9 @@ mod tests {
     fn anything_else_is_refused() {
         let times = ["02-29T00:00:00Z", "13-01T00:00:00Z", "01-01T24:00:00Z", "01-01T00:00:0密"];
         let zones =
-            [".Z", "+1:00", "+24:00", "Zx"].map(|suffix| format!("2026-01-01T00:00:00{suffix}"));
-        let others = ["", "10", "-5m", "0x", "0x-1", "0x8000000000000000"].map(str::to_owned);
+            [".Z", "+1:00", "+26:00", "Zx"].map(|suffix| format!("2026-01-01T00:00:00{suffix}"));
+        let others =
+            ["", "10", "-5m", "09:14:07", "0x", "0x-1", "0x8000000000000000"].map(str::to_owned);
         for text in times.map(|suffix| format!("2026-{suffix}")).iter().chain(&zones).chain(&others)
         {
             assert!(HistoryMoment::parse(text, 0).unwrap_err().starts_with("specify"), "{text}");
@@ -202,6 +151,9 @@ mod tests {
             "1772442840",
             "1772442840000",
             "1 week ago",
+            "7.0d",
+            "Mon Mar 02 09:14:00 UTC 2026",
+            "2026-03-02 10:14+0100",
             "6 days 23 hours 60 minutes ago",
         ] {
             assert_eq!(parse(text), Ok(HistoryMoment::Time(time_ms)), "{text}");

@@ -22,7 +22,7 @@ use zk_wire::wording::without_errno;
 use crate::log_events::{LINES_LOST, PANIC, START_FAILED};
 use crate::service::journal::{self, JournalSocket};
 use crate::sys::clock;
-use crate::sys::date::UtcDateTime;
+use crate::sys::date;
 
 /// The maximum line length. It equals `PIPE_BUF`, so a line always fits in a writable pipe.
 const LINE_BYTES_MAX: usize = 4096;
@@ -146,7 +146,7 @@ fn line(record: &Record<'_>, with_priority: bool) -> Vec<u8> {
         format!("<{}>", priority(level))
     } else {
         let name = level.as_str().to_ascii_lowercase();
-        format!("{} {name} ", UtcDateTime::from_ms(clock::now().wall_ms).format_rfc3339())
+        format!("{} {name} ", date::format(clock::now().wall_ms, date::RFC_3339))
     };
     let mut line = prefix.into_bytes();
     line.extend_from_slice(text(record).as_bytes());

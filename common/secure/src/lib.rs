@@ -8,7 +8,7 @@
 
 #[allow(unsafe_code, reason = "this module calls C libraries")]
 mod sys;
-pub mod calendar;
+mod calendar;
 pub mod certificate;
 mod crypto;
 pub mod trust;

@@ -18,7 +18,7 @@ use crate::admin::info::ServerInfo;
 use crate::metrics::readings;
 use crate::net::ClientTable;
 use crate::settings::{CommandWhitelist, Word};
-use crate::sys::date::UtcDateTime;
+use crate::sys::date;
 use zk_core::replica::ServerRole;
 
 /// The four-letter words that a server answers even without a quorum.
@@ -32,7 +32,7 @@ pub fn version() -> String {
         "3.9.5-zk-agent-{}-{}, built on {}",
         env!("CARGO_PKG_VERSION"),
         env!("ZK_AGENT_COMMIT"),
-        UtcDateTime::from_ms(seconds * 1000).format_minutes()
+        date::format(seconds * 1000, "%Y-%m-%d %H:%M UTC")
     )
 }
 

@@ -10,7 +10,7 @@ use std::io::{self, Read, Write};
 
 use crate::json::{Json, object};
 use crate::sys::clock;
-use crate::sys::date::UtcDateTime;
+use crate::sys::date;
 
 /// The content security policy, which lets the console load only its own files and call only its
 /// own server.
@@ -79,8 +79,7 @@ impl HttpResponse {
     /// # Errors
     /// Fails if the connection breaks or the client stops reading.
     pub fn send(self, out: &mut impl Write, has_body: bool, keep_alive: bool) -> io::Result<()> {
-        let mut response =
-            self.with_header("Date", UtcDateTime::from_ms(clock::now().wall_ms).format_http());
+        let mut response = self.with_header("Date", date::format(clock::now().wall_ms, date::HTTP));
         if response.status == 401 {
             response = response.with_header("WWW-Authenticate", CHALLENGE);
         }

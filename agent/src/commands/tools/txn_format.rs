@@ -5,7 +5,7 @@ use zk_wire::wording::printable;
 use zk_wire::{Acl, Op, Zxid};
 
 use crate::json::{Json, object, quoted};
-use crate::sys::date::UtcDateTime;
+use crate::sys::date;
 
 /// The display format for znode data, which may be confidential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,9 +146,7 @@ pub fn acl_json(entries: &[Acl]) -> Json {
 
 /// Formats a Unix time in the form `2026-11-23T07:38:34.912Z`.
 pub fn format_utc(time_ms: i64) -> String {
-    UtcDateTime::from_ms(time_ms)
-        .format_rfc3339()
-        .replace('Z', &format!(".{:03}Z", time_ms.rem_euclid(1000)))
+    date::format(time_ms, "%Y-%m-%dT%H:%M:%S%.3fZ")
 }
 
 #[cfg(test)]

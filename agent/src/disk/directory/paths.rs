@@ -7,7 +7,7 @@ use zk_config::stored_data;
 
 use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::{copy_owner, file_names, make_dir};
-use crate::sys::date::UtcDateTime;
+use crate::sys::date;
 use crate::sys::file::{FileLock, try_lock};
 
 /// The name of zk-agent's subdirectory in both `dataDir` and `dataLogDir`.
@@ -139,7 +139,7 @@ fn contains_data_files(dir: &Path) -> bool {
 
 /// Returns a name such as `damaged-20260706T100101Z`.
 pub fn timestamped_name(prefix: &str, wall_ms: i64) -> String {
-    format!("{prefix}{}", UtcDateTime::from_ms(wall_ms).format_rfc3339().replace(['-', ':'], ""))
+    format!("{prefix}{}", date::format(wall_ms, "%Y%m%dT%H%M%SZ"))
 }
 
 /// Returns whether two paths refer to the same directory, possibly through links or mounts.
