@@ -2,10 +2,11 @@
 
 use std::str::FromStr;
 
-/// The maximum combined size of the request line and headers.
+use httparse::Status;
+use percent_encoding::percent_decode_str;
+
+/// The maximum combined size of the request line and headers. It also bounds the number of headers.
 pub const HEAD_BYTES_MAX: usize = 8 << 10;
-/// The maximum number of header fields.
-const FIELDS_MAX: usize = 32;
 
 /// The HTTP status code and error message for a malformed request.
 pub type MalformedRequest = (u16, &'static str);
@@ -38,36 +39,31 @@ impl HttpRequest {
     /// Parses the request line and the headers, which end at the first empty line.
     ///
     /// # Errors
-    /// Fails if the request is malformed or ambiguous, or has too many headers.
+    /// Fails if the request is malformed or ambiguous.
     pub fn parse(head: &[u8]) -> Result<HttpRequest, MalformedRequest> {
-        let text = String::from_utf8_lossy(head);
-        let mut lines =
-            text.lines().skip_while(|line| line.is_empty()).take_while(|line| !line.is_empty());
-        let words: Vec<&str> = lines.next().unwrap_or("").split(' ').collect();
-        let [method, target, version] = words[..] else {
-            return Err((400, "the request line must have the form METHOD TARGET HTTP/1.1"));
+        let mut slots = vec![httparse::EMPTY_HEADER; head.split(|byte| *byte == b'\n').count()];
+        let mut request = httparse::Request::new(&mut slots);
+        let status = request.parse(head).map_err(|error| syntax_error(error, head))?;
+        let (Status::Complete(_), Some(method), Some(mut target)) =
+            (status, request.method, request.path)
+        else {
+            return Err((400, "the request headers are incomplete"));
         };
-        if !is_token(method) || target.contains(|c: char| c.is_control()) {
-            return Err((400, "the request line contains an invalid character"));
-        }
-        if !["HTTP/1.1", "HTTP/1.0"].contains(&version) {
-            return Err((if version.starts_with("HTTP/") { 505 } else { 400 }, "use HTTP/1.1"));
-        }
+        let is_http_1_1 = request.version == Some(1);
 
-        let mut fields = lines.map(parse_field).collect::<Result<Vec<_>, _>>()?;
-        if fields.len() > FIELDS_MAX {
-            return Err((431, "the request has more than 32 header fields"));
-        }
+        let field = |header: &httparse::Header<'_>| {
+            (header.name.to_ascii_lowercase(), String::from_utf8_lossy(header.value).into_owned())
+        };
+        let mut fields: Vec<_> = request.headers.iter().map(field).collect();
         let count = |name: &str| fields.iter().filter(|(key, _)| key == name).count();
         if count("host") > 1 || count("authorization") > 1 {
             return Err((400, "duplicate Host or Authorization header"));
         }
-        if count("host") == 0 && version == "HTTP/1.1" {
+        if count("host") == 0 && is_http_1_1 {
             return Err((400, "the Host header is missing"));
         }
-        let framing = framing(&fields, version)?;
+        let framing = framing(&fields, is_http_1_1)?;
 
-        let mut target = target;
         if let Some(rest) =
             ["http://", "https://"].iter().find_map(|scheme| target.strip_prefix(scheme))
         {
@@ -91,7 +87,7 @@ impl HttpRequest {
             method: method.to_owned(),
             path: percent_decode(path)?,
             query: arguments.collect::<Result<_, _>>()?,
-            keep_alive: version == "HTTP/1.1" && !fields.iter().any(requests_close),
+            keep_alive: is_http_1_1 && !fields.iter().any(requests_close),
             fields,
             framing,
         })
@@ -122,26 +118,20 @@ impl HttpRequest {
     }
 }
 
-fn is_token(text: &str) -> bool {
-    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(c);
-    !text.is_empty() && text.chars().all(is_allowed)
-}
-
-/// Parses a header line.
-///
-/// Folded lines and spaces before the colon are rejected, because the name must be a token.
-fn parse_field(line: &str) -> Result<(String, String), MalformedRequest> {
-    match line.split_once(':') {
-        Some((name, value))
-            if is_token(name) && !value.contains(|c: char| c.is_ascii_control() && c != '\t') =>
-        {
-            Ok((name.to_ascii_lowercase(), value.trim_matches([' ', '\t']).to_owned()))
-        }
-        _ => Err((400, "a header line must have the form NAME: VALUE")),
+fn syntax_error(error: httparse::Error, head: &[u8]) -> MalformedRequest {
+    use httparse::Error::{HeaderName, HeaderValue, Version};
+    let third_word = head.split(|byte| *byte == b' ').nth(2).unwrap_or_default();
+    match error {
+        Version if third_word.starts_with(b"HTTP/") => (505, "use HTTP/1.1"),
+        HeaderName | HeaderValue => (400, "a header line must have the form NAME: VALUE"),
+        _ => (400, "the request line must have the form METHOD TARGET HTTP/1.1"),
     }
 }
 
-fn framing(fields: &[(String, String)], version: &str) -> Result<BodyFraming, MalformedRequest> {
+fn framing(
+    fields: &[(String, String)],
+    is_http_1_1: bool,
+) -> Result<BodyFraming, MalformedRequest> {
     let is_framing = |name: &str| name == "content-length" || name == "transfer-encoding";
     let mut headers = fields.iter().filter(|(name, _)| is_framing(name));
     match (headers.next(), headers.next()) {
@@ -156,9 +146,7 @@ fn framing(fields: &[(String, String)], version: &str) -> Result<BodyFraming, Ma
                 _ => Err((400, "Content-Length is not a number")),
             }
         }
-        (Some((_, value)), None)
-            if value.eq_ignore_ascii_case("chunked") && version != "HTTP/1.0" =>
-        {
+        (Some((_, value)), None) if value.eq_ignore_ascii_case("chunked") && is_http_1_1 => {
             Ok(BodyFraming::Chunked)
         }
         _ => Err((400, "unsupported Transfer-Encoding; use chunked with HTTP/1.1")),
@@ -166,16 +154,11 @@ fn framing(fields: &[(String, String)], version: &str) -> Result<BodyFraming, Ma
 }
 
 fn percent_decode(text: &str) -> Result<String, MalformedRequest> {
-    const INVALID_ENCODING: MalformedRequest = (400, "the URL is not valid percent-encoded UTF-8");
-    let mut bytes = text.bytes();
-    let mut out = Vec::with_capacity(text.len());
-    while let Some(byte) = bytes.next() {
-        let mut digit = || {
-            bytes.next().and_then(|digit| char::from(digit).to_digit(16)).ok_or(INVALID_ENCODING)
-        };
-        out.push(if byte == b'%' { (digit()? << 4 | digit()?) as u8 } else { byte });
-    }
-    String::from_utf8(out).map_err(|_| INVALID_ENCODING)
+    let decoded = percent_decode_str(text).decode_utf8().ok();
+    // The decoder leaves an invalid escape unchanged, and shortens each valid one by two bytes.
+    let decoded_bytes = text.len().saturating_sub(2 * text.matches('%').count());
+    let decoded = decoded.filter(|decoded| decoded.len() == decoded_bytes);
+    decoded.map(String::from).ok_or((400, "the URL is not valid percent-encoded UTF-8"))
 }
 
 #[cfg(test)]
@@ -212,6 +195,20 @@ mod tests {
                 Some(400),
                 "{fields:?}"
             );
+        }
+    }
+
+    #[test]
+    fn any_number_of_headers_fits_within_the_size_limit() {
+        let head = format!("GET / HTTP/1.1\r\nHost: h\r\n{}\r\n", "A: b\r\n".repeat(1000));
+        assert_eq!(HttpRequest::parse(head.as_bytes()).ok().unwrap().headers("a").count(), 1000);
+    }
+
+    #[test]
+    fn malformed_request_lines_are_refused() {
+        for target in ["/%", "/%4", "/%41%zz", "/%ff", "/a b", "/\x01"] {
+            let head = format!("GET {target} HTTP/1.1\r\nHost: h\r\n\r\n");
+            assert_eq!(HttpRequest::parse(head.as_bytes()).err().unwrap().0, 400, "{target}");
         }
     }
 }

@@ -13,7 +13,7 @@ use super::http::{Admin, Answer, ensemble, is_closed, options, request, standalo
 #[test]
 fn malformed_requests_get_their_code_and_lose_the_connection() {
     let (_server, admin, _) = standalone(&[]);
-    let many: String = (0..33).map(|number| format!("H{number}: x\r\n")).collect();
+    let many: String = (0..1000).map(|number| format!("H{number}: x\r\n")).collect();
     for (text, status) in [
         ("GET /commands/ruok\r\n\r\n".to_owned(), 400),
         ("GET /commands/ruok HTTP/1.1\r\n\r\n".to_owned(), 400),

@@ -5,6 +5,9 @@ use std::io::{self, BufRead, Read, Write};
 /// The maximum size of the response headers, and of a chunk's size line.
 const HEAD_BYTES_MAX: u64 = 32 << 10;
 
+/// The maximum number of response headers.
+const HEADERS_MAX: usize = 128;
+
 /// The maximum size of a body that is read into memory. A server's metrics take less than 1 MiB.
 const BODY_BYTES_MAX: u64 = 16 << 20;
 
@@ -43,36 +46,35 @@ pub fn head(reader: &mut impl BufRead) -> io::Result<ResponseHead> {
     if head.fill_buf()?.is_empty() {
         return Err(invalid("the server closed the connection without responding"));
     }
-    let status = match line(&mut head) {
-        Ok(line) if line.starts_with("HTTP/1.") => {
-            line.split(' ').nth(1).and_then(|code| code.parse().ok())
-        }
-        Err(error) if error.kind() != io::ErrorKind::InvalidData => return Err(error),
-        _ => None,
-    };
-    let status = status.ok_or_else(|| invalid("the response is not HTTP"))?;
-
-    let mut length = None;
-    let mut is_chunked = false;
-    let mut last_zxid = None;
-    while let Some((name, value)) = line(&mut head)?.split_once(':') {
-        if name.eq_ignore_ascii_case("content-length") {
-            length = Some(
-                value
-                    .trim()
-                    .parse()
-                    .map_err(|_| invalid("the Content-Length header is not a number"))?,
-            );
-        } else if name.eq_ignore_ascii_case("transfer-encoding") {
-            is_chunked = value.trim().eq_ignore_ascii_case("chunked");
-        } else if name.eq_ignore_ascii_case("last_zxid") {
-            last_zxid = Some(value.trim().to_owned());
+    let mut bytes = Vec::new();
+    while head.read_until(b'\n', &mut bytes)? > 0 {
+        let mut slots = [httparse::EMPTY_HEADER; HEADERS_MAX];
+        let mut response = httparse::Response::new(&mut slots);
+        let status = response.parse(&bytes).map_err(|_| invalid("the response is not HTTP"))?;
+        if status.is_complete() {
+            return ResponseHead::new(&response);
         }
     }
-    Ok(ResponseHead { status, last_zxid, length, is_chunked })
+    Err(invalid("the response is incomplete, or its headers are too long"))
 }
 
 impl ResponseHead {
+    fn new(response: &httparse::Response<'_, '_>) -> io::Result<ResponseHead> {
+        let value = |name: &str| {
+            let header =
+                response.headers.iter().rfind(|header| header.name.eq_ignore_ascii_case(name));
+            header.map(|header| String::from_utf8_lossy(header.value).into_owned())
+        };
+        let length = value("content-length").map(|length| length.parse()).transpose();
+        Ok(ResponseHead {
+            status: response.code.expect("a complete response has a status"),
+            last_zxid: value("last_zxid"),
+            length: length.map_err(|_| invalid("the Content-Length header is not a number"))?,
+            is_chunked: value("transfer-encoding")
+                .is_some_and(|name| name.eq_ignore_ascii_case("chunked")),
+        })
+    }
+
     /// Reads the body into memory.
     pub fn read_body(&self, reader: &mut impl BufRead) -> io::Result<AdminResponse> {
         let mut body = Vec::new();
@@ -105,7 +107,7 @@ fn line(reader: &mut impl BufRead) -> io::Result<String> {
     reader.read_until(b'\n', &mut bytes)?;
     match bytes.last() {
         Some(b'\n') => Ok(String::from_utf8_lossy(&bytes).trim_end().to_owned()),
-        _ => Err(invalid("the response is incomplete, or its headers are too long")),
+        _ => Err(truncated()),
     }
 }
 
