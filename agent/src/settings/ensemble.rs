@@ -1,8 +1,8 @@
 //! Reads and validates the settings that apply to a member of an ensemble.
 
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use zk_config::membership::{check_standalone_line, check_unique_addresses, is_ensemble, my_id};
 use zk_core::{EmptyDiskPolicy, EnsembleConfig, EnsembleMembership};

@@ -4,6 +4,7 @@
 //! Passwords never appear in messages, `Debug` output or printed settings.
 
 use std::fmt;
+use std::fs::File;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

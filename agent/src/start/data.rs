@@ -8,7 +8,7 @@ use zk_core::{Config, EmptyDiskPolicy, EnsembleId, LoadedState, Replica, StoredE
 use zk_secure::process::random_u64;
 use zk_wire::Zxid;
 
-use super::{ServerError, system_error};
+use super::ServerError;
 use crate::disk::directory::completeness::has_new_log_disk;
 use crate::disk::directory::identity::{DirectoryIdentity, load_epochs};
 use crate::disk::directory::layout::LOCK_PAUSE;

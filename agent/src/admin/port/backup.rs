@@ -260,7 +260,7 @@ fn export(shared: &AdminState) -> Result<CompletedSnapshot, HttpRefusal> {
 
 /// Creates an unlinked temporary file in `dir`.
 fn scratch_file(dir: &Path) -> io::Result<File> {
-    let path = temporary_path(&dir.join(format!("admin-{:x}"()?)));
+    let path = temporary_path(&dir.join(format!("admin-{:x}", random_u64())));
     let file = File::options().read(true).write(true).create_new(true).open(&path)?;
     fs::remove_file(&path)?;
     Ok(file)
