@@ -265,6 +265,7 @@ everything() {
     packages "${clients[@]}" "${faults[@]}" "${packaging[@]}" "${hosts[@]}" "${console[@]}"
     comparison
     older
+    folder jdk conda_forge openjdk=25.0.2
     for name in kafka solr hbase; do folder $name application "$here/clients/applications/$name.xml"; done
     folder clickhouse-venv venv "$here/clients/applications/clickhouse-requirements.txt"
     folder clickhouse-engine-venv venv "$here/clients/applications/clickhouse-engine-requirements.txt"
