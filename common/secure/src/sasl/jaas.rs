@@ -8,7 +8,7 @@
 //! };
 //! ```
 //!
-//! The grammar follows Java 17. Syntax that Java rejects is accepted if its meaning is clear, but
+//! The grammar follows Java 25. Syntax that Java rejects is accepted if its meaning is clear, but
 //! causes a warning, because the file is often shared with Java programs. Option values may be
 //! passwords, so they never appear in errors, warnings or `Debug` output.
 

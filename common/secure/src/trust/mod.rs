@@ -1,6 +1,6 @@
 //! Validates certificate chains for all TLS servers and clients.
 //!
-//! The rules follow ZooKeeper on Java 17, and `docs/reference/tls-and-authentication.md` lists
+//! The rules follow ZooKeeper on Java 25, and `docs/reference/tls-and-authentication.md` lists
 //! where they are stricter. webpki has different rules, so it is used only to verify signatures. A
 //! chain is untrusted input, so both its length and the number of signature checks are bounded.
 

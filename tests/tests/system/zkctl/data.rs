@@ -56,6 +56,9 @@ fn forms(server: &TestServer) {
     good_fed(server, &["set", "/d/bin", "--file", "-"], "{\"a\":[1]}");
     assert_eq!(good(server, &["get", "/d/bin", "--as", "raw"]), "{\"a\":[1]}");
     assert!(good(server, &["get", "/d/bin", "--as", "json"]).contains("  \"a\": [\n"));
+    good(server, &["set", "/d/bin", "[123456789012345678901234, 1.10]"]);
+    let numbers = good(server, &["get", "/d/bin", "--as", "json"]);
+    assert_eq!(numbers, "[\n  123456789012345678901234,\n  1.10\n]\n");
     good(server, &["set", "/d/bin", "no json"]);
     assert!(bad(server, 1, &["get", "/d/bin", "--as", "json"]).contains("is not valid JSON"));
     assert!(bad(server, 2, &["set", "/d/bin", "-b", "%"]).contains("is not valid base64"));
