@@ -563,7 +563,8 @@ mod tests {
         let again = load_in(&dir, &jaas, &settings.to_string()).unwrap();
         assert_eq!(users(&again), r#"{"ann", "bob"}"#, "what is shown can be read");
         let utf16: Vec<u8> = jaas.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let refusal = load_in(&dir, utf16, "jaas").unwrap_err();
+        assert_eq!(users(&load_in(&dir, &utf16, "jaas").unwrap()), r#"{"bob"}"#);
+        let refusal = load_in(&dir, &utf16[2..], "jaas").unwrap_err();
         assert!(refusal.ends_with("UTF-16 without a BOM; save it as UTF-8"), "{refusal}");
     }
 

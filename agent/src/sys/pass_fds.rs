@@ -19,7 +19,7 @@ const PER_PAIR_MAX: usize = 50_000;
 /// Sends copies of the descriptors into socket pairs, and returns both ends of each pair. The
 /// copies stay open until they are received or the receiving end is fully closed.
 ///
-/// `label` identifies this set of descriptors. Earlier releases ignore it.
+/// `label` identifies this set of descriptors.
 ///
 /// Closing the sending end would make the receiving end hang up, and systemd before version 246
 /// discards a stored descriptor that hangs up.
@@ -45,7 +45,7 @@ pub fn park(fds: &[RawFd], label: u64) -> io::Result<Vec<OwnedFd>> {
 }
 
 /// Retrieves the descriptors stored by [`park`] in their original order. `ends` may be in any
-/// order. Each descriptor comes with its label, which is 0 if an earlier release stored it.
+/// order. Each descriptor comes with its label.
 ///
 /// # Errors
 /// Fails if a message cannot be received or there is a gap in the sequence.

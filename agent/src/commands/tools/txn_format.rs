@@ -197,7 +197,8 @@ mod tests {
         ] {
             assert_eq!(format_utc(time_ms), expected);
         }
-        assert!(format_utc(i64::MAX).ends_with('Z'));
-        assert!(format_utc(i64::MIN).ends_with('Z'));
+        for time_ms in [i64::MAX, i64::MIN] {
+            assert_eq!(format_utc(time_ms), format!("{time_ms} ms"));
+        }
     }
 }

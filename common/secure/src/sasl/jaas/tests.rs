@@ -116,7 +116,7 @@ fn unambiguous_syntax_errors_are_accepted_with_a_warning() {
         assert!(warnings[0].starts_with("line "), "{}", warnings[0]);
         assert!(warnings[0].ends_with(&format!(": {warning}")), "{}", warnings[0]);
     }
-    let file = parse("\u{feff}A { a.B required; }\nB { a.B required; }", &property).unwrap();
+    let file = parse("A { a.B required; }\nB { a.B required; }", &property).unwrap();
     let expected = "Java requires a semicolon after the closing brace of a section; add it";
     assert_eq!(
         file.warnings,
