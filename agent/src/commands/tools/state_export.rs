@@ -10,7 +10,7 @@ use zk_core::tree::{DataTree, ZnodeKind};
 use zk_core::{Config, LoadedState};
 use zk_wire::Zxid;
 
-use super::txn_format::{DataDisplayFormat, acl_json, format_utc, hex_digits};
+use super::txn_format::{DataDisplayFormat, acl_json, format_utc};
 use crate::disk::apache::export::{ExportDirectory, ZooKeeperSnapshotWriter};
 use crate::disk::apache::file_names::{SnapshotCompression, ZooKeeperFiles};
 use crate::disk::apache::snapshot::{ZooKeeperSnapshotError, read_snapshot};
@@ -156,7 +156,9 @@ fn znode_json(tree: &DataTree, number: u32, data: DataDisplayFormat) -> String {
     let bytes = tree.data(number);
     let path = object! { "path": tree.path(number) };
     let contents = match (bytes, data) {
-        (Some(bytes), DataDisplayFormat::Hex) => object! { "data": hex_digits(bytes) },
+        (Some(bytes), DataDisplayFormat::Hex) => {
+            object! { "data": base16ct::lower::encode_string(bytes) }
+        }
         _ => object! { "data_bytes": bytes.map(<[u8]>::len) },
     };
     let metadata = object! {

@@ -129,12 +129,8 @@ fn create_fields(create: &CreateTxn<'_>, data: DataDisplayFormat) -> Vec<(&'stat
 fn data_field(bytes: Option<&[u8]>, data: DataDisplayFormat) -> (&'static str, Json) {
     match data {
         DataDisplayFormat::Length => ("data_bytes", Json::from(bytes.map(<[u8]>::len))),
-        DataDisplayFormat::Hex => ("data", Json::from(bytes.map(hex_digits))),
+        DataDisplayFormat::Hex => ("data", Json::from(bytes.map(base16ct::lower::encode_string))),
     }
-}
-
-pub fn hex_digits(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Converts an ACL to a JSON array with one object per entry.

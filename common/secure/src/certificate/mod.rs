@@ -12,6 +12,8 @@ mod crl;
 
 use std::net::IpAddr;
 
+use base16ct::lower::encode_string as hex;
+
 use crate::calendar::{days_since_1970, year_month_day};
 pub(crate) use crl::CRL_FIELD;
 pub use crl::{CrlEntry, CrlFields};
@@ -303,11 +305,6 @@ pub fn printable(text: &str) -> String {
         }
     }
     out
-}
-
-/// Formats bytes as lowercase hexadecimal.
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

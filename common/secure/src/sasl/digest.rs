@@ -17,8 +17,10 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use base16ct::lower::encode_string as hex;
 use base64::Engine;
 use md5::{Digest, Md5};
+use subtle::ConstantTimeEq;
 
 use super::fields::{FieldError, TokenFields};
 use super::{ClientStep, SaslServerStep, jaas, sanitize};
@@ -405,17 +407,17 @@ fn secret(user: &[u8], realm: &[u8], password: &[u8]) -> [u8; 16] {
 /// Computes the hash of the value that RFC 2831 calls `A1`.
 fn a1(secret: &[u8; 16], nonce: &[u8], cnonce: &[u8], authzid: Option<&[u8]>) -> String {
     let colon: &[u8] = if authzid.is_some() { b":" } else { b"" };
-    hex(hash(&[secret, b":", nonce, b":", cnonce, colon, authzid.unwrap_or_default()]))
+    hex(&hash(&[secret, b":", nonce, b":", cnonce, colon, authzid.unwrap_or_default()]))
 }
 
 /// Computes the client's `response` (method `AUTHENTICATE:`) or the server's `rspauth` (method
 /// `:`).
 fn response_hash(a1: &str, nonce: &str, cnonce: &[u8], method: &str, uri: &str) -> String {
-    let a2 = hex(hash(&[method.as_bytes(), uri.as_bytes()]));
+    let a2 = hex(&hash(&[method.as_bytes(), uri.as_bytes()]));
     let a1 = a1.as_bytes();
     let nonce = nonce.as_bytes();
     let count = NONCE_COUNT.as_bytes();
-    hex(hash(&[a1, b":", nonce, b":", count, b":", cnonce, b":auth:", a2.as_bytes()]))
+    hex(&hash(&[a1, b":", nonce, b":", count, b":", cnonce, b":auth:", a2.as_bytes()]))
 }
 
 fn hash(parts: &[&[u8]]) -> [u8; 16] {
@@ -426,16 +428,9 @@ fn hash(parts: &[&[u8]]) -> [u8; 16] {
     md5.finalize().into()
 }
 
-fn hex(bytes: [u8; 16]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Compares in constant time, so that timing does not reveal how many bytes were correct.
 fn constant_time_eq(expected: String, actual: &[u8]) -> bool {
-    let pairs = expected.bytes().zip(actual);
-    let differences =
-        pairs.fold(0, |bits, (left, right)| std::hint::black_box(bits | (left ^ right)));
-    expected.len() == actual.len() && differences == 0
+    expected.as_bytes().ct_eq(actual).into()
 }
 
 /// Encodes text for hashing as Java does, using ISO 8859-1 if possible and UTF-8 otherwise.

@@ -159,8 +159,7 @@ pub fn decrypt_pem(info: &str, data: &[u8], password: &str) -> Result<Vec<u8>, S
         _ => return Err(KeyError::Encryption(name.to_owned()).into()),
     };
 
-    let byte = |index| u8::from_str_radix(iv.get(index..index + 2)?, 16).ok();
-    let iv: Option<Vec<u8>> = (0..iv.len()).step_by(2).map(byte).collect();
+    let iv = base16ct::mixed::decode_vec(iv).ok();
     let iv = iv.filter(|iv| iv.len() >= 8).ok_or(MalformedField { field: FIELD })?;
 
     let next_block =

@@ -23,8 +23,7 @@ impl CertificateSerial {
     }
 
     pub fn from_hex(text: &str) -> Option<CertificateSerial> {
-        let byte = |index: usize| u8::from_str_radix(text.get(index..index + 2)?, 16).ok();
-        (0..text.len()).step_by(2).map(byte).collect::<Option<_>>().map(CertificateSerial)
+        base16ct::mixed::decode_vec(text).ok().map(CertificateSerial)
     }
 
     /// Returns whether a server reports this serial number as `text`, which has no leading zeros.
@@ -35,7 +34,7 @@ impl CertificateSerial {
 
 impl fmt::Display for CertificateSerial {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(out, "{byte:02x}"))
+        out.write_str(&base16ct::lower::encode_string(&self.0))
     }
 }
 
