@@ -5,7 +5,7 @@ use zk_wire::wording::printable;
 use zk_wire::{Acl, Op, Zxid};
 
 use crate::json::{Json, object, quoted};
-use crate::sys::date::UtcDateTime;
+use crate::sys::date;
 
 /// The display format for znode data, which may be confidential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,12 +129,8 @@ fn create_fields(create: &CreateTxn<'_>, data: DataDisplayFormat) -> Vec<(&'stat
 fn data_field(bytes: Option<&[u8]>, data: DataDisplayFormat) -> (&'static str, Json) {
     match data {
         DataDisplayFormat::Length => ("data_bytes", Json::from(bytes.map(<[u8]>::len))),
-        DataDisplayFormat::Hex => ("data", Json::from(bytes.map(hex_digits))),
+        DataDisplayFormat::Hex => ("data", Json::from(bytes.map(base16ct::lower::encode_string))),
     }
-}
-
-pub fn hex_digits(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Converts an ACL to a JSON array with one object per entry.
@@ -146,9 +142,7 @@ pub fn acl_json(entries: &[Acl]) -> Json {
 
 /// Formats a Unix time in the form `2026-11-23T07:38:34.912Z`.
 pub fn format_utc(time_ms: i64) -> String {
-    UtcDateTime::from_ms(time_ms)
-        .format_rfc3339()
-        .replace('Z', &format!(".{:03}Z", time_ms.rem_euclid(1000)))
+    date::format(time_ms, "%Y-%m-%dT%H:%M:%S%.3fZ")
 }
 
 #[cfg(test)]
@@ -199,7 +193,8 @@ mod tests {
         ] {
             assert_eq!(format_utc(time_ms), expected);
         }
-        assert!(format_utc(i64::MAX).ends_with('Z'));
-        assert!(format_utc(i64::MIN).ends_with('Z'));
+        for time_ms in [i64::MAX, i64::MIN] {
+            assert_eq!(format_utc(time_ms), format!("{time_ms} ms"));
+        }
     }
 }

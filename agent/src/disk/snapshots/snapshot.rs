@@ -18,13 +18,14 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use zk_core::LoadError;
+use zk_secure::process::random_u64;
 use zk_wire::Zxid;
 
 use crate::disk::directory::layout::{snapshot_path, temporary_path};
 use crate::disk::log::record::{u32_at, u64_at};
 use crate::disk::log::zero_fill::{YIELDING_BYTES, yielding_pause};
 use crate::disk::source::{ByteSource, MappedFile, ReadWindow};
-use crate::sys::file::{finish_writeback, random_u64, start_writeback, sync_dir};
+use crate::sys::file::{finish_writeback, start_writeback, sync_dir};
 
 /// The maximum uncompressed size of a piece.
 pub const PIECE_BYTES_MAX: usize = 1 << 30;
@@ -66,7 +67,7 @@ impl SnapshotFile {
     /// Like [`Self::create`], but uses `path` as the final name.
     pub fn create_as(path: PathBuf, zxid: Zxid, cluster: u128) -> io::Result<SnapshotFile> {
         let temporary = temporary_path(&path);
-        let salt = random_u64()?;
+        let salt = random_u64();
         let mut header = [0u8; HEADER_BYTES];
         header[..8].copy_from_slice(MAGIC);
         header[8..12].copy_from_slice(&FORMAT.to_le_bytes());
@@ -184,38 +185,23 @@ fn crc_of(salt: u64, index: u64, lengths: &[u8], bytes: &[u8]) -> u32 {
 }
 
 /// An error from reading a snapshot.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    Io(io::Error),
+    #[error("cannot be read: {0}")]
+    Io(#[from] io::Error),
     /// The file is damaged or incomplete.
+    #[error("offset {offset}: {detail}")]
     Corrupt {
         /// The offset of the damage.
         offset: u64,
         detail: String,
     },
     /// The file is intact, but it belongs to another directory.
+    #[error("{0}")]
     Refused(String),
     /// The file is intact, but the core rejected its contents.
+    #[error("{0}")]
     Load(LoadError),
-}
-
-impl std::fmt::Display for SnapshotError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            SnapshotError::Io(error) => write!(f, "cannot be read: {error}"),
-            SnapshotError::Corrupt { offset, detail } => write!(f, "offset {offset}: {detail}"),
-            SnapshotError::Load(error) => write!(f, "{error}"),
-            SnapshotError::Refused(detail) => f.write_str(detail),
-        }
-    }
-}
-
-impl std::error::Error for SnapshotError {}
-
-impl From<io::Error> for SnapshotError {
-    fn from(error: io::Error) -> SnapshotError {
-        SnapshotError::Io(error)
-    }
 }
 
 /// Reads a snapshot sequentially and verifies all of its checksums.

@@ -8,11 +8,15 @@ pub mod der;
 pub mod oid;
 mod name;
 mod unsupported;
+mod crl;
 
-use std::fmt;
 use std::net::IpAddr;
 
+use base16ct::lower::encode_string as hex;
+
 use crate::calendar::{days_since_1970, year_month_day};
+pub(crate) use crl::CRL_FIELD;
+pub use crl::{CrlEntry, CrlFields};
 use der::DerReader;
 pub(crate) use name::has_keyword;
 pub use name::print as name;
@@ -22,18 +26,11 @@ pub use unsupported::UnsupportedAlgorithm;
 const PRINTABLE_CHARS_MAX: usize = 200;
 
 /// An encoding error in a field of a certificate or key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the {field} is damaged; reissue the certificate or export it again")]
 pub struct MalformedField {
     pub field: &'static str,
 }
-
-impl fmt::Display for MalformedField {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "the {} is damaged; reissue the certificate or export it again", self.field)
-    }
-}
-
-impl std::error::Error for MalformedField {}
 
 /// The decoded contents of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,18 +96,6 @@ pub fn read(der: &[u8]) -> Result<CertificateInfo, MalformedField> {
         read_extensions(extensions, &mut info)?;
     }
     Ok(info)
-}
-
-/// Returns the `nextUpdate` time of a revocation list, in seconds since the Unix epoch.
-pub fn next_update(list: &[u8]) -> Result<i64, MalformedField> {
-    const FIELD: &str = "certificate revocation list";
-    let mut reader =
-        DerReader::new(list).nested(der::SEQUENCE, FIELD)?.nested(der::SEQUENCE, FIELD)?;
-    reader.optional(der::INTEGER, "version")?;
-    for field in ["signature algorithm", "issuer", "thisUpdate date"] {
-        reader.next_element(field)?;
-    }
-    parse_time(reader.next_element("nextUpdate date")?, "nextUpdate date")
 }
 
 /// The undecoded fields of a certificate, in the order in which they are encoded.
@@ -320,11 +305,6 @@ pub fn printable(text: &str) -> String {
         }
     }
     out
-}
-
-/// Formats bytes as lowercase hexadecimal.
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

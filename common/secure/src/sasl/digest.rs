@@ -17,8 +17,10 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use base16ct::lower::encode_string as hex;
 use base64::Engine;
 use md5::{Digest, Md5};
+use subtle::ConstantTimeEq;
 
 use super::fields::{FieldError, TokenFields};
 use super::{ClientStep, SaslServerStep, jaas, sanitize};
@@ -111,6 +113,12 @@ impl DigestUsers {
             if line.trim().is_empty() || line.starts_with('#') {
                 continue;
             }
+            if line.contains(char::REPLACEMENT_CHARACTER) {
+                return Err(format!(
+                    "line {} is not valid UTF-8; save the file as UTF-8",
+                    index + 1
+                ));
+            }
             let line_error =
                 |problem| format!("line {}: {problem}; use the format name:password", index + 1);
             let (name, password) = line.split_once(':').ok_or_else(|| line_error("no colon"))?;
@@ -145,45 +153,26 @@ pub fn user_lines(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The reason for rejecting a challenge or a response.
+#[derive(Debug, thiserror::Error)]
 enum DigestError {
-    Field(FieldError),
+    #[error(transparent)]
+    Field(#[from] FieldError),
+    #[error("the response's charset is not utf-8")]
     UnsupportedCharset,
     /// The described field is not valid UTF-8.
+    #[error("the {0} is not valid UTF-8")]
     InvalidUtf8(&'static str),
+    #[error("no such user: {}", sanitize(.0))]
     UnknownUser(String),
+    #[error("wrong password: {}", sanitize(.0))]
     WrongPassword(String),
     /// This user sent an authorization ID other than its own name.
+    #[error("{} tried to act as another user", sanitize(.0))]
     Impersonation(String),
+    #[error("the server sent no challenge, so it does not offer DIGEST-MD5")]
     NoChallenge,
+    #[error("the server requires signed or encrypted packets (qop), which are not supported")]
     SecurityLayerRequired,
-}
-
-impl From<FieldError> for DigestError {
-    fn from(error: FieldError) -> DigestError {
-        DigestError::Field(error)
-    }
-}
-
-impl fmt::Display for DigestError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            DigestError::Field(error) => write!(f, "{error}"),
-            DigestError::UnsupportedCharset => f.write_str("the response's charset is not utf-8"),
-            DigestError::InvalidUtf8(field) => write!(f, "the {field} is not valid UTF-8"),
-            DigestError::UnknownUser(user) => write!(f, "no such user: {}", sanitize(user)),
-            DigestError::WrongPassword(user) => write!(f, "wrong password: {}", sanitize(user)),
-            DigestError::Impersonation(user) => {
-                write!(f, "{} tried to act as another user", sanitize(user))
-            }
-            DigestError::NoChallenge => {
-                f.write_str("the server sent no challenge, so it does not offer DIGEST-MD5")
-            }
-            DigestError::SecurityLayerRequired => f.write_str(
-                "the server requires signed or encrypted packets (qop), which are not \
-                     supported",
-            ),
-        }
-    }
 }
 
 enum DigestServerState {
@@ -418,17 +407,17 @@ fn secret(user: &[u8], realm: &[u8], password: &[u8]) -> [u8; 16] {
 /// Computes the hash of the value that RFC 2831 calls `A1`.
 fn a1(secret: &[u8; 16], nonce: &[u8], cnonce: &[u8], authzid: Option<&[u8]>) -> String {
     let colon: &[u8] = if authzid.is_some() { b":" } else { b"" };
-    hex(hash(&[secret, b":", nonce, b":", cnonce, colon, authzid.unwrap_or_default()]))
+    hex(&hash(&[secret, b":", nonce, b":", cnonce, colon, authzid.unwrap_or_default()]))
 }
 
 /// Computes the client's `response` (method `AUTHENTICATE:`) or the server's `rspauth` (method
 /// `:`).
 fn response_hash(a1: &str, nonce: &str, cnonce: &[u8], method: &str, uri: &str) -> String {
-    let a2 = hex(hash(&[method.as_bytes(), uri.as_bytes()]));
+    let a2 = hex(&hash(&[method.as_bytes(), uri.as_bytes()]));
     let a1 = a1.as_bytes();
     let nonce = nonce.as_bytes();
     let count = NONCE_COUNT.as_bytes();
-    hex(hash(&[a1, b":", nonce, b":", count, b":", cnonce, b":auth:", a2.as_bytes()]))
+    hex(&hash(&[a1, b":", nonce, b":", count, b":", cnonce, b":auth:", a2.as_bytes()]))
 }
 
 fn hash(parts: &[&[u8]]) -> [u8; 16] {
@@ -439,16 +428,9 @@ fn hash(parts: &[&[u8]]) -> [u8; 16] {
     md5.finalize().into()
 }
 
-fn hex(bytes: [u8; 16]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Compares in constant time, so that timing does not reveal how many bytes were correct.
 fn constant_time_eq(expected: String, actual: &[u8]) -> bool {
-    let pairs = expected.bytes().zip(actual);
-    let differences =
-        pairs.fold(0, |bits, (left, right)| std::hint::black_box(bits | (left ^ right)));
-    expected.len() == actual.len() && differences == 0
+    expected.as_bytes().ct_eq(actual).into()
 }
 
 /// Encodes text for hashing as Java does, using ISO 8859-1 if possible and UTF-8 otherwise.

@@ -8,14 +8,13 @@
 //! };
 //! ```
 //!
-//! The grammar follows Java 17. Syntax that Java rejects is accepted if its meaning is clear, but
+//! The grammar follows Java 25. Syntax that Java rejects is accepted if its meaning is clear, but
 //! causes a warning, because the file is often shared with Java programs. Option values may be
 //! passwords, so they never appear in errors, warnings or `Debug` output.
 
 mod sections;
 
 use std::collections::HashMap;
-use std::fmt;
 
 pub use sections::{JaasFile, JaasSection, LoginModule, SaslMechanism, config_path};
 
@@ -29,7 +28,8 @@ fn is_invisible(char: char) -> bool {
 }
 
 /// An error in a JAAS file. The caller adds the file name when reporting it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}, column {column}: {message}")]
 pub struct JaasError {
     /// The line number, starting at 1.
     pub line: usize,
@@ -39,18 +39,9 @@ pub struct JaasError {
     pub message: String,
 }
 
-impl fmt::Display for JaasError {
-    fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
-        write!(out, "line {}, column {}: {}", self.line, self.column, self.message)
-    }
-}
-
-impl std::error::Error for JaasError {}
-
 /// Parses a JAAS file. `property` resolves `${name}` references, which Java looks up in its system
-/// properties.
+/// properties. U+FFFD stands for bytes that could not be decoded, and is allowed only in comments.
 pub fn parse(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Result<JaasFile, JaasError> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     read(text, property, ParseMode::Java).or_else(|_| read(text, property, ParseMode::Lenient))
 }
 
@@ -335,6 +326,12 @@ impl JaasParser<'_> {
             '#' => return Err(self.position.error("a value with # needs double quotes")),
             _ => JaasToken::Word(self.bare(expected)?),
         };
+        if let JaasToken::Word(word) = &self.token
+            && word.contains(char::REPLACEMENT_CHARACTER)
+        {
+            let message = "this name or value is not valid UTF-8; save the file as UTF-8";
+            return Err(self.token_position.error(message));
+        }
         Ok(())
     }
 
