@@ -173,6 +173,11 @@ impl From<std::io::Error> for CommandFailure {
     }
 }
 
+/// Returns the error for a command whose check has failed, or that must not continue.
+pub fn refuse<T>(message: impl Into<String>) -> Result<T> {
+    Err(CommandFailure::new(exit::CHECK_FAILED, message))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -17,7 +17,7 @@ use crate::commands::{
 };
 use crate::output::printer::OutputFormat;
 use crate::session::client_session::{ConnectOptions, DEFAULT_SERVERS};
-use crate::session::secure::{ConnectionSecurity, OPTIONS_WITH_VALUE, SecurityOptions};
+use crate::session::secure::{ConnectionSecurity, SecurityOptions};
 use crate::tree::{copy, znode};
 
 /// Command-line client for zk-agent and ZooKeeper.
@@ -459,6 +459,7 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, ZkcliArgs)> {
     let mut zkctl_args = vec![program.clone()];
     let mut words = words[1..].iter();
 
+    let globals = <GlobalOptions as clap::Args>::augment_args(clap::Command::new("zkctl"));
     while let Some(word) = words.as_slice().first() {
         let (name, inline) = match word.split_once('=') {
             Some((name, value)) if name.starts_with("--") => (name, Some(value)),
@@ -485,19 +486,8 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, ZkcliArgs)> {
         }
 
         words.next();
-        let has_value = matches!(
-            name,
-            "-s" | "--servers"
-                | "--server"
-                | "-o"
-                | "--output"
-                | "--timeout"
-                | "--session-timeout"
-                | "--auth"
-                | "--admin"
-                | "--context"
-                | "--format"
-        ) || OPTIONS_WITH_VALUE.contains(&name);
+        let has_value =
+            find_option(&globals, name).is_some_and(|arg| arg.get_action().takes_values());
         zkctl_args.push(name.to_owned());
         let value = match inline {
             Some(value) => Some(value.to_owned()),
@@ -515,6 +505,17 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, ZkcliArgs)> {
         zkctl_args,
         ZkcliArgs { words: words.cloned().collect(), invoked_as_zkcli, configuration },
     ))
+}
+
+/// Looks up one of the command's options by a flag such as `--name` or `-n`.
+pub fn find_option<'a>(command: &'a clap::Command, word: &str) -> Option<&'a clap::Arg> {
+    command.get_arguments().find(|arg| match word.strip_prefix("--") {
+        Some(name) => {
+            arg.get_long() == Some(name)
+                || arg.get_all_aliases().is_some_and(|aliases| aliases.contains(&name))
+        }
+        None => arg.get_short().is_some_and(|short| word == format!("-{short}")),
+    })
 }
 
 #[cfg(test)]

@@ -168,17 +168,6 @@ fn select_context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Con
     }
 }
 
-/// Looks up one of the command's options by a flag such as `--name` or `-n`.
-fn find_option<'a>(command: &'a clap::Command, word: &str) -> Option<&'a Arg> {
-    command.get_arguments().find(|arg| match word.strip_prefix("--") {
-        Some(name) => {
-            arg.get_long() == Some(name)
-                || arg.get_all_aliases().is_some_and(|aliases| aliases.contains(&name))
-        }
-        None => arg.get_short().is_some_and(|short| word == format!("-{short}")),
-    })
-}
-
 /// Moves long global options in front of the command, unless the command has an option of the same
 /// name. Returns the reordered words, and the names of the command and its subcommands.
 ///

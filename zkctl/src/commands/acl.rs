@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use crate::base::failure::{CommandFailure, Result};
 use crate::output::acl_text;
 use crate::output::printer::print_notice;
-use crate::output::progress::ProgressIndicator;
+use crate::output::progress::start_progress;
 use crate::session::context::CommandContext;
 use crate::tree::walk;
 
@@ -123,8 +123,7 @@ pub fn set(ctx: &mut CommandContext<'_>, args: &SetAclArgs) -> Result<()> {
     }
 
     let paths = walk::paths(&conn, &path)?;
-    let progress =
-        ProgressIndicator::start(ctx.shows_progress(), "setting ACLs", paths.len() as u64);
+    let progress = start_progress(ctx.shows_progress(), "setting ACLs", paths.len() as u64);
     let mut changed = 0;
     // Update children before their parents, because the new ACL may lock this session out.
     for path in paths.iter().rev() {
@@ -134,7 +133,7 @@ pub fn set(ctx: &mut CommandContext<'_>, args: &SetAclArgs) -> Result<()> {
             Err(failure) if failure.is_no_node() => {}
             Err(failure) => return Err(failure),
         }
-        progress.add(1);
+        progress.inc(1);
     }
     drop(progress);
 

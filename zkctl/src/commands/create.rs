@@ -9,6 +9,7 @@ use crate::base::failure::{CommandFailure, Result};
 use crate::output::acl_text;
 use crate::output::printer::print_notice;
 use crate::session::context::{CommandContext, child};
+use crate::tree::create_mode::mode_from_flags;
 use crate::tree::znode::{DataArgs, create_parents};
 
 /// Creates a znode and prints its path.
@@ -49,20 +50,6 @@ pub struct CreateArgs {
     pub parents: bool,
 }
 
-impl CreateArgs {
-    fn mode(&self) -> Mode {
-        match (self.ttl, self.container, self.ephemeral, self.sequential) {
-            (Some(ms), .., true) => Mode::TtlSequential(ms),
-            (Some(ms), .., false) => Mode::Ttl(ms),
-            (None, true, ..) => Mode::Container,
-            (None, false, true, true) => Mode::EphemeralSequential,
-            (None, false, true, false) => Mode::Ephemeral,
-            (None, false, false, true) => Mode::PersistentSequential,
-            (None, false, false, false) => Mode::Persistent,
-        }
-    }
-}
-
 pub fn create(ctx: &mut CommandContext<'_>, args: &CreateArgs) -> Result<()> {
     // A sequential znode may have an empty prefix. For example, `/a/` creates `/a/0000000000`.
     let has_empty_prefix = args.sequential && args.path.ends_with('/');
@@ -87,7 +74,12 @@ pub fn create(ctx: &mut CommandContext<'_>, args: &CreateArgs) -> Result<()> {
     if args.parents {
         create_parents(&conn, &path)?;
     }
-    let created = conn.create(&path, Some(&data), &acl, args.mode())?;
+    let created = conn.create(
+        &path,
+        Some(&data),
+        &acl,
+        mode_from_flags(args.ttl, args.container, args.ephemeral, args.sequential),
+    )?;
     if args.ephemeral && ctx.cwd.is_none() {
         print_notice(&format!(
             "{created} is ephemeral and is deleted when this command exits; use zkctl shell to \

@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::json;
 use zk_wire::status::ServerMode;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::host::{
     DetachedProcess, create_dir, file_failure, find_agent, free_ports, read, wait_for, write,
 };
@@ -465,8 +465,7 @@ pub fn run(ctx: &mut CommandContext<'_>, command: &DemoCommand) -> Result<()> {
             let servers = dir.servers()?;
             show(ctx, &servers)?;
             if servers.is_empty() || servers.iter().any(|server| server.mode().is_none()) {
-                let message = "demo: not all servers are ready; run zkctl demo up";
-                return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+                return refuse("demo: not all servers are ready; run zkctl demo up");
             }
             Ok(())
         }

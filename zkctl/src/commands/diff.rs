@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::session::context::CommandContext;
 use crate::tree::compare::{DifferenceKind, differences, load_subtree};
 use crate::tree::copy::{close_destination, open_destination};
@@ -50,8 +50,5 @@ pub fn diff(ctx: &mut CommandContext<'_>, args: &DiffArgs) -> Result<()> {
         vec![json!(kind), json!(path), difference.left, difference.right]
     });
     ctx.printer.rows(&["what", "path", "left", "right"], rows.collect())?;
-    Err(CommandFailure::new(
-        exit::CHECK_FAILED,
-        format!("diff {left} {right}: {count} differences"),
-    ))
+    refuse(format!("diff {left} {right}: {count} differences"))
 }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::base::failure::Result;
-use crate::output::progress::ProgressIndicator;
+use crate::output::progress::start_progress;
 use crate::session::context::CommandContext;
 use crate::tree::listing::listing_root;
 use crate::tree::walk;
@@ -43,10 +43,10 @@ pub fn du(ctx: &mut CommandContext<'_>, args: &DuArgs) -> Result<()> {
 
     let mut subtrees: Vec<SubtreeUsage> = Vec::new();
     let mut total = SubtreeUsage::new(&path);
-    let progress = ProgressIndicator::start(ctx.shows_progress(), "counting", 0);
+    let progress = start_progress(ctx.shows_progress(), "counting", 0);
     let denied = walk::visit_readable(&conn, &path, usize::MAX, |visit| {
         ctx.check_interrupt()?;
-        progress.add(1);
+        progress.inc(1);
         let bytes = visit.stat.data_length.max(0) as u64;
         total.add_znode(bytes);
         if visit.depth == 1 {

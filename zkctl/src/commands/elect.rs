@@ -3,11 +3,11 @@
 use serde_json::json;
 use zkclient::recipes;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 use crate::tree::locked_command::{
-    HeldLock, own_name, recipe_root, run_while_held, wait, with_recipe_session,
+    own_name, recipe_root, run_while_held, wait, with_recipe_session,
 };
 
 /// The maximum number of candidates that `elect --who` counts.
@@ -49,7 +49,7 @@ fn elect_in_session(
     let value = args.value.clone().unwrap_or_else(own_name);
     let limit = ctx.time_left();
     let recipe = recipes::Election::new(conn.client(), &root);
-    let campaign = || recipe.lead(value.as_bytes(), limit).map(HeldLock::Leadership);
+    let campaign = || recipe.lead(value.as_bytes(), limit).map(recipes::Held::from);
     let leadership = wait(ctx, conn, &root, campaign)?;
     run_while_held(ctx, conn, &root, leadership, &args.command, ("ZKCTL_ELECTION", root.clone()))
 }
@@ -61,10 +61,7 @@ fn print_leader(ctx: &mut CommandContext<'_>, conn: &ClientSession, path: &str) 
     let candidates = candidates
         .map_err(|error| CommandFailure::from_client_error("elect --who", &root, &error))?;
     let Some((value, term)) = candidates.first() else {
-        return Err(CommandFailure::new(
-            exit::CHECK_FAILED,
-            format!("elect {root}: there is no leader"),
-        ));
+        return refuse(format!("elect {root}: there is no leader"));
     };
     let value = String::from_utf8_lossy(value).into_owned();
     if ctx.printer.is_json() {

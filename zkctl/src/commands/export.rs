@@ -12,7 +12,7 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::interrupt;
 use crate::output::acl_text;
 use crate::output::printer::{OutputPrinter, print_notice};
-use crate::output::progress::ProgressIndicator;
+use crate::output::progress::start_progress;
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 use crate::tree::keeper_source::warn_if_keeper;
@@ -67,10 +67,10 @@ pub fn export(ctx: &mut CommandContext<'_>, args: &ExportArgs) -> Result<()> {
     let pending =
         PendingFile::create(Path::new(name), FileAccess::UMASK, IfExists::Fail).map_err(failed)?;
     let mut file = BufWriter::new(pending.file());
-    let progress = ProgressIndicator::start(ctx.shows_progress(), "exporting", 0);
+    let progress = start_progress(ctx.shows_progress(), "exporting", 0);
     export_lines(&conn, &root, args, |line| {
         ctx.check_interrupt()?;
-        progress.add(1);
+        progress.inc(1);
         file.write_all(line.as_bytes()).map_err(failed)
     })?;
     drop(progress);

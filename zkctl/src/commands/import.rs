@@ -13,7 +13,7 @@ use crate::base::error_messages::is_reserved_path;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::input_lines::{file_name, for_each_line};
 use crate::output::printer::print_notice;
-use crate::output::progress::ProgressIndicator;
+use crate::output::progress::start_progress;
 use crate::session::context::{CommandContext, join};
 use crate::tree::copy::{CopyOptions, print_summary};
 use crate::tree::restricted_parents::RestrictedParents;
@@ -123,11 +123,11 @@ pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
     input.seek(SeekFrom::Start(start)).map_err(read_error)?;
     create_parents(&conn, &root)?;
     let skips_internal = root == "/" && conn.chroot().is_empty();
-    let progress = ProgressIndicator::start(ctx.shows_progress(), "importing", count);
+    let progress = start_progress(ctx.shows_progress(), "importing", count);
     let mut writer = args.how.writer(&conn, counters);
     let read = each_node(&mut input, to.as_deref(), |path, node| {
         ctx.check_interrupt()?;
-        progress.add(1);
+        progress.inc(1);
         if skips_internal && is_reserved_path(&path) { Ok(()) } else { writer.put(path, node) }
     });
     let summary = writer.finish(read).map_err(|failure| failure.with_context(&label))?;

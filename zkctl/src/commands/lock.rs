@@ -5,13 +5,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use zkclient::recipes;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::commands::sessions;
 use crate::output::printer::{OutputFormat, date, hex, print_notice, printable};
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 use crate::tree::locked_command::{
-    HeldLock, own_name, recipe_root, run_while_held, wait, with_recipe_session,
+    own_name, recipe_root, run_while_held, wait, with_recipe_session,
 };
 
 /// The maximum number of contenders that `--who` shows.
@@ -56,13 +56,8 @@ fn lock_in_session(
 
     let limit = if args.try_once { Some(Duration::ZERO) } else { ctx.time_left() };
     let recipe = recipes::Lock::new(conn.client(), &root);
-    let acquired = wait(ctx, conn, &root, || {
-        recipe.hold_as(own_name().as_bytes(), limit).map(HeldLock::Lock)
-    })?;
-    let path = match &acquired {
-        HeldLock::Lock(held) => held.path().to_owned(),
-        HeldLock::Leadership(_) => unreachable!("the lock recipe always returns a lock"),
-    };
+    let acquired = wait(ctx, conn, &root, || recipe.hold_as(own_name().as_bytes(), limit))?;
+    let path = acquired.path().to_owned();
     run_while_held(ctx, conn, &root, acquired, &args.command, ("ZKCTL_LOCK", path))
 }
 
@@ -97,10 +92,7 @@ fn print_contenders(ctx: &mut CommandContext<'_>, conn: &ClientSession, root: &s
         listed => lock_queue(listed?.0),
     };
     if queue.is_empty() {
-        return Err(CommandFailure::new(
-            exit::CHECK_FAILED,
-            format!("lock {root}: the lock is not held"),
-        ));
+        return refuse(format!("lock {root}: the lock is not held"));
     }
     if mixes_kazoo_with_others(&queue) {
         print_notice(

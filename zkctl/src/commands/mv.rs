@@ -6,7 +6,7 @@ use zk_wire::Code;
 use zk_wire::path::is_inside;
 
 use crate::base::failure::{CommandFailure, Result, exit};
-use crate::output::progress::ProgressIndicator;
+use crate::output::progress::start_progress;
 use crate::session::client_session::ClientSession;
 use crate::session::context::{CommandContext, join};
 use crate::tree::compare::{DifferenceKind, differences, load_subtree};
@@ -107,7 +107,7 @@ pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
     }
 
     let paths: Vec<String> = versions.keys().cloned().collect();
-    let progress = ProgressIndicator::start(ctx.shows_progress(), "deleting", paths.len() as u64);
+    let progress = start_progress(ctx.shows_progress(), "deleting", paths.len() as u64);
     let deleted = walk::delete_versions(&from, &paths, &|path| versions[path], &progress, &|| {
         ctx.check_interrupt()
     });

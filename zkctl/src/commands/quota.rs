@@ -268,8 +268,22 @@ pub fn set_limits(conn: &ClientSession, path: &str, limits: &QuotaRecord) -> Res
 
     let base = quota_path(path);
     crate::tree::znode::create_parents(conn, &format!("{base}/{LIMITS}"))?;
-    let limits_path = child(&base, LIMITS);
-    let usage_path = child(&base, USAGE);
+    let warning = |(kind, used)| {
+        let unit = if kind == "count" { "znodes" } else { "bytes" };
+        format!("the subtree already contains {used} {unit}")
+    };
+    Ok(write_limits(conn, &base, limits)?.into_iter().map(warning).collect())
+}
+
+/// Stores limits below the existing znode `base`, and keeps the limits that are not given. Returns
+/// the usage that already exceeds them, as `count` or `bytes` with the amount.
+pub fn write_limits(
+    conn: &ClientSession,
+    base: &str,
+    limits: &QuotaRecord,
+) -> Result<Vec<(&'static str, i64)>> {
+    let limits_path = child(base, LIMITS);
+    let usage_path = child(base, USAGE);
     let mut merged = limits.clone();
     let open = Acl::open();
     if conn.exists(&limits_path, false)?.is_some() {
@@ -286,14 +300,14 @@ pub fn set_limits(conn: &ClientSession, path: &str, limits: &QuotaRecord) -> Res
     let usage = QuotaRecord::parse(&conn.get(&usage_path, false)?.0.unwrap_or_default());
     let exceeds =
         |soft: i64, hard: i64, used: i64| (soft > -1 && soft < used) || (hard > -1 && hard < used);
-    let mut warnings = Vec::new();
+    let mut exceeded = Vec::new();
     if exceeds(merged.count, merged.count_hard(), usage.count) {
-        warnings.push(format!("the subtree already contains {} znodes", usage.count));
+        exceeded.push(("count", usage.count));
     }
     if exceeds(merged.bytes, merged.bytes_hard(), usage.bytes) {
-        warnings.push(format!("the subtree already contains {} bytes", usage.bytes));
+        exceeded.push(("bytes", usage.bytes));
     }
-    Ok(warnings)
+    Ok(exceeded)
 }
 
 /// Returns an ancestor or descendant of `path` that already has a quota.
@@ -311,7 +325,7 @@ fn conflicting_quota(conn: &ClientSession, path: &str) -> Result<Option<String>>
 }
 
 /// Returns the paths whose quotas are stored under `base`, which must be inside [`ROOT`].
-fn paths_with_quota(conn: &ClientSession, base: &str) -> Result<Vec<String>> {
+pub fn paths_with_quota(conn: &ClientSession, base: &str) -> Result<Vec<String>> {
     let mut paths = Vec::new();
     let walked = walk::visit(conn, base, usize::MAX, |visit| {
         if visit.children.iter().any(|name| name == LIMITS) {

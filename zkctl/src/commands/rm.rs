@@ -5,8 +5,9 @@ use std::io::{IsTerminal, Write as _};
 use serde_json::json;
 
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::ask_confirmation;
 use crate::output::printer::FailureCollector;
-use crate::output::progress::ProgressIndicator;
+use crate::output::progress::start_progress;
 use crate::session::context::CommandContext;
 use crate::tree::walk;
 use crate::tree::znode::version;
@@ -98,8 +99,7 @@ pub fn rm(ctx: &mut CommandContext<'_>, args: &RmArgs) -> Result<()> {
         if targets.len() > args.limit && !args.yes {
             confirm(&roots, targets.len())?;
         }
-        let progress =
-            ProgressIndicator::start(ctx.shows_progress(), "deleting", targets.len() as u64);
+        let progress = start_progress(ctx.shows_progress(), "deleting", targets.len() as u64);
         let deleted = walk::delete(&conn, &targets, &progress, &|| ctx.check_interrupt())?;
         if ctx.printer.is_json() {
             ctx.printer.value(&json!({ "deleted": deleted }))?;
@@ -122,16 +122,9 @@ fn confirm(roots: &[String], count: usize) -> Result<()> {
         return Err(unconfirmed("requires confirmation, but there is no terminal"));
     }
 
-    match roots {
-        [root] => eprint!("Delete {root} and the {} znodes below it? [y/N] ", count - 1),
-        _ => eprint!("Delete {paths} and all their descendants ({count} znodes)? [y/N] "),
-    }
-    std::io::stderr().flush()?;
-    crate::base::interrupt::await_line()?;
-    let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer)?;
-    match answer.trim() {
-        "y" | "Y" | "yes" => Ok(()),
-        _ => Err(unconfirmed("was not confirmed")),
-    }
+    let question = match roots {
+        [root] => format!("Delete {root} and the {} znodes below it?", count - 1),
+        _ => format!("Delete {paths} and all their descendants ({count} znodes)?"),
+    };
+    if ask_confirmation(&question)? { Ok(()) } else { Err(unconfirmed("was not confirmed")) }
 }

@@ -13,14 +13,14 @@ use zk_wire::Zxid;
 use zk_wire::ensemble::Ensemble;
 use zk_wire::status::ServerMode;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::parallel::in_parallel;
 use crate::ensemble::admin::{AdminClient, EnsembleReport, local_report};
 use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::member_probe::{MemberProber, ObservedMember, ServerFault, ServingState};
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::rejoin::NextStart;
-use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
+use crate::ensemble::servers::{CONFIG_ZNODE, configuration_at, parse_config};
 use crate::output::printer::{OutputFormat, print_notice};
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
@@ -82,14 +82,6 @@ enum StopVerdictBasis {
     Other(String),
 }
 
-/// The intended reader of an explanation. The wording for scripts appears in JSON and plain output,
-/// so it must not change.
-#[derive(Clone, Copy)]
-enum ReasonAudience {
-    Scripts,
-    People,
-}
-
 impl StopVerdict {
     fn without_members(
         safe: bool,
@@ -110,30 +102,24 @@ impl StopVerdict {
 
     /// Explains why the server is or is not safe to stop.
     pub fn reason(&self) -> String {
-        self.reason_for(ReasonAudience::Scripts)
-    }
-
-    fn reason_for(&self, audience: ReasonAudience) -> String {
-        let (standalone, stay, server) = match audience {
-            ReasonAudience::Scripts => ("standalone: nothing is lost but itself; its", "stay", ""),
-            ReasonAudience::People => ("single server:", "would be left", "server "),
-        };
         let mut reason = match &self.basis {
-            StopVerdictBasis::Standalone => format!("{standalone} clients wait until it is back"),
+            StopVerdictBasis::Standalone => {
+                "single server: clients wait until it is back".to_owned()
+            }
             StopVerdictBasis::StayingVoters { is_weighted, is_quorum } => {
                 let weights = if *is_weighted { ", by groups and weights" } else { "" };
-                let quorum = match audience {
-                    _ if *is_quorum => "",
-                    ReasonAudience::Scripts => ", which is no quorum",
-                    ReasonAudience::People => ", which is not a quorum",
-                };
-                format!("{} of {} voters {stay}{weights}{quorum}", self.staying.len(), self.voters)
+                let quorum = if *is_quorum { "" } else { ", which is not a quorum" };
+                format!(
+                    "{} of {} voters would be left{weights}{quorum}",
+                    self.staying.len(),
+                    self.voters
+                )
             }
             StopVerdictBasis::CannotRejoin => "it could not rejoin the ensemble".to_owned(),
             StopVerdictBasis::Other(reason) => reason.clone(),
         };
         for fault in &self.member_faults {
-            reason.push_str(&format!("; {server}{fault}"));
+            reason.push_str(&format!("; server {fault}"));
         }
         reason
     }
@@ -376,13 +362,7 @@ fn verdict_from_client_ports(
         }
     };
 
-    let conn = ClientSession::open(&ConnectOptions {
-        servers: servers_to_ask.join(","),
-        ..ctx.target.clone()
-    })?;
-    let (data, _) = conn.get(CONFIG_ZNODE, false)?;
-    conn.close()?;
-    let Some(ensemble) = parse_config(&data.unwrap_or_default())? else {
+    let Some(ensemble) = configuration_at(&ctx.target, &servers_to_ask.join(","))? else {
         let basis = StopVerdictBasis::Other("it is no member of an ensemble".to_owned());
         return Ok(StopVerdict::without_members(true, mode, basis));
     };
@@ -543,18 +523,13 @@ pub fn safe_to_stop(ctx: &mut CommandContext<'_>, args: &SafeToStopArgs) -> Resu
     }
 
     let mut fields = verdict.fields(&servers[0]);
-    let reason = verdict.reason_for(ReasonAudience::People);
-    if ctx.printer.output == OutputFormat::Table {
-        fields["reason"] = json!(reason);
-    }
     if ctx.printer.is_json() {
         let cannot_rejoin = verdict.basis == StopVerdictBasis::CannotRejoin;
         fields.insert(CANNOT_REJOIN_FIELD.to_owned(), json!(cannot_rejoin));
     }
     ctx.printer.record(fields)?;
     if !verdict.safe {
-        let message = format!("safe-to-stop {}: not safe: {reason}", servers[0]);
-        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+        return refuse(format!("safe-to-stop {}: not safe: {}", servers[0], verdict.reason()));
     }
     Ok(())
 }
@@ -584,7 +559,7 @@ mod tests {
         assert!(!verdict.safe);
         assert_eq!(
             verdict.reason(),
-            "1 of 3 voters stay, which is no quorum; 3 not reached: refused"
+            "1 of 3 voters would be left, which is not a quorum; server 3 not reached: refused"
         );
         assert!(evaluated(9, &[], &[]).safe, "an observer is always safe to stop");
         assert!(evaluated(7, &[], &[]).safe, "a non-member is always safe to stop");
@@ -597,7 +572,7 @@ mod tests {
         assert!(!follower.safe);
         assert_eq!(
             follower.reason(),
-            "it could not rejoin the ensemble; 3 would not accept its connection (refused)"
+            "it could not rejoin the ensemble; server 3 would not accept its connection (refused)"
         );
         let observer = |ids| evaluated(9, &[], &[]).with_obstacles(&three(), &obstacles(ids)).safe;
         assert!(observer(&[3]) && !observer(&[2, 3]));
@@ -607,7 +582,7 @@ mod tests {
     fn a_number_inside_a_fault_is_not_called_a_server() {
         let verdict = evaluated(1, &[2, 3], &["9 is unhealthy: diverged; 4 znodes differ"]);
         assert_eq!(
-            verdict.reason_for(ReasonAudience::People),
+            verdict.reason(),
             "2 of 3 voters would be left; server 9 is unhealthy: diverged; 4 znodes differ"
         );
     }

@@ -16,7 +16,7 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::output::acl_text::is_shown_as;
 use crate::output::printer::{cell, print_notice, printable};
-use crate::output::progress::ProgressIndicator;
+use crate::output::progress::start_progress;
 use crate::output::style::format_thousands;
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
@@ -411,14 +411,13 @@ impl PastSubtree {
     ) -> Result<WriteSummary> {
         let existing = if overwrites { OnExistingZnode::Overwrite } else { OnExistingZnode::Skip };
         let mut writer = SubtreeWriter::new(conn, existing, true, true, counters);
-        let progress =
-            ProgressIndicator::start(ctx.shows_progress(), "restoring", self.znodes.len() as u64);
+        let progress = start_progress(ctx.shows_progress(), "restoring", self.znodes.len() as u64);
 
         // If a write fails, the parents keep their interim ACLs, so that this user can resume
         // later.
         for (path, node, status) in self.znodes {
             ctx.check_interrupt()?;
-            progress.add(1);
+            progress.inc(1);
             match status {
                 RestoreStatus::Unfinished => writer.put_unfinished(path, node)?,
                 _ => writer.put(path, node)?,

@@ -16,7 +16,7 @@ use zk_secure::sasl::digest::user_lines;
 use zk_wire::properties::PropertiesDocument;
 
 use crate::base::durable_file::{FileAccess, IfExists, write_file};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::host::{self, file_failure};
 use crate::base::password::{PasswordArgs, parse_user_name};
 use crate::base::zoo_cfg;
@@ -157,9 +157,10 @@ impl UserFiles {
 
     fn remove(&mut self, name: &str) -> Result<()> {
         if !self.lines.iter().any(|line| user_in_line(line) == Some(name)) {
-            let message =
-                format!("{} has no user {name}; see zkctl user list", self.path.display());
-            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+            return refuse(format!(
+                "{} has no user {name}; see zkctl user list",
+                self.path.display()
+            ));
         }
         self.lines.retain(|line| user_in_line(line) != Some(name));
         let keys = self.super_keys(name);

@@ -221,11 +221,7 @@ impl MemberProber {
     }
 
     fn session(&self, address: &str) -> Option<i64> {
-        let conn = ClientSession::open(&ConnectOptions {
-            servers: address.to_owned(),
-            ..self.target.clone()
-        })
-        .ok()?;
+        let conn = ClientSession::open_at(&self.target, address).ok()?;
         let id = conn.id();
         // If closing fails, the session expires on its own.
         let _ = conn.close();

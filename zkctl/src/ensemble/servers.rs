@@ -63,18 +63,19 @@ pub fn locate_members(ctx: &mut CommandContext<'_>, all: bool) -> Result<Located
 
 /// Reads the membership from the servers in `-s`. Returns `None` for a standalone server.
 pub fn configuration(ctx: &mut CommandContext<'_>) -> Result<Option<Ensemble>> {
-    let read = match ctx.target.servers.split_once('/') {
+    match ctx.target.servers.split_once('/') {
         // The configuration znode is outside the chroot, so use a session without one.
-        Some((servers, _)) => {
-            let conn = ClientSession::open(&ConnectOptions {
-                servers: servers.to_owned(),
-                ..ctx.target.clone()
-            })?;
-            conn.get(CONFIG_ZNODE, false).and_then(|read| conn.close().map(|()| read))
-        }
-        None => ctx.conn()?.get(CONFIG_ZNODE, false),
-    };
-    parse_config(&read?.0.unwrap_or_default())
+        Some((servers, _)) => configuration_at(&ctx.target, servers),
+        None => parse_config(&ctx.conn()?.get(CONFIG_ZNODE, false)?.0.unwrap_or_default()),
+    }
+}
+
+/// Reads the membership in a session of its own with `servers`, which must have no chroot.
+pub fn configuration_at(options: &ConnectOptions, servers: &str) -> Result<Option<Ensemble>> {
+    let conn = ClientSession::open_at(options, servers)?;
+    let (data, _) = conn.get(CONFIG_ZNODE, false)?;
+    conn.close()?;
+    parse_config(&data.unwrap_or_default())
 }
 
 /// Parses the data of the configuration znode. Returns `None` for a standalone server.

@@ -99,10 +99,7 @@ pub fn padded(text: &str, columns: usize, align_right: bool) -> String {
 
 /// Formats a number with commas as thousands separators.
 pub fn format_thousands(number: u64) -> String {
-    match number {
-        0..1000 => number.to_string(),
-        _ => format!("{},{:03}", format_thousands(number / 1000), number % 1000),
-    }
+    indicatif::HumanCount(number).to_string()
 }
 
 #[cfg(test)]

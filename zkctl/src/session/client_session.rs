@@ -98,6 +98,11 @@ impl ClientSession {
         ClientSession::open_named(target, "-s or ZKCTL_SERVERS")
     }
 
+    /// Like [`Self::open`], but connects to `servers` instead of the servers in `options`.
+    pub fn open_at(options: &ConnectOptions, servers: &str) -> Result<ClientSession> {
+        ClientSession::open(&ConnectOptions { servers: servers.to_owned(), ..options.clone() })
+    }
+
     /// Opens a session like [`Self::open`]. Error messages refer to `option` as the way to select
     /// other servers.
     pub fn open_named(target: &ConnectOptions, option: &'static str) -> Result<ClientSession> {

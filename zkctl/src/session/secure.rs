@@ -117,21 +117,6 @@ pub struct SecurityOptions {
     pub java_settings: (Option<Tls>, Option<Sasl>),
 }
 
-/// The security options that take a value. `split_zkcli` needs this list because it runs before
-/// clap.
-pub const OPTIONS_WITH_VALUE: [&str; 10] = [
-    "--ca",
-    "--ca-password-file",
-    "--cert",
-    "--key",
-    "--key-password-file",
-    "--user",
-    "--password-file",
-    "--keytab",
-    "--principal",
-    "--service",
-];
-
 impl SecurityOptions {
     /// Loads the TLS and SASL settings.
     pub fn open(&self) -> Result<(ConnectionSecurity, Option<Sasl>)> {

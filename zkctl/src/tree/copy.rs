@@ -5,7 +5,7 @@ use zk_wire::path::is_inside;
 use zkclient::calls::Mode;
 
 use crate::base::failure::{CommandFailure, Result};
-use crate::output::progress::ProgressIndicator;
+use crate::output::progress::start_progress;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::context::CommandContext;
 use crate::tree::keeper_source::warn_if_keeper;
@@ -129,12 +129,12 @@ pub fn copy_subtree(
 
     warn_if_keeper(from);
     crate::tree::znode::create_parents(to, &target)?;
-    let progress = ProgressIndicator::start(ctx.shows_progress(), "copying", 0);
+    let progress = start_progress(ctx.shows_progress(), "copying", 0);
     let mut writer = args.how.writer(to, counters);
     let copied = read(from, &source, !args.how.no_acl, false, |node| {
         ctx.check_interrupt()?;
         check_acl(&absolute_path(&source, &node.relative), &node.acl)?;
-        progress.add(1);
+        progress.inc(1);
         writer.put(absolute_path(&target, &node.relative), node)
     });
     writer.finish(copied)

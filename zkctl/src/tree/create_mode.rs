@@ -1,10 +1,28 @@
-//! Parses a znode's create mode from JSON input.
+//! Parses a znode's create mode from flags or from JSON input.
 
 use serde_json::{Map, Value};
 use zkclient::calls::Mode;
 
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::input_lines::{int_field, string_field};
+
+/// Returns the create mode for a command's flags. The caller must reject flags that conflict.
+pub fn mode_from_flags(
+    ttl_ms: Option<i64>,
+    is_container: bool,
+    is_ephemeral: bool,
+    is_sequential: bool,
+) -> Mode {
+    match (ttl_ms, is_container, is_ephemeral, is_sequential) {
+        (Some(ms), .., true) => Mode::TtlSequential(ms),
+        (Some(ms), .., false) => Mode::Ttl(ms),
+        (None, true, ..) => Mode::Container,
+        (None, false, true, true) => Mode::EphemeralSequential,
+        (None, false, true, false) => Mode::Ephemeral,
+        (None, false, false, true) => Mode::PersistentSequential,
+        (None, false, false, false) => Mode::Persistent,
+    }
+}
 
 /// Converts a mode name and an optional TTL into a create mode.
 pub fn parse_mode(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {

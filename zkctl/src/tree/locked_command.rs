@@ -5,7 +5,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use zkclient::calls;
-use zkclient::recipes::{AcquireError, Held, Holding, Leader};
+use zkclient::recipes::{AcquireError, Held, Holding};
 
 use crate::base::child_job::{ChildJob, GRACE_PERIOD};
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -22,36 +22,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long the server gets to show that it is responding, after a wait has timed out.
 const RESPONSE_CHECK_MS: u64 = 1000;
-
-/// A lock or leadership that this session holds.
-pub enum HeldLock {
-    Lock(Held),
-    Leadership(Leader),
-}
-
-impl HeldLock {
-    fn token(&self) -> i64 {
-        match self {
-            HeldLock::Lock(held) => held.token(),
-            HeldLock::Leadership(leader) => leader.term(),
-        }
-    }
-
-    fn holding(&self) -> Holding {
-        match self {
-            HeldLock::Lock(held) => held.holding(),
-            HeldLock::Leadership(leader) => leader.holding(),
-        }
-    }
-
-    fn release(self, root: &str) -> Result<()> {
-        let released = match self {
-            HeldLock::Lock(held) => held.release(),
-            HeldLock::Leadership(leader) => leader.resign(),
-        };
-        released.map_err(|error| CommandFailure::from_client_error("release", root, &error))
-    }
-}
 
 /// Runs `action` with a session whose recipes create their znodes with `acl`, if it is given.
 ///
@@ -75,8 +45,8 @@ pub fn wait(
     ctx: &CommandContext<'_>,
     conn: &ClientSession,
     root: &str,
-    acquire: impl FnOnce() -> std::result::Result<HeldLock, AcquireError> + Send,
-) -> Result<HeldLock> {
+    acquire: impl FnOnce() -> std::result::Result<Held, AcquireError> + Send,
+) -> Result<Held> {
     let (sender, receiver) = channel();
     std::thread::scope(|scope| {
         scope.spawn(move || {
@@ -122,7 +92,7 @@ fn run(
     ctx: &CommandContext<'_>,
     conn: &ClientSession,
     root: &str,
-    acquired: &HeldLock,
+    acquired: &Held,
     mut job: ChildJob,
 ) -> Result<ExitStatus> {
     // A reply proves that the session lasts for a full timeout from when the request was sent. The
@@ -182,14 +152,16 @@ pub fn run_while_held(
     ctx: &CommandContext<'_>,
     conn: &ClientSession,
     root: &str,
-    acquired: HeldLock,
+    acquired: Held,
     command: &[String],
     env_var: (&str, String),
 ) -> Result<()> {
     let envs = [env_var, ("ZKCTL_TOKEN", acquired.token().to_string())];
     let result =
         ChildJob::start(command, &envs).and_then(|job| run(ctx, conn, root, &acquired, job));
-    let released = acquired.release(root);
+    let released = acquired
+        .release()
+        .map_err(|error| CommandFailure::from_client_error("release", root, &error));
     let status = result?;
     released?;
     match code(status) {

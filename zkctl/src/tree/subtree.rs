@@ -149,18 +149,8 @@ pub fn to_json(root: &str, node: &ZnodeRecord, with_acl: bool) -> Value {
     let mut object = Map::new();
     object.insert("path".to_owned(), json!(absolute_path(root, &node.relative)));
     put_data(&mut object, node.data.as_deref());
-    match node.mode {
-        Mode::Container => {
-            object.insert("mode".to_owned(), json!("container"));
-        }
-        Mode::Ephemeral => {
-            object.insert("mode".to_owned(), json!("ephemeral"));
-        }
-        Mode::Ttl(ms) => {
-            object.insert("mode".to_owned(), json!("ttl"));
-            object.insert("ttl".to_owned(), json!(ms));
-        }
-        _ => {}
+    if node.mode == Mode::Ephemeral {
+        object.insert("mode".to_owned(), json!("ephemeral"));
     }
     if with_acl {
         object.insert("acl".to_owned(), acl_text::to_json(&node.acl));
@@ -217,7 +207,7 @@ mod tests {
 
     #[test]
     fn lines_of_an_export_come_back() {
-        for mode in [Mode::Persistent, Mode::Container, Mode::Ttl(7)] {
+        for mode in [Mode::Persistent, Mode::Ephemeral] {
             let node = ZnodeRecord {
                 relative: "x".to_owned(),
                 data: Some(vec![1, 0xff]),

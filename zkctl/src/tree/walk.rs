@@ -3,12 +3,12 @@
 //! Other clients may change a subtree during a traversal, so znodes that disappear are skipped. A
 //! traversal keeps only the unvisited paths in memory, whereas a deletion keeps all paths.
 
+use indicatif::ProgressBar;
 use zkclient::multi::{Outcome, Write};
 
 use zk_wire::{Code, Stat};
 
 use crate::base::failure::{CommandFailure, Result, exit};
-use crate::output::progress::ProgressIndicator;
 use crate::session::client_session::{ClientSession, PendingReply};
 use crate::session::context::child;
 
@@ -189,7 +189,7 @@ pub fn paths(conn: &ClientSession, root: &str) -> Result<Vec<String>> {
 pub fn delete(
     conn: &ClientSession,
     paths: &[String],
-    progress: &ProgressIndicator,
+    progress: &ProgressBar,
     check_interrupt: &dyn Fn() -> Result<()>,
 ) -> Result<u64> {
     delete_versions(conn, paths, &|_| -1, progress, check_interrupt)
@@ -200,7 +200,7 @@ pub fn delete_versions(
     conn: &ClientSession,
     paths: &[String],
     version_of: &dyn Fn(&str) -> i32,
-    progress: &ProgressIndicator,
+    progress: &ProgressBar,
     check_interrupt: &dyn Fn() -> Result<()>,
 ) -> Result<u64> {
     let mut deleted = 0;
@@ -220,7 +220,7 @@ pub fn delete_versions(
                 }
             }
         }
-        progress.add(batch.len() as u64);
+        progress.inc(batch.len() as u64);
     }
     Ok(deleted)
 }

@@ -8,7 +8,7 @@ use zkclient::calls::Mode;
 use super::options::ParsedOptions;
 use super::{ZkcliError, ZkcliResult, ZkcliShell, fail, java_format, request_error, validate_path};
 use crate::base::failure::CommandFailure;
-use crate::commands::quota::{LIMITS, QuotaRecord, ROOT, USAGE, quota_path};
+use crate::commands::quota::{self, LIMITS, QuotaRecord, ROOT, USAGE, quota_path};
 use crate::session::context::child;
 use crate::tree::walk;
 
@@ -126,66 +126,13 @@ impl ZkcliShell<'_> {
                 }
             }
         }
-        self.write_quota(&child(&base, LIMITS), &child(&base, USAGE), limits)
-    }
-
-    fn write_quota(
-        &mut self,
-        limits_path: &str,
-        usage_path: &str,
-        limits: QuotaRecord,
-    ) -> ZkcliResult {
-        let conn = self.conn();
-        let to_error = |failure: CommandFailure| request_error(limits_path, &failure);
-        let read = |path: &str| {
-            let reply = conn.get(path, false).map_err(|failure| request_error(path, &failure))?;
-            Ok::<QuotaRecord, ZkcliError>(QuotaRecord::parse(&reply.0.unwrap_or_default()))
-        };
-
-        let open = Acl::open();
-        let is_new = conn.exists(limits_path, false).map_err(to_error)?.is_none();
-        let mut merged = limits.clone();
-        if is_new {
-            let text = limits.to_string();
-            conn.create(limits_path, Some(text.as_bytes()), &open, Mode::Persistent)
-                .map_err(to_error)?;
-            let zero = QuotaRecord { count: 0, bytes: 0, ..QuotaRecord::none() }.to_string();
-            conn.create(usage_path, Some(zero.as_bytes()), &open, Mode::Persistent)
-                .map_err(|failure| request_error(usage_path, &failure))?;
-        } else {
-            merged = read(limits_path)?;
-            if limits.count > -1 {
-                merged.count = limits.count;
-            }
-            if limits.bytes > -1 {
-                merged.bytes = limits.bytes;
-            }
-            if limits.count_hard() > -1 {
-                merged.set_count_hard(limits.count_hard());
-            }
-            if limits.bytes_hard() > -1 {
-                merged.set_bytes_hard(limits.bytes_hard());
-            }
-        }
-
-        let usage = read(usage_path)?;
-        let is_exceeded = |limit: i64, used: i64| limit > -1 && limit < used;
-        let count =
-            is_exceeded(merged.count, usage.count) || is_exceeded(merged.count_hard(), usage.count);
-        let bytes =
-            is_exceeded(merged.bytes, usage.bytes) || is_exceeded(merged.bytes_hard(), usage.bytes);
-        if !is_new {
-            let text = merged.to_string();
-            conn.set(limits_path, Some(text.as_bytes()), -1).map_err(to_error)?;
-        }
-        for (is_over, kind, used) in [(count, "count", usage.count), (bytes, "bytes", usage.bytes)]
-        {
-            if is_over {
-                writeln!(
-                    self.out,
-                    "[Warning]: the {kind} quota you create is less than the existing {kind}:{used}"
-                )?;
-            }
+        let exceeded = quota::write_limits(conn, &base, &limits)
+            .map_err(|failure| request_error(&child(&base, LIMITS), &failure))?;
+        for (kind, used) in exceeded {
+            writeln!(
+                self.out,
+                "[Warning]: the {kind} quota you create is less than the existing {kind}:{used}"
+            )?;
         }
         Ok(())
     }
@@ -194,19 +141,9 @@ impl ZkcliShell<'_> {
     fn check_no_nested_quota(&mut self, znode: &str) -> ZkcliResult {
         let own = quota_path(znode);
         let conn = self.conn();
-        let mut descendant = None;
-        let walked = walk::visit(conn, &own, usize::MAX, |visit| {
-            let has_quota = visit.children.iter().any(|name| name == LIMITS);
-            if has_quota && visit.path != own && descendant.is_none() {
-                descendant = Some(visit.path[ROOT.len()..].to_owned());
-            }
-            Ok(())
-        });
-        match walked {
-            Err(failure) if !failure.is_no_node() => return Err(request_error(&own, &failure)),
-            _ => {}
-        }
-        if let Some(descendant) = descendant {
+        let paths =
+            quota::paths_with_quota(conn, &own).map_err(|failure| request_error(&own, &failure))?;
+        if let Some(descendant) = paths.iter().find(|other| *other != znode) {
             return fail(format!("{znode} has a child {descendant} which has a quota"));
         }
 
@@ -255,7 +192,7 @@ impl ZkcliShell<'_> {
             return Ok(writeln!(self.out, "Quota does not exist for {znode}")?);
         }
         let selected = ["n", "b", "N", "B"].map(|name| options.has(name));
-        match crate::commands::quota::remove(self.conn(), znode, selected) {
+        match quota::remove(self.conn(), znode, selected) {
             Err(failure) if failure.is_no_node() => {
                 eprintln!("quota for {znode} does not exist.");
                 Ok(())
@@ -277,10 +214,7 @@ impl ZkcliShell<'_> {
         } else {
             writeln!(self.out, "{config}")?;
         }
-        if options.has("s") {
-            write!(self.out, "{}", java_format::stat(&stat))?;
-        }
-        Ok(())
+        self.print_stat_if_asked(options, &stat)
     }
 
     pub(super) fn reconfig(&mut self, options: &ParsedOptions, usage: &str) -> ZkcliResult {

@@ -10,8 +10,9 @@ use super::{ZkcliError, ZkcliResult, ZkcliShell, fail, java_format, request_erro
 use crate::output::acl_text;
 use crate::output::encoding::{from_base64, to_base64};
 use crate::output::printer::printable;
-use crate::output::progress::ProgressIndicator;
+use crate::output::progress::start_progress;
 use crate::session::context::child;
+use crate::tree::create_mode::mode_from_flags;
 use crate::tree::walk;
 
 /// The maximum TTL, which must fit in 40 bits.
@@ -27,17 +28,10 @@ fn parse_acl(text: &str) -> Vec<Acl> {
         };
         let mut bits = 0;
         for letter in letters.chars() {
-            bits |= match letter {
-                'r' => perms::READ,
-                'w' => perms::WRITE,
-                'c' => perms::CREATE,
-                'd' => perms::DELETE,
-                'a' => perms::ADMIN,
-                other => {
-                    eprintln!("Unknown perm type: {other}");
-                    0
-                }
-            };
+            match perms::LETTERS.iter().find(|(known, _)| *known == letter) {
+                Some((_, bit)) => bits |= bit,
+                None => eprintln!("Unknown perm type: {letter}"),
+            }
         }
         list.push(Acl::new(bits, scheme, id));
     }
@@ -79,18 +73,22 @@ fn mode(options: &ParsedOptions) -> Result<Mode, ZkcliError> {
         return fail(format!("ttl must be positive and cannot be larger than: {TTL_MS_MAX}"));
     }
 
-    Ok(match (has("e"), has("s"), ttl) {
-        (true, true, _) => Mode::EphemeralSequential,
-        (true, false, _) => Mode::Ephemeral,
-        (false, true, Some(ms)) => Mode::TtlSequential(ms),
-        (false, true, None) => Mode::PersistentSequential,
-        (false, false, Some(ms)) => Mode::Ttl(ms),
-        (false, false, None) if has("c") => Mode::Container,
-        (false, false, None) => Mode::Persistent,
-    })
+    Ok(mode_from_flags(ttl, has("c"), has("e"), has("s")))
 }
 
 impl ZkcliShell<'_> {
+    /// Prints a znode's stat if the command has the option `-s`.
+    pub(super) fn print_stat_if_asked(
+        &mut self,
+        options: &ParsedOptions,
+        stat: &zk_wire::Stat,
+    ) -> ZkcliResult {
+        if options.has("s") {
+            write!(self.out, "{}", java_format::stat(stat))?;
+        }
+        Ok(())
+    }
+
     pub(super) fn create(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let mode = mode(options)?;
         let znode = &options.words[1];
@@ -149,8 +147,7 @@ impl ZkcliShell<'_> {
         let znode = validate_path(&options.words[1])?;
         let paths =
             walk::paths(self.conn(), znode).map_err(|failure| request_error(znode, &failure))?;
-        let deleted =
-            walk::delete(self.conn(), &paths, &ProgressIndicator::start(false, "", 0), &|| Ok(()));
+        let deleted = walk::delete(self.conn(), &paths, &start_progress(false, "", 0), &|| Ok(()));
         if deleted.is_err() {
             self.out.flush()?;
             eprintln!("Failed to delete some node(s) in the subtree!");
@@ -168,10 +165,7 @@ impl ZkcliShell<'_> {
         let version = number(options, "v", -1)?;
         let stat = self.conn().set(znode, Some(&data), version);
         let stat = stat.map_err(|failure| request_error(znode, &failure))?;
-        if options.has("s") {
-            write!(self.out, "{}", java_format::stat(&stat))?;
-        }
-        Ok(())
+        self.print_stat_if_asked(options, &stat)
     }
 
     pub(super) fn get(&mut self, options: &ParsedOptions) -> ZkcliResult {
@@ -191,10 +185,7 @@ impl ZkcliShell<'_> {
             String::from_utf8_lossy(&data).into_owned()
         };
         writeln!(self.out, "{formatted}")?;
-        if options.has("s") {
-            write!(self.out, "{}", java_format::stat(&stat))?;
-        }
-        Ok(())
+        self.print_stat_if_asked(options, &stat)
     }
 
     pub(super) fn ls(&mut self, options: &ParsedOptions) -> ZkcliResult {
@@ -209,10 +200,7 @@ impl ZkcliShell<'_> {
             self.watches.children.insert(znode.to_owned());
         }
         writeln!(self.out, "[{}]", names.join(", "))?;
-        if options.has("s") {
-            write!(self.out, "{}", java_format::stat(&stat))?;
-        }
-        Ok(())
+        self.print_stat_if_asked(options, &stat)
     }
 
     /// Traverses a subtree in zkCli's order, which visits all children of a znode before descending
@@ -252,10 +240,8 @@ impl ZkcliShell<'_> {
         let watch = options.has("w");
         let reply =
             self.conn().exists(znode, watch).map_err(|failure| request_error(znode, &failure))?;
-        let watched_paths =
-            if reply.is_some() { &mut self.watches.data } else { &mut self.watches.exist };
         if watch {
-            watched_paths.insert(znode.to_owned());
+            self.watches.data.insert(znode.to_owned());
         }
         match reply {
             Some(stat) => Ok(write!(self.out, "{}", java_format::stat(&stat))?),
@@ -270,10 +256,7 @@ impl ZkcliShell<'_> {
         for acl in &list {
             write!(self.out, "{}", java_format::acl(acl))?;
         }
-        if options.has("s") {
-            write!(self.out, "{}", java_format::stat(&stat))?;
-        }
-        Ok(())
+        self.print_stat_if_asked(options, &stat)
     }
 
     pub(super) fn set_acl(&mut self, options: &ParsedOptions) -> ZkcliResult {
@@ -297,10 +280,7 @@ impl ZkcliShell<'_> {
         }
         let stat = self.conn().set_acl(znode, &acl, version);
         let stat = stat.map_err(|failure| request_error(znode, &failure))?;
-        if options.has("s") {
-            write!(self.out, "{}", java_format::stat(&stat))?;
-        }
-        Ok(())
+        self.print_stat_if_asked(options, &stat)
     }
 
     pub(super) fn sync(&mut self, options: &ParsedOptions) -> ZkcliResult {
@@ -350,8 +330,7 @@ impl ZkcliShell<'_> {
 
         let is_selected = |candidate: WatcherType| kind == candidate || kind == WatcherType::Any;
         let watches = &self.watches;
-        let data = is_selected(WatcherType::Data)
-            && (watches.data.contains(&znode) || watches.exist.contains(&znode));
+        let data = is_selected(WatcherType::Data) && watches.data.contains(&znode);
         let children = is_selected(WatcherType::Children) && watches.children.contains(&znode);
         let persistent = (is_selected(WatcherType::Persistent)
             && watches.persistent.contains(&znode))
@@ -378,7 +357,6 @@ impl ZkcliShell<'_> {
 
         if data {
             self.watches.data.remove(&znode);
-            self.watches.exist.remove(&znode);
         }
         if children {
             self.watches.children.remove(&znode);

@@ -115,7 +115,6 @@ impl From<std::io::Error> for ZkcliError {
 #[derive(Default)]
 struct WatchedPaths {
     data: BTreeSet<String>,
-    exist: BTreeSet<String>,
     children: BTreeSet<String>,
     persistent: BTreeSet<String>,
     recursive: BTreeSet<String>,
@@ -132,7 +131,6 @@ impl WatchedPaths {
         };
         if triggers_data {
             self.data.remove(&event.path);
-            self.exist.remove(&event.path);
         }
         if triggers_children {
             self.children.remove(&event.path);

@@ -97,6 +97,13 @@ impl Election {
     }
 }
 
+impl From<Leader> for Held {
+    /// Returns the lock through which the candidate leads. Its token is the term.
+    fn from(leader: Leader) -> Held {
+        leader.0
+    }
+}
+
 impl Leader {
     /// Returns the term, which is larger for every later leader. Pass it as a fencing token to the
     /// resources that the leader controls.

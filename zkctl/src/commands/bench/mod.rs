@@ -20,7 +20,7 @@ use zkclient::calls::Mode;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::ensemble::servers::request_timeout;
-use crate::output::progress::ProgressIndicator;
+use crate::output::progress::start_progress;
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
 use connection::{BenchConnection, close_sessions};
@@ -189,7 +189,7 @@ fn run_bulk(
     phase: &'static str,
     stop: &AtomicBool,
 ) -> Result<()> {
-    let progress = ProgressIndicator::start(ctx.shows_progress(), phase, workload.total());
+    let progress = start_progress(ctx.shows_progress(), phase, workload.total());
     let schedule = RunSchedule {
         depth: BULK_DEPTH,
         rate: None,
@@ -198,7 +198,7 @@ fn run_bulk(
         drain_timeout: Duration::ZERO,
     };
     let results =
-        engine::run(connections, workload, schedule, 1, stop, |count| progress.add(count));
+        engine::run(connections, workload, schedule, 1, stop, |count| progress.inc(count));
     let results = results.map_err(io_failure)?;
     match results.errors.first_key_value() {
         None => Ok(()),

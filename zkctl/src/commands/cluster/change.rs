@@ -17,7 +17,7 @@ use zk_wire::tool_output::{aside_directory, certificate_refusal};
 
 use super::args::{START_COMMAND, STOP_COMMAND};
 use super::local_server::{LocalServerConfig, is_loopback, is_wildcard};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::host::{self, file_failure};
 use crate::base::zoo_cfg;
 use crate::output::printer::print_notice;
@@ -246,7 +246,7 @@ impl ServerChange {
         let is_checked = self.settings.is_on("sslQuorum")
             && !self.settings.value(names::QUORUM_MEMBERS).is_some_and(is_warn_only);
         match certificate_refusal(report) {
-            Some(message) if is_checked => Err(CommandFailure::new(exit::CHECK_FAILED, message)),
+            Some(message) if is_checked => refuse(message),
             _ => Ok(()),
         }
     }

@@ -9,7 +9,7 @@ use super::change::{
 };
 use super::local_server::LocalServerConfig;
 use super::peers::share_a_member;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::ensemble::member_probe::serving;
 use crate::ensemble::member_states::states;
 use crate::ensemble::servers::configuration;
@@ -35,17 +35,17 @@ pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
         own => own,
     };
     let (Some(membership), Some(id)) = (membership, local.id) else {
-        let message = "this host is not configured as a member; to add it, run zkctl -s MEMBER \
+        return refuse(
+            "this host is not configured as a member; to add it, run zkctl -s MEMBER \
                        cluster join. To replace a failed member, specify its ID and -s. To \
-                       restore a backup, see zkctl cluster recover";
-        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+                       restore a backup, see zkctl cluster recover",
+        );
     };
     if !membership.servers.contains_key(&id) && local.checks_names() {
-        let message = format!(
+        return refuse(format!(
             "server {id} was removed, and the ensemble accepts only hosts in its membership; to \
              rejoin, run zkctl -s MEMBER cluster join --set-aside"
-        );
-        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+        ));
     }
 
     let mut observed =
@@ -63,13 +63,12 @@ pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
         let faults = observed
             .iter()
             .filter_map(|member| Some(format!("; {} {}", member.id, member.status.fault()?)));
-        let message = format!(
+        return refuse(format!(
             "the other members have no quorum, so this host's data may be needed{}. Make sure that \
              they are running and reachable, or specify a running member with -s. If they are \
              permanently lost, see zkctl cluster recover",
             faults.collect::<String>()
-        );
-        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+        ));
     }
 
     let change = ServerChange {

@@ -13,7 +13,7 @@ use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, print_progres
 use super::local_server::{LocalServerConfig, StoredDataSummary};
 use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer, is_just_recovered};
 use super::security_check::check_against_peers;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::zoo_cfg;
 use crate::commands::safe_to_stop;
 use crate::output::printer::date;
@@ -121,7 +121,6 @@ fn compare_memberships(
     membership: &Ensemble,
     peers: &[RunningPeer],
 ) -> Result<()> {
-    let refuse = |message: String| Err(CommandFailure::new(exit::CHECK_FAILED, message));
     if let Some(RunningPeer { host, .. }) =
         peers.iter().find(|peer| peer.is_standalone_with_ensemble_data())
     {
@@ -171,10 +170,7 @@ fn check_restart(
     if verdict.safe || report.membership.is_some_and(|membership| membership.voters().count() < 3) {
         return Ok(());
     }
-    Err(CommandFailure::new(
-        exit::CHECK_FAILED,
-        format!("it is not safe to restart: {}", verdict.reason()),
-    ))
+    refuse(format!("it is not safe to restart: {}", verdict.reason()))
 }
 
 /// Decides what to do with data that this host stored as a standalone server.
@@ -204,14 +200,13 @@ fn standalone_data_action(
     // Never suggest resetting an ensemble member or a recovered server.
     let is_new =
         !peer.is_serving && peer.status.as_ref().is_some_and(|info| info.zxid.epoch() == 0);
-    let message = format!(
+    refuse(format!(
         "this host has {} znodes, and {} {reason}; only one host can contribute data. Save this \
          host's znodes with zkctl export and add --set-aside{}",
         stored.znodes,
         peer.host,
         if is_new { ", or run zkctl cluster reset there" } else { "" }
-    );
-    Err(CommandFailure::new(exit::CHECK_FAILED, message))
+    ))
 }
 
 /// Decides what to do with the data of a host that is already configured as a member.

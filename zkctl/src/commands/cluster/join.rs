@@ -18,7 +18,7 @@ use super::leader_requests::{free_id, no_such_member, reconfig};
 use super::local_server::{LocalServerConfig, is_loopback, is_wildcard, wait_timeout};
 use super::peers::{find_member_id, share_a_member};
 use super::security_check::{check_client_security, check_quorum_settings};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::quoting::sh_quoted;
 use crate::base::{host, zoo_cfg};
 use crate::ensemble::member_probe::{MemberProber, ObservedMember, serving};
@@ -275,10 +275,9 @@ fn replaces_observer(
     Ok(match dead.map(|dead| (dead, membership.servers.get(&dead))) {
         None => false,
         Some((dead, Some(_))) if dead != id && serving.contains(&dead) => {
-            let message = format!(
+            return refuse(format!(
                 "server {dead} is still serving; stop it, or use cluster join and cluster remove"
-            );
-            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+            ));
         }
         Some((dead, Some(_))) if dead != id && membership.voters().any(|voter| voter == id) => {
             let message = format!(
@@ -349,9 +348,10 @@ fn data_action(
         return Ok(DataDirAction::Keep);
     }
     if serves && !is_related {
-        let message = "this host is serving in another ensemble; remove it from that ensemble, \
-                       then run zkctl cluster reset";
-        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+        return refuse(
+            "this host is serving in another ensemble; remove it from that ensemble, \
+                       then run zkctl cluster reset",
+        );
     }
     if args.set_aside {
         return Ok(DataDirAction::SetAside);
@@ -365,7 +365,7 @@ fn data_action(
     }
 
     let znodes = stored.znodes;
-    let message = if has_ensemble_data {
+    refuse(if has_ensemble_data {
         format!(
             "this host has {znodes} znodes from an ensemble; if you are rejoining that ensemble, \
              add --set-aside to fetch its data again. Otherwise, save them first with zk-agent \
@@ -376,8 +376,7 @@ fn data_action(
             "this host has {znodes} znodes of its own; save them with zkctl export, and add \
              --set-aside"
         )
-    };
-    Err(CommandFailure::new(exit::CHECK_FAILED, message))
+    })
 }
 
 fn plan_change(

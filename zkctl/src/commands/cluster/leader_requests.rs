@@ -14,7 +14,7 @@ use super::change::{RECONFIG_ENABLED, print_progress};
 use super::local_server::wait_timeout;
 use super::peers::find_member_id;
 use super::save_membership::{SAVE_LIST_HINT, save_membership};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::zoo_cfg;
 use crate::ensemble::admin::{AdminClient, EnsembleReport, local_report};
 use crate::ensemble::demo_server;
@@ -33,11 +33,8 @@ fn socket_report(ctx: &mut CommandContext<'_>) -> Result<Option<(AdminClient, En
 /// Returns the local member's admin client, its status and the active membership.
 fn local_member(ctx: &mut CommandContext<'_>) -> Result<(AdminClient, EnsembleReport, Ensemble)> {
     let Some((client, report)) = socket_report(ctx)? else {
-        let message = demo_server::socket_problem(ctx).unwrap_or_else(|| {
-            format!(
-                "no server answers on the local admin socket, or the server is too old; {AS_ROOT}"
-            )
-        });
+        let message = demo_server::socket_problem(ctx)
+            .unwrap_or_else(|| format!("no server answers on the local admin socket; {AS_ROOT}"));
         return Err(CommandFailure::new(exit::NO_AUTH, message));
     };
     let membership = report.membership.clone().ok_or_else(|| standalone_failure(ctx))?;
@@ -136,9 +133,9 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
     membership.groups.remove(&id);
     membership.weights.remove(&id);
     if membership.voters().next().is_none() {
-        let message =
-            format!("server {id} is the only voter; to start over, run zkctl cluster reset");
-        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+        return refuse(format!(
+            "server {id} is the only voter; to start over, run zkctl cluster reset"
+        ));
     }
 
     let mut serving = serving(&observed);
@@ -146,11 +143,10 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
     if !args.force && !membership.is_quorum(&serving) {
         let others = membership.voters().count();
         let count = membership.voters().filter(|id| serving.contains(id)).count();
-        let message = format!(
+        return refuse(format!(
             "no quorum would remain: only {count} of the {others} other voters are serving; start \
              more of them. If the quorum is permanently lost, see zkctl cluster recover"
-        );
-        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+        ));
     }
 
     let local = local.filter(|(_, report)| report.synced.is_some());

@@ -19,7 +19,7 @@ use zk_wire::status::ServerMode;
 use zk_wire::tool_output::error_message;
 
 use super::args::LocalServerArgs;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::{host, zoo_cfg};
 use crate::ensemble::admin::{AdminClient, EnsembleReport};
 use crate::ensemble::client_addresses::join_host_port;
@@ -253,10 +253,7 @@ impl<'a> LocalServerConfig<'a> {
             last.as_ref().is_some_and(|state| state.is_serving || state.data_problem.is_some())
         });
         match last.and_then(|state| state.data_problem) {
-            Some(data_problem) => Err(CommandFailure::new(
-                exit::CHECK_FAILED,
-                format!("the server is unhealthy: {data_problem}"),
-            )),
+            Some(data_problem) => refuse(format!("the server is unhealthy: {data_problem}")),
             None => Ok(has_settled),
         }
     }

@@ -14,7 +14,7 @@ use super::args::RecoverArgs;
 use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, confirm, print_progress};
 use super::local_server::{LocalServerConfig, StoredDataSummary};
 use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::host::file_failure;
 use crate::output::printer::{date, print_notice, printable};
 use crate::session::context::CommandContext;
@@ -124,7 +124,6 @@ fn check_peers(
     new: Option<&(Ensemble, i64)>,
     stored: &StoredDataSummary,
 ) -> Result<i64> {
-    let refuse = |message: String| Err(CommandFailure::new(exit::CHECK_FAILED, message));
     let is_backup = args.from.is_some();
     if !is_backup
         && local.running().is_some_and(|state| state.is_serving && state.data_problem.is_none())

@@ -5,7 +5,7 @@ use super::change::{
     DataDirAction, ServerChange, print_progress, run_shell, with_active_membership,
 };
 use super::local_server::LocalServerConfig;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::host;
 use crate::ensemble::admin::EnsembleReport;
 use crate::session::context::CommandContext;
@@ -42,15 +42,15 @@ pub fn save_membership(
         Some(EnsembleReport { id, membership: Some(membership), .. })
             if !membership.servers.contains_key(&id) =>
         {
-            let message = format!(
+            return refuse(format!(
                 "server {id} is not in the active membership; run this command on the members"
-            );
-            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+            ));
         }
         _ => {
-            let message = "no serving member answers on the local admin socket, or the \
-                           membership is changing; run zkctl cluster status as root for details";
-            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+            return refuse(
+                "no serving member answers on the local admin socket, or the \
+                           membership is changing; run zkctl cluster status as root for details",
+            );
         }
     };
 

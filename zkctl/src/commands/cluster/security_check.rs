@@ -8,7 +8,7 @@ use zk_wire::status::MemberStatus;
 
 use super::local_server::LocalServerConfig;
 use super::peers::{RunningPeer, is_just_recovered};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::ensemble::member_probe::ObservedMember;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::context::CommandContext;
@@ -143,9 +143,8 @@ fn check_requirements(
     };
 
     let conf = local.args.conf.display();
-    let message = format!(
+    refuse(format!(
         "this host needs {key}={required_value} in {conf} to connect to the members; copy \
          their settings first"
-    );
-    Err(CommandFailure::new(exit::CHECK_FAILED, message))
+    ))
 }

@@ -11,7 +11,7 @@ use zk_wire::diagnosis::{Finding, certificate_remark, diagnose};
 use zk_wire::ensemble::Ensemble;
 use zk_wire::status::ServerMode;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::parallel::in_parallel;
 use crate::base::{host, zoo_cfg};
 use crate::ensemble::admin::{EnsembleReport, local_report};
@@ -109,10 +109,7 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
     if serving == all.len() {
         for ObservedMember { id, .. } in &all {
             if let Some(fault) = reachability.fault(*id) {
-                return Err(CommandFailure::new(
-                    exit::CHECK_FAILED,
-                    format!("cluster: server {id} {fault}"),
-                ));
+                return refuse(format!("cluster: server {id} {fault}"));
             }
         }
         return Ok(());
@@ -133,10 +130,7 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
             format!("cluster: there is no quorum: {count}"),
         ));
     }
-    Err(CommandFailure::new(
-        exit::CHECK_FAILED,
-        format!("cluster: {serving} of {} members are serving", all.len()),
-    ))
+    refuse(format!("cluster: {serving} of {} members are serving", all.len()))
 }
 
 /// Diagnoses the members. The local server's own warnings are left out.

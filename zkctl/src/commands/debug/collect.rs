@@ -15,7 +15,7 @@ use crate::base::zoo_cfg;
 use crate::commands::health::checks;
 use crate::ensemble::admin::client::AdminClient;
 use crate::ensemble::client_addresses::ClientAddressResolver;
-use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
+use crate::ensemble::servers::{CONFIG_ZNODE, configuration_at, parse_config};
 use crate::output::printer::{printable, printable_multiline};
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
@@ -215,8 +215,11 @@ fn members(
     let serves = |source: &PortDiagnostics| {
         source.mode.as_ref().is_some_and(|mode| *mode != ReportedMode::NoQuorum)
     };
-    let from_session =
-        if servers.any(serves) { read_membership(ctx, named) } else { Err(unknown()) };
+    let from_session = if servers.any(serves) {
+        configuration_at(&ctx.target, &named.join(","))
+    } else {
+        Err(unknown())
+    };
     from_session.or_else(|failure| {
         let settings = sources.iter().filter_map(|source| source.file(SETTINGS));
         // A dynamic configuration file would be on the server's host, so use only the `server.N`
@@ -228,15 +231,6 @@ fn members(
             .map(Some)
             .ok_or(failure)
     })
-}
-
-fn read_membership(ctx: &CommandContext<'_>, named: &[String]) -> Result<Option<Ensemble>> {
-    // Connect without the chroot, which would hide `/zookeeper/config`.
-    let conn =
-        ClientSession::open(&ConnectOptions { servers: named.join(","), ..ctx.target.clone() })?;
-    let (data, _) = conn.get(CONFIG_ZNODE, false)?;
-    conn.close()?;
-    parse_config(&data.unwrap_or_default())
 }
 
 fn collect_client_port(server: &Endpoint) -> PortDiagnostics {

@@ -58,12 +58,11 @@ pub fn debug(ctx: &mut CommandContext<'_>, command: &DebugCommand) -> Result<()>
     }
 }
 
-/// Asks through the admin socket, which works even if the certificates have expired. An earlier
-/// release of the server gives no answer there.
+/// Asks through the admin socket, which works even if the certificates have expired.
 fn print_own_status(ctx: &mut CommandContext<'_>) -> Result<()> {
     let status = local_report(ctx)?.and_then(|(_, report)| report.own_status);
     let status = status.ok_or_else(|| {
-        CommandFailure::usage("debug self: this needs the admin socket of a server of this release")
+        CommandFailure::usage("debug self: this needs the admin socket of a running server")
     })?;
     ctx.printer.bytes(status.to_string().as_bytes())
 }

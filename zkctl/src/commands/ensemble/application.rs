@@ -16,11 +16,11 @@ use super::client_settings::{
 };
 use super::credentials::{client_subject, stored_password};
 use super::issued_record::IssuedRecord;
-use super::job::{EnsembleJob, refuse};
+use super::job::EnsembleJob;
 use super::members::{self, ManagedMember};
 use super::server_lists::{has_generated_list, known_servers};
 use super::{checks, expiry, newer_ca, stores};
-use crate::base::failure::Result;
+use crate::base::failure::{Result, refuse};
 use crate::base::host;
 use crate::commands::quota::{self, QuotaRecord};
 use crate::commands::tls::authority::{self, CertificateAuthority, KEY_MODE};

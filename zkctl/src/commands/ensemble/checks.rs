@@ -11,10 +11,10 @@ use std::time::Duration;
 use zk_wire::properties::PropertiesDocument;
 use zk_wire::status::phrases::UNREACHABLE_FROM_PEER;
 
-use super::job::{EnsembleJob, refuse};
+use super::job::EnsembleJob;
 use super::members::{self, ManagedMember, command_line, query, zkctl};
 use crate::base::error_messages::describe_connect_error;
-use crate::base::failure::Result;
+use crate::base::failure::{Result, refuse};
 use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::remote::RemoteHost;
 use crate::ensemble::remote_config::RemoteConfig;

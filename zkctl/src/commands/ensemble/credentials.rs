@@ -4,8 +4,7 @@ use std::path::Path;
 
 use zk_secure::process::random_u64;
 
-use super::job::refuse;
-use crate::base::failure::Result;
+use crate::base::failure::{Result, refuse};
 use crate::commands::tls::authority::{self, CertificateSubject, KEY_MODE};
 use crate::commands::tls::{names_and_addresses, validate_name};
 use crate::session::secure;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::args::JobArgs;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::host::ask_confirmation;
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::output::printer::print_notice;
@@ -27,11 +27,6 @@ pub struct EnsembleJob<'a, 'b> {
     left: Vec<String>,
     /// The configuration of each member that the job has reached.
     pub reached: Vec<RemoteConfig>,
-}
-
-/// Returns the error for a job that must not continue.
-pub fn refuse<T>(message: impl Into<String>) -> Result<T> {
-    Err(CommandFailure::new(exit::CHECK_FAILED, message))
 }
 
 impl<'a, 'b> EnsembleJob<'a, 'b> {

@@ -15,8 +15,8 @@ use zk_config::{ServerConfig, membership};
 use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::PropertiesDocument;
 
-use super::job::{EnsembleJob, refuse};
-use crate::base::failure::{CommandFailure, Result, exit};
+use super::job::EnsembleJob;
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::quoting::sh_quoted;
 use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE, SERVICE_CONFIG};
 use crate::ensemble::client_addresses::join_host_port;

@@ -15,9 +15,8 @@ use zk_config::names::{
 use zk_wire::properties::PropertiesDocument;
 
 use super::checks;
-use super::job::refuse;
 use super::members::{command_line, query};
-use crate::base::failure::Result;
+use crate::base::failure::{Result, refuse};
 use crate::base::quoting::sh_quoted;
 use crate::base::service_directories::{self, DROP_IN_DIR, DROP_IN_NAME};
 use crate::commands::cluster::{DEFAULT_DATA_DIR, StoredDataSummary};

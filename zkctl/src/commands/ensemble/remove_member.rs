@@ -6,12 +6,12 @@
 use super::args::RemoveHostArgs;
 use super::certificates::check_no_rotation;
 use super::issued_record::IssuedRecord;
-use super::job::{EnsembleJob, refuse};
+use super::job::EnsembleJob;
 use super::members::{self, AvailableMembers, ListedMember, ManagedMember, zkctl};
 use super::revocation::Revocation;
 use super::stores::{self, KEY_STORE};
 use super::{checks, new_host, saved_applications, saved_context};
-use crate::base::failure::Result;
+use crate::base::failure::{Result, refuse};
 use crate::commands::tls::authority::{self, CertificateAuthority};
 use crate::ensemble::remote_config::RemoteConfig;
 

@@ -9,10 +9,10 @@ use zk_wire::properties::{PropertiesDocument, is_secret};
 
 use super::args::RestartArgs;
 use super::checks;
-use super::job::{EnsembleJob, refuse};
+use super::job::EnsembleJob;
 use super::members::{self, ListedMember, ManagedMember, zkctl};
 use super::rolling_change::{ConfiguredServer, RollingChange};
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, refuse};
 use crate::commands::safe_to_stop::CANNOT_REJOIN_FIELD;
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::ensemble::servers::CONFIG_ZNODE;

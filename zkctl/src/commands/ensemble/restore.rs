@@ -16,10 +16,10 @@ use zk_wire::{Acl, Zxid};
 
 use super::args::RestoreEnsembleArgs;
 use super::checks;
-use super::job::{EnsembleJob, refuse};
+use super::job::EnsembleJob;
 use super::members::{self, ManagedMember, command_line, query};
 use super::new_host::{self, SUMMARY_COMMAND};
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, refuse};
 use crate::base::quoting::sh_quoted;
 use crate::commands::cluster::{RECOVERY_EPOCH_INCREASE, StoredDataSummary};
 use crate::output::acl_text;

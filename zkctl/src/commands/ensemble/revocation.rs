@@ -12,11 +12,11 @@ use super::certificates::{
     PREVIOUS_CA, X509_SUPERUSER, check_no_rotation, with_installed_revocations,
 };
 use super::issued_record::IssuedRecord;
-use super::job::{EnsembleJob, refuse};
+use super::job::EnsembleJob;
 use super::members::{self, AvailableMembers, ManagedMember, query, zkctl};
 use super::stores::{self, CRL_FILE};
 use super::{checks, newer_ca};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::host;
 use crate::commands::tls::authority::{self, CertificateAuthority};
 use crate::commands::tls::crl::CrlFile;

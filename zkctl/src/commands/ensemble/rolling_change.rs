@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use zk_wire::properties::PropertiesDocument;
 
-use super::job::{EnsembleJob, refuse};
+use super::job::EnsembleJob;
 use super::members::command_line;
-use crate::base::failure::Result;
+use crate::base::failure::{Result, refuse};
 use crate::ensemble::remote_config::RemoteConfig;
 
 /// Returns a member's new settings. Applying it to its own result must change nothing.

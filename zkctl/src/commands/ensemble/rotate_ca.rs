@@ -15,12 +15,12 @@ use super::certificates::{
 };
 use super::checks;
 use super::issued_record::IssuedRecord;
-use super::job::{EnsembleJob, refuse};
+use super::job::EnsembleJob;
 use super::members::{self, ManagedMember};
 use super::revocation::administrator;
 use super::stores::{self, KEY_STORE, TRUST_STORE, decode_certificates, encode_pem};
 use crate::base::durable_file::create_dirs;
-use crate::base::failure::Result;
+use crate::base::failure::{Result, refuse};
 use crate::base::host;
 use crate::commands::tls::authority::{
     self, CertificateAuthority, CertificateSubject, file_failure,

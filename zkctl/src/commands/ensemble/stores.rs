@@ -10,9 +10,8 @@ use base64::engine::general_purpose::STANDARD;
 use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store;
 
-use super::job::refuse;
 use super::members::{ManagedMember, command_line};
-use crate::base::failure::Result;
+use crate::base::failure::{Result, refuse};
 use crate::base::host;
 use crate::commands::tls::authority::{CertificateSubject, file_failure};
 use crate::commands::tls::crl::CrlFile;

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 
 use super::args::UpgradeArgs;
 use super::checks;
-use super::job::{EnsembleJob, refuse};
+use super::job::EnsembleJob;
 use super::members;
 use super::restart::{RollingRestart, SettingChanges};
 use super::rolling_change::RollingChange;
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, refuse};
 use crate::ensemble::remote::RemoteHost;
 
 /// Prints the installed version, and then `current` if the service is running that program. If the

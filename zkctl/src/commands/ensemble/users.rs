@@ -12,11 +12,11 @@ use zkclient::Sasl;
 
 use super::args::{AddEnsembleUserArgs, EnsembleUserArgs};
 use super::credentials::ADMINISTRATOR;
-use super::job::{EnsembleJob, refuse};
+use super::job::EnsembleJob;
 use super::members::{self, AvailableMembers, ManagedMember, query, zkctl};
 use super::restart::{RollingRestart, SettingChanges};
 use super::{checks, stores};
-use crate::base::failure::{Result, exit};
+use crate::base::failure::{Result, exit, refuse};
 use crate::commands::tls::authority::{self, KEY_MODE};
 use crate::ensemble::remote::RemoteHost;
 use crate::output::printer::print_notice;

@@ -88,8 +88,7 @@ fn with_session(
     server: &str,
     work: impl FnOnce(&ClientSession) -> Result<()>,
 ) -> Result<()> {
-    let conn =
-        ClientSession::open(&ConnectOptions { servers: server.to_owned(), ..ctx.target.clone() })?;
+    let conn = ClientSession::open_at(&ctx.target, server)?;
     work(&conn)?;
     conn.close()
 }

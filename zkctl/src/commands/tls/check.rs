@@ -9,7 +9,7 @@ use zk_secure::tls::{TlsClient, TlsConfig};
 
 use super::probe::{self, CertificateCheck, with_expiry_check};
 use super::{check_config, crl, rejections};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::ensemble::tls_stores;
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
@@ -68,7 +68,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &TlsCheckArgs) -> Result<()> {
 
     ctx.printer.rows(&["what", "subject", "ends", "names", "state"], rows)?;
     if problem_count > 0 {
-        return Err(CommandFailure::new(exit::CHECK_FAILED, String::new()));
+        return refuse(String::new());
     }
     Ok(())
 }

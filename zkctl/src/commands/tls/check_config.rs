@@ -20,7 +20,7 @@ use zk_wire::properties::PropertiesDocument;
 use super::config_state::{CLIENT_PORT_KEY_STORE, QUORUM_KEY_STORE, QuorumTlsStep, has_client_tls};
 use super::probe::{self, CertificateCheck, with_expiry_check};
 use super::rejections;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::read_access::ServerUser;
 use crate::base::zoo_cfg;
 use crate::ensemble::tls_stores;
@@ -57,15 +57,12 @@ pub fn check(path: &Path) -> Result<Vec<(String, CertificateCheck)>> {
         match results.iter_mut().find(|(label, _)| *label == store) {
             Some((_, Ok((_, fault)))) => *fault = Some(reason),
             Some(_) => {}
-            None => results.push((store, Err(CommandFailure::new(exit::CHECK_FAILED, reason)))),
+            None => results.push((store, refuse(reason))),
         }
     }
 
     if results.is_empty() {
-        return Err(CommandFailure::new(
-            exit::CHECK_FAILED,
-            "it has no settings for TLS; see zkctl tls init",
-        ));
+        return refuse("it has no settings for TLS; see zkctl tls init");
     }
     Ok(results)
 }

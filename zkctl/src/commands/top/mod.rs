@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::failure::{Result, exit};
+use crate::base::host;
 use crate::commands::top::views::TopView;
 use crate::ensemble::admin::AdminClient;
 use crate::ensemble::member_probe::WAITING_FOR_QUORUM;
@@ -341,18 +342,8 @@ fn is_over(ctx: &CommandContext<'_>, args: &TopArgs, rounds_done: u64) -> bool {
 
 /// Sleeps until the next refresh. Returns `false` if the command should exit instead.
 fn wait_for_next_round(ctx: &CommandContext<'_>, args: &TopArgs, rounds_done: u64) -> bool {
-    if is_over(ctx, args, rounds_done) {
-        return false;
-    }
-    let interval = args.refresh_interval();
-    let next = Instant::now() + interval;
-    while Instant::now() < next {
-        if ctx.check_interrupt().is_err() {
-            return false;
-        }
-        std::thread::sleep(interval.min(Duration::from_millis(50)));
-    }
-    true
+    let is_interrupted = || ctx.check_interrupt().is_err();
+    !is_over(ctx, args, rounds_done) && !host::wait_for(args.refresh_interval(), is_interrupted)
 }
 
 #[cfg(test)]

@@ -7,15 +7,14 @@ use std::path::{Path, PathBuf};
 use zk_wire::ensemble::{Ensemble, MemberSpec, is_wildcard};
 
 use super::settings::DesiredTlsSettings;
-use crate::base::failure::{CommandFailure, Result, exit};
-use crate::commands::ensemble::job::refuse;
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::commands::ensemble::rolling_change::ConfiguredServer;
 use crate::commands::tls::TlsEnableArgs;
 use crate::commands::tls::authority::{self, now_s};
 use crate::commands::tls::config_state::{CLIENT_PORT_KEY_STORE, QUORUM_KEY_STORE, has_client_tls};
 use crate::ensemble::member_probe::{MemberProber, ObservedMember};
 use crate::ensemble::remote_config::RemoteConfig;
-use crate::ensemble::servers::{CONFIG_ZNODE, parse_config};
+use crate::ensemble::servers::{CONFIG_ZNODE, configuration_at, parse_config};
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{forbidden_message, host};
@@ -157,11 +156,8 @@ fn replace_wildcards(ctx: &CommandContext<'_>, ensemble: &mut Ensemble) -> Resul
     let peers = ensemble.servers.values().filter(|server| !has_wildcard(server));
     let peers: Vec<String> = peers.map(|server| prober.address_of(server)).collect();
     for (id, server) in ensemble.servers.iter_mut().filter(|(_, server)| has_wildcard(server)) {
-        let options = ConnectOptions { servers: peers.join(","), ..ctx.target.clone() };
-        let session = ClientSession::open(&options)?;
-        let (data, _) = session.get(CONFIG_ZNODE, false)?;
-        session.close()?;
-        let known = parse_config(&data.unwrap_or_default())?.unwrap_or_default().servers.remove(id);
+        let known =
+            configuration_at(&ctx.target, &peers.join(","))?.unwrap_or_default().servers.remove(id);
         let Some(known) = known.filter(|known| !has_wildcard(known)) else {
             return refuse(format!(
                 "tls enable: the other members have no address for server {id}; put its host name \

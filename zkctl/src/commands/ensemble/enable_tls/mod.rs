@@ -11,10 +11,10 @@ use zk_config::names::DATA_DIR;
 use zk_wire::ensemble::Ensemble;
 
 use super::args::JobArgs;
-use super::job::{EnsembleJob, refuse};
+use super::job::EnsembleJob;
 use super::rolling_change::{RollingChange, members_to_advance};
 use super::tls_rounds;
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, refuse};
 use crate::base::host;
 use crate::commands::safe_to_stop::{is_member_safe, up_to_date_members};
 use crate::commands::tls::config_state::{CLIENT_PORT_KEY_STORE, QuorumTlsStep, secure_port};

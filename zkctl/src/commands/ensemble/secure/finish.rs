@@ -8,10 +8,10 @@ use zk_wire::properties::PropertiesDocument;
 use zk_wire::{Acl, Code};
 
 use super::{advertised, lockouts, preconditions, start};
-use crate::base::failure::Result;
+use crate::base::failure::{Result, refuse};
 use crate::commands::ensemble::args::SecureEnsembleArgs;
 use crate::commands::ensemble::credentials::ADMINISTRATOR;
-use crate::commands::ensemble::job::{EnsembleJob, refuse};
+use crate::commands::ensemble::job::EnsembleJob;
 use crate::commands::ensemble::members::ManagedMember;
 use crate::commands::ensemble::new_host::{self, ADMIN_ADDRESS, ADMIN_SWITCH};
 use crate::commands::ensemble::restart::{RollingRestart, SettingChanges};

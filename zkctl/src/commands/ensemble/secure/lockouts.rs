@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::base::failure::Result;
+use crate::base::failure::{Result, refuse};
 use crate::base::host;
-use crate::commands::ensemble::job::{EnsembleJob, refuse};
+use crate::commands::ensemble::job::EnsembleJob;
 use crate::commands::ensemble::members::{ManagedMember, query, zkctl};
 use crate::output::printer::{cell, printable};
 

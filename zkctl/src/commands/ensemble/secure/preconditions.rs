@@ -5,10 +5,10 @@ use std::path::Path;
 use zk_config::names::{CLIENT_PORT_UNIFICATION, ENFORCE_AUTH, FIPS_MODE, JAAS_FILE, REQUIRE_SASL};
 use zk_secure::sasl::jaas::{self, SaslMechanism};
 
-use crate::base::failure::Result;
+use crate::base::failure::{Result, refuse};
 use crate::commands::ensemble::certificates::X509_SUPERUSER;
 use crate::commands::ensemble::credentials::ADMINISTRATOR;
-use crate::commands::ensemble::job::{EnsembleJob, refuse};
+use crate::commands::ensemble::job::EnsembleJob;
 use crate::commands::ensemble::members::{self, ENVIRONMENT_FILE, ManagedMember};
 use crate::commands::ensemble::rolling_change;
 use crate::commands::ensemble::secured_setup::{AUTH_SCHEMES, CLIENT_AUTH};

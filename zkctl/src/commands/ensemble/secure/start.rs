@@ -9,11 +9,11 @@ use zk_config::names::{SECURE_CLIENT_PORT, SECURE_CLIENT_PORT_ADDRESS};
 use zk_wire::properties::PropertiesDocument;
 
 use super::{advertised, preconditions};
-use crate::base::failure::Result;
+use crate::base::failure::{Result, refuse};
 use crate::commands::context;
 use crate::commands::ensemble::args::SecureEnsembleArgs;
 use crate::commands::ensemble::issued_record::IssuedRecord;
-use crate::commands::ensemble::job::{EnsembleJob, refuse};
+use crate::commands::ensemble::job::EnsembleJob;
 use crate::commands::ensemble::members::ManagedMember;
 use crate::commands::ensemble::restart::{RollingRestart, SettingChanges};
 use crate::commands::ensemble::rolling_change::members_to_advance;

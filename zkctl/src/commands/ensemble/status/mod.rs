@@ -16,11 +16,11 @@ use zk_wire::diagnosis::{
 use zk_wire::status::ServerMode;
 
 use super::args::{EnsembleStatusArgs, JobArgs};
-use super::job::{EnsembleJob, refuse};
+use super::job::EnsembleJob;
 use super::members::{self, AvailableMembers, ListedMember, ManagedMember, ROOT_SCRIPT};
 use super::upgrade::InstalledVersion;
 use super::users;
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, refuse};
 use crate::base::parallel::in_parallel;
 use crate::commands::tls::authority::now_s;
 use crate::ensemble::remote::RemoteHost;
