@@ -15,6 +15,9 @@ pub enum StoreError {
     /// The file is not in JKS, PKCS#12 or PEM format.
     #[error("the file is not in JKS, PKCS12 or PEM format; use one of these formats")]
     UnknownFormat,
+    /// The file has a PEM block in UTF-16, as Windows PowerShell writes or appends it.
+    #[error("the file contains UTF-16 text; save it as UTF-8")]
+    Utf16,
     /// The file is a single DER-encoded certificate rather than a store.
     #[error(
         "the file is a single DER-encoded certificate; convert it: openssl x509 -inform der -in \

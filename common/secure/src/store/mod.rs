@@ -102,6 +102,7 @@ fn detect_format(bytes: &[u8]) -> Result<StoreFormat, StoreError> {
         (_, [der::INTEGER, 1, 3, ..]) => Ok(StoreFormat::Pkcs12),
         // A PEM file may begin with the character `0`, which is also the tag of a sequence.
         _ if pem::is_pem(bytes) => Ok(StoreFormat::Pem),
+        _ if pem::has_utf16_block(bytes) => Err(StoreError::Utf16),
         _ if certificate::subject(bytes).is_ok() => Err(StoreError::BareCertificate),
         (_, [der::SEQUENCE, ..]) => Err(StoreError::Bcfks),
         _ => Err(StoreError::UnknownFormat),
@@ -129,6 +130,9 @@ pub fn load_crls(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'stati
     // Text between the blocks is ignored, but skipping a list would admit revoked certificates.
     if pem::is_pem(bytes) && contains_der(bytes) {
         return Err(StoreError::MixedRevocationLists);
+    }
+    if pem::has_utf16_block(bytes) {
+        return Err(StoreError::Utf16);
     }
     let blocks = pem::blocks(bytes).into_iter().filter(|block| block.label == "X509 CRL");
     let lists = blocks.map(|block| block.decode().map(CertificateRevocationListDer::from));

@@ -65,6 +65,11 @@ pub fn is_pem(bytes: &[u8]) -> bool {
     find(bytes, BEGIN).is_some()
 }
 
+/// Returns whether the input contains a BEGIN line in UTF-16, which [`blocks`] would skip.
+pub fn has_utf16_block(bytes: &[u8]) -> bool {
+    find(bytes, b"-\0B\0E\0G\0I\0N").is_some()
+}
+
 /// Returns all blocks in file order.
 pub fn blocks(bytes: &[u8]) -> Vec<PemBlock<'_>> {
     let mut blocks = Vec::new();

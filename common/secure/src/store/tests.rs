@@ -264,3 +264,12 @@ fn of_several_issuers_with_one_name_the_current_signer_is_sent() {
         issuers.rotate_left(1);
     }
 }
+
+#[test]
+fn utf_16_is_named_and_never_hides_a_revocation_list() {
+    let list = crl_block(4);
+    let utf16: Vec<u8> = list.iter().flat_map(|byte| [*byte, 0]).collect();
+    assert!(load_crls(&list).is_ok());
+    assert_eq!(load_crls(&[list, utf16.clone()].concat()).unwrap_err(), StoreError::Utf16);
+    assert_eq!(load_trusted(&utf16, "").unwrap_err(), StoreError::Utf16);
+}
