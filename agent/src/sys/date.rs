@@ -9,8 +9,8 @@ pub const HTTP: &str = "%a, %d %b %Y %H:%M:%S GMT";
 /// The format of RFC 3339, as in `2026-07-06T10:00:00Z`.
 pub const RFC_3339: &str = "%Y-%m-%dT%H:%M:%SZ";
 
-/// Formats a Unix time in milliseconds with a `strftime` pattern. A time beyond the year 9999, which
-/// a damaged file may contain, is printed as a number.
+/// Formats a Unix time in milliseconds with a `strftime` pattern. A time beyond the year 9999,
+/// which a damaged file may contain, is printed as a number.
 pub fn format(wall_ms: i64, pattern: &str) -> String {
     match Timestamp::from_millisecond(wall_ms) {
         Ok(time) => time.strftime(pattern).to_string(),

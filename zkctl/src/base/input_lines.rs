@@ -1,8 +1,8 @@
 //! Reads line-based input files for commands such as `import`, `multi` and `reconfig`.
 //!
-//! The files are often edited by hand, so LF, CRLF and CR line endings are all accepted. They may be
-//! too large for `zk_config::text`, so they are decoded as a stream, in the same encodings. Invalid
-//! bytes and unknown JSON fields are reported with their line number.
+//! The files are often edited by hand, so LF, CRLF and CR line endings are all accepted. They may
+//! be too large for `zk_config::text`, so they are decoded as a stream, in the same encodings.
+//! Invalid bytes and unknown JSON fields are reported with their line number.
 
 use std::io::BufRead;
 
