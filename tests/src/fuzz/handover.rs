@@ -17,6 +17,8 @@ use crate::raw::new_session;
 
 /// The combined size of the format version and the checksum.
 const SEAL_BYTES: usize = 12;
+/// The sessions in the recorded states of the corpus.
+const RECORDED_SESSIONS: [i64; 2] = [0x018b_cfe5_6800_0000, 0x018b_cfe5_6800_0001];
 
 /// Returns a server with two sessions, each of which has one watch.
 fn server_with_watches() -> ReplicaDriver {
@@ -39,7 +41,8 @@ fn server_with_watches() -> ReplicaDriver {
 /// Starts a new replica and makes it adopt `state`.
 fn adopt(state: &HandoverState, config: Config, effects: &mut Effects) -> Replica {
     let driver = server_with_watches();
-    let loaded = load(&driver.config, None, &driver.log).expect("cannot load the log");
+    let mut loaded = load(&driver.config, None, &driver.log).expect("cannot load the log");
+    loaded.sessions.extend(RECORDED_SESSIONS.map(|id| (id, 30_000)));
     let mut replica = Replica::new(config, loaded, driver.now);
     let conns =
         Vec::from_iter((0..).map(ConnId).zip(state.conns.iter().map(|conn| &conn.core[..])));

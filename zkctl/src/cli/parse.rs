@@ -13,7 +13,7 @@ use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches};
 
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::suggest::nearest;
-use crate::cli::args::{Cli, CliCommand, ShellLine, normalize_reconfig_options};
+use crate::cli::args::{Cli, CliCommand, ShellLine, find_option, normalize_reconfig_options};
 use crate::cli::help;
 use crate::commands::context::{self, ContextCommand, ContextOptions};
 use crate::commands::history::source::HistorySource;

@@ -102,9 +102,9 @@ fn health_lists_the_checks_by_each_kind_of_address() {
         Watched::start(TestServerOptions::new(ServerKind::Ours));
     for address in [&port, &socket, &format!("http://{port}/")] {
         let ready = good(&server, &["health", "--admin", address]);
-        assert!(ready.contains("\tquorum\twell\t-\n"), "{ready}");
+        assert!(ready.contains("\tquorum\tok\t-\n"), "{ready}");
         let live = good(&server, &["--admin", address, "health", "--alive"]);
-        assert!(live.contains("\tloop\twell\t-\n") && !live.contains("quorum"), "{live}");
+        assert!(live.contains("\tloop\tok\t-\n") && !live.contains("quorum"), "{live}");
     }
     let json = good(&server, &["health", "--admin", &port, "-o", "json"]);
     assert!(json.contains(r#""check":"loop","health":"ok","remark":null}"#), "{json}");
@@ -118,7 +118,7 @@ fn health_lists_the_checks_by_each_kind_of_address() {
     let gone = format!("{socket}.gone");
     assert!(bad(&server, 7, &["health", "--admin", &gone]).contains("agent.adminSocket"));
     let half = zkctl(server.address(), &["health", "--admin", &format!("{nobody},{port}")]);
-    assert!(half.exit == 7 && half.out.contains("\twell\t"), "{half:?}");
+    assert!(half.exit == 7 && half.out.contains("\tok\t"), "{half:?}");
 
     let by_variable = |words: &[&str]| {
         let mut command = command(&server.address().to_string(), words);
@@ -126,7 +126,7 @@ fn health_lists_the_checks_by_each_kind_of_address() {
         finish(command.spawn().unwrap()).out
     };
     assert_eq!(by_variable(&["log-level"]), format!("{socket}\tinfo\n"));
-    assert!(by_variable(&["health"]).contains("\twell\tstandalone\t"), "health ignores it");
+    assert!(by_variable(&["health"]).contains("\thealthy\tstandalone\t"), "health ignores it");
     let lines = fed(server.address(), &["shell"], &format!("health --admin {port}\nhealth\n")).out;
     assert!(lines.contains("\tquorum\t") && lines.contains("\tstandalone\t"), "{lines}");
 }
@@ -139,7 +139,7 @@ fn a_server_without_a_quorum_is_alive_and_not_ready() {
     wait::until("ready", || zkctl(address, &["health", "--admin", &socket]).exit == 0);
     ensemble.servers[1..].iter_mut().for_each(TestServer::kill);
     wait::until("no quorum", || zkctl(address, &["health", "--admin", &socket]).exit == 12);
-    assert!(zkctl(address, &["health", "--admin", &socket]).out.contains("\tquorum\tsick\t"));
+    assert!(zkctl(address, &["health", "--admin", &socket]).out.contains("\tquorum\tfailed\t"));
     good(&ensemble.servers[0], &["health", "--alive", "--admin", &socket]);
 }
 

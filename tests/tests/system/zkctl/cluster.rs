@@ -13,7 +13,7 @@ use super::{RUNS_OUT, bad, finish, good, server, spawn, zkctl};
 
 pub fn check(server: &TestServer) {
     let health = good(server, &["health"]);
-    let start = format!("{}\twell\tstandalone\t3.", server.address());
+    let start = format!("{}\thealthy\tstandalone\t3.", server.address());
     assert!(health.starts_with(&start), "{health}");
     let json = good(server, &["health", "-o", "json"]);
     assert!(
@@ -60,7 +60,7 @@ fn a_server_that_is_not_well_is_named() {
     let gone = free_address();
     let ran = zkctl(gone, &["health"]);
     assert_eq!(ran.exit, 7, "{ran:?}");
-    assert!(ran.out.starts_with(&format!("{gone}\tsick\t-\t")), "{ran:?}");
+    assert!(ran.out.starts_with(&format!("{gone}\tunhealthy\t-\t")), "{ran:?}");
     assert!(ran.out.contains("not reached") && ran.error.contains("unhealthy"), "{ran:?}");
     // One of a list.
     let server = server(ServerKind::Ours);
@@ -98,7 +98,7 @@ fn a_full_disk_is_named() {
 fn a_word_that_is_forbidden_is_remarked() {
     let options = TestServerOptions::new(ServerKind::Ours).line("4lw.commands.whitelist=srvr");
     let server = TestServer::start(options);
-    assert!(good(&server, &["health"]).contains("\twell\tstandalone\t"));
+    assert!(good(&server, &["health"]).contains("\thealthy\tstandalone\t"));
     assert!(good(&server, &["top", "-c", "1"]).contains("\tstandalone\t"));
     let ran = zkctl(server.address(), &["sessions"]);
     assert_eq!((ran.exit, ran.out.as_str()), (1, ""), "{ran:?}");
@@ -118,7 +118,7 @@ fn an_ensemble_is_seen_from_any_of_its_servers() {
     assert_eq!(members.matches("\tleader\n").count(), 1, "{members}");
     assert!(members.starts_with("1\tparticipant\t127.0.0.1:"), "{members}");
     let health = good(two, &["health", "--all"]);
-    assert_eq!(health.matches("\twell\t").count(), 3, "{health}");
+    assert_eq!(health.matches("\thealthy\t").count(), 3, "{health}");
     let clients = good(two, &["config", "-c"]);
     assert_eq!(clients.matches("127.0.0.1:").count(), 3, "{clients}");
     let sessions = good(one, &["sessions", "--all", "-o", "json"]);

@@ -151,7 +151,9 @@ impl Hosts {
                 Fault::Done => self.ensemble.restart_keeping_config(at),
                 Fault::Killed => child.kill().expect("it runs"),
                 Fault::Failed => {
-                    self.ensemble.servers[at].terminate();
+                    if self.ensemble.servers[at].is_running() {
+                        self.ensemble.servers[at].terminate();
+                    }
                     std::fs::write(self.file("fails"), "").expect("a file");
                 }
             }
@@ -256,7 +258,7 @@ fn by_tls_from_any(hosts: &Hosts) {
         assert_eq!(ran.out.matches("\tfollower").count(), 2, "{words:?}: {ran:?}");
     }
     let ran = hosts.by_tls(2, &["safe-to-stop"]);
-    assert!(ran.exit == 0 && ran.out.contains("2 of 3 voters stay"), "{ran:?}");
+    assert!(ran.exit == 0 && ran.out.contains("2 of 3 voters would be left"), "{ran:?}");
 }
 
 /// Goal: a server that does not come back stops the command with the cause; all servers keep their settings, and

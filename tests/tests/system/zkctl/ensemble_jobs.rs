@@ -148,7 +148,8 @@ fn the_context_supplies_the_options_that_the_command_line_omits() {
     hosts.ok("! cmp zk-tls/admin.pem run/zk-tls/admin.pem");
     hosts.ok("zkctl context set test --ca zk-tls/ca.pem --dir run/zk-tls");
     has(&hosts.job(0, "renew -n"), "run/zk-tls: renew");
-    has(&hosts.ok("rm -r run && zkctl ensemble renew -n"), "so this job uses ./zk-tls");
+    has(&hosts.ok("rm -r run && ! zkctl ensemble renew -n"), "not ./zk-tls; to choose, add --dir");
+    hosts.ok("zkctl context set test --dir zk-tls");
     has(&hosts.ok("zkctl context set test --ssh ./ssh"), "the relative path ./ssh");
 
     hosts.add_program("bin/sudo", "#!/bin/sh\ntouch \"$TOP/used-sudo\"; shift; exec \"$@\"\n");

@@ -128,7 +128,7 @@ fn data_is_replaced_only_beside_a_quorum_and_recovered_only_without_one() {
     hosts.stop(2);
     hosts.until(3, "zkctl health", 12);
     let probe = hosts.ends(3, "zkctl health --admin ./admin.sock 2>&1 | head -n 1", 0);
-    has(probe, "quorum\tsick");
+    has(probe, "quorum\tfailed");
     has(hosts.job(1, "recover --yes", 10), "127.0.0.3 has newer data");
     let recover = "recover @3 @4 @1 --id 1";
     has(hosts.job(3, recover, 9), "later writes are lost");

@@ -31,7 +31,7 @@ fn one_after_the_other(kind: ServerKind) {
         wait::until("all of them are there", || asked(server).exit == 0);
         let ran = asked(server);
         assert!(ran.out.contains(&format!("\"safe\":true,\"id\":{},", at + 1)), "{ran:?}");
-        assert!(ran.out.contains("2 of 3 voters stay\""), "{ran:?}");
+        assert!(ran.out.contains("2 of 3 voters would be left\""), "{ran:?}");
     }
     let followers: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
     // A frozen server does not count.

@@ -122,7 +122,7 @@ fn a_demo_has_tls_and_an_admin_port_and_loses_its_leader() {
 fn states_have_exit_codes_of_their_own() {
     let alone = server(ServerKind::Ours);
     assert!(good(&alone, &["wait", "--quorum"]).is_empty());
-    assert!(good(&alone, &["health", "--synced"]).contains("\twell\t"));
+    assert!(good(&alone, &["health", "--synced"]).contains("\thealthy\t"));
     let mut ensemble = three(ServerKind::Ours, &[]);
     let waits = spawn(&ensemble.address(1).to_string(), &["wait", "--quorum", "--timeout", "60"]);
     assert_eq!(finish(waits).exit, 0);
