@@ -4,6 +4,7 @@
 //! Each module may use only the modules declared before it.
 #![forbid(unsafe_code)]
 
+pub mod text;
 pub mod keys;
 pub mod names;
 pub mod password;
