@@ -44,6 +44,7 @@ pub const TARGETS: &[FuzzTarget] = &[
     ("http_request", shell::http_request),
     ("zoo_cfg", shell::zoo_cfg),
     ("java_options", shell::java_options),
+    ("start_files", shell::start_files),
     ("moment", shell::moment),
     ("handover_state", handover::handover_state),
     ("log_scan", disk::log_scan),

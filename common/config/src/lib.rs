@@ -24,5 +24,7 @@ pub mod tls_stores;
 pub mod client;
 mod server_config;
 pub mod zookeeper;
+pub mod shell;
+pub mod unit_syntax;
 
 pub use server_config::ServerConfig;

@@ -169,6 +169,10 @@ pub(super) fn corpus(target: &str) -> Vec<Vec<u8>> {
         "java_options" => {
             texts(&["JVMFLAGS=\"${V:--Da=1} $(cat <<E\nit's\nE\n) `b`\" '-Dc=d \\\n e' # f\n"])
         }
+        "start_files" => texts(&[
+            "# a\nset -e; A='b c'\nexport JVMFLAGS+=\"${V:-\"-Djute.a=1\"} \\\n $A\" # d\n",
+            "[Service]\nEnvironment=\"A=b \\\n c\" D=\\x41\n",
+        ]),
         "moment" => texts(&["0x70000a1b2", "1h30m", "2026-03-02T10:14:07.250+01:00"]),
         "zoo_cfg" => texts(&[ZOO_CFG, "clientPort=2181\n", "a\\u0041=\\\n"]),
         // The disk targets interpret their input as patches to apply to a valid file.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use zk_agent::admin::http::HttpRequest;
 use zk_agent::admin::http::body::RequestBody;
-use zk_agent::commands::container::shell_syntax;
 use zk_agent::history::HistoryMoment;
 use zk_agent::net::clients::framing::{ClientInput, FrameDecoder, XidWidth};
 use zk_agent::net::clients::wide_xids::WideConnections;
@@ -15,6 +14,8 @@ use zk_agent::settings::properties::parse_properties;
 use zk_agent::settings::quorum_sasl::{OutgoingCredentials, QuorumCredentials, QuorumSaslVerifier};
 use zk_agent::settings::{SettingsSource, load};
 use zk_config::keys::split_arguments;
+use zk_config::shell::ShellVariables;
+use zk_config::unit_syntax;
 use zk_core::PeerPort;
 use zk_secure::sasl::digest::DigestUsers;
 
@@ -135,8 +136,8 @@ pub fn zoo_cfg(bytes: &[u8]) {
     }
 }
 
-/// Checks that any text can be split as Java options or as a `java.env` script, and that a Java
-/// argument survives being quoted again.
+/// Checks that any text can be split as Java options, and that an argument survives being quoted
+/// again.
 pub fn java_options(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     for is_file in [false, true] {
@@ -145,11 +146,31 @@ pub fn java_options(bytes: &[u8]) {
             assert_eq!(split_arguments(&quoted, false), [argument]);
         }
     }
-    for command in shell_syntax::commands(&text) {
-        for (_, word) in command.assigned_words() {
-            assert!(shell_syntax::expansion_suffixes(word).all(|suffix| word.ends_with(suffix)));
-        }
+}
+
+/// Checks that any text can be read as a start script, a unit or an environment file, and that it
+/// survives being assigned in double quotes.
+pub fn start_files(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes).replace('\r', "\n");
+    let mut variables = ShellVariables::default();
+    let script = variables.read("file", &text).and(variables.check_java_options(&["JVMFLAGS"]));
+    for error in script.err().into_iter().chain(unit_syntax::environment_file("file", &text).err())
+    {
+        let line = error.location.strip_prefix("file:").and_then(|line| line.parse().ok());
+        assert!(line.is_some_and(|line| (1..=text.lines().count()).contains(&line)), "{error}");
     }
+    for setting in unit_syntax::service_settings("file", &text) {
+        let words = unit_syntax::split_words(&setting.value).unwrap_or_default();
+        assert!(words.concat().len() <= setting.value.len());
+    }
+
+    let escaped =
+        "\\\"$`".chars().fold(text.clone(), |text, sign| text.replace(sign, &format!("\\{sign}")));
+    let assignment = format!("A=\"{escaped}\"");
+    variables.read("file", &assignment).expect("a quoted value was refused");
+    assert_eq!(variables.get("A"), text);
+    let read = unit_syntax::environment_file("file", &assignment).expect("the quote is closed");
+    assert_eq!(read[0].value, text);
 }
 
 /// Checks that any parsed point in time can be printed, and that zxids survive a round trip.

@@ -64,7 +64,7 @@ macro_rules! smoke_tests {
 }
 
 smoke_tests! {
-    status_text java_options keeper_multi keeper_request
+    status_text java_options start_files keeper_multi keeper_request
     frame_cut request connect multi acl_list path reply ensemble txn session_stream peer_stream client_stream zoo_cfg
     log_scan snapshot_load apache_log apache_snapshot peer_sasl http_request handover_state moment
     key_store certificate tls_stream tls_records sasl_digest jaas kerberos_names

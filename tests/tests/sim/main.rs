@@ -16,3 +16,4 @@ mod past_states;
 mod recipes;
 mod schedules;
 mod seeds;
+mod shell_scripts;
