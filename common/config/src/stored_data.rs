@@ -13,7 +13,8 @@ pub const AGENT_SUBDIRECTORY: &str = "zk-agent";
 /// The corresponding subdirectory of ZooKeeper.
 pub const ZOOKEEPER_SUBDIRECTORY: &str = "version-2";
 /// Records in a container's data directory that the server has used the file that `ZOOCFGDIR` or
-/// `ZOOCFG` selects. The record is empty, unless it is the copy of that file that the server loads.
+/// `ZOOCFG` selects. The record is written empty. On older volumes, it may be a copy of that file
+/// with the directories that hold the data.
 pub const SELECTION_RECORD: &str = "conf/selected.cfg";
 /// The file name prefix of zk-agent's log segments.
 pub const AGENT_LOG_PREFIX: &str = "log-";

@@ -115,10 +115,11 @@ class ComposeTests(unittest.TestCase):
 
     def test_official_java_env(self) -> None:
         self.use("official-java-env")
-        self.refusal("java.env sets .* copy its -D options to the environment variable SERVER_JVMFLAGS")
         script = self.directory / "conf/java.env"
-        options = script.read_text().strip().removeprefix("SERVER_JVMFLAGS=")
-        self.add_to_service(f"environment: {{SERVER_JVMFLAGS: {options}}}")
+        simple = script.read_text()
+        script.write_text(f"{simple}. /conf/more.env\n")
+        self.refusal("java.env:2: .* move the script's -D options to the environment variable SERVER_JVMFLAGS")
+        script.write_text(simple)
         self.assert_keeps_data("-s", "localhost:2182", *LOGIN)
         self.assertRaises(CommandError, self.zkctl, "-s", "localhost:2182", "get", "/kept")
 
@@ -183,7 +184,7 @@ class ComposeTests(unittest.TestCase):
         self.use("official-java-env")
         conf = "/opt/bitnami/zookeeper/conf"
         self.edit(":/conf:", f":{conf}:")
-        self.refusal(f"{conf}/java.env sets")
+        self.refusal("/conf/jaas.conf.* the Java options of .* in /opt/bitnami/zookeeper/conf")
         (self.directory / "conf/java.env").unlink()
         with (self.directory / "conf/zoo.cfg").open("a") as config:
             config.write(f"java.security.auth.login.config={conf}/jaas.conf\nsessionRequireClientSASLAuth=true\n")

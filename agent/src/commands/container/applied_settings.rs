@@ -7,6 +7,7 @@ use zk_config::membership::{DynamicFileLookup, stored_id};
 use zk_config::packaged_unit::CREDENTIALS_VARIABLE;
 use zk_config::source::SettingsSource;
 use zk_config::{ServerConfig, names};
+use zk_wire::properties::is_secret;
 
 use super::EnvVariables;
 use crate::settings::keys::{self, SettingRiskArea};
@@ -14,11 +15,11 @@ use crate::settings::load::load_contents;
 use crate::settings::own_id::own_addresses;
 use crate::settings::values::{ErrorScope, SettingError};
 
-/// The access checks that apply by default, each with the values that turn it off.
-const RELAXING_SETTINGS: [(&str, &[&str]); 3] = [
-    ("skipACL", &["yes"]),
-    ("ssl.clientAuth", &["none", "want"]),
-    ("ssl.quorum.clientAuth", &["none", "want"]),
+/// The access checks that apply by default, each with its default and the values that turn it off.
+const RELAXING_SETTINGS: [(&str, &str, &[&str]); 3] = [
+    ("skipACL", "no", &["yes"]),
+    ("ssl.clientAuth", "need", &["none", "want"]),
+    ("ssl.quorum.clientAuth", "need", &["none", "want"]),
 ];
 
 /// A configuration file, and the Java options that the server itself reads.
@@ -71,23 +72,33 @@ impl ConfigWithJavaOptions {
         self.is_protection(key, value) && self.value(key).is_none()
     }
 
-    /// Returns the key of a security feature of `other` that is explicitly turned off here.
-    pub fn disabled_protection(&self, other: &ConfigWithJavaOptions) -> Option<&'static str> {
-        for (key, relaxed) in RELAXING_SETTINGS {
+    /// Returns the lines of `previous` whose members or security features are missing or turned
+    /// off here. The values of secrets are left out.
+    pub fn dropped_lines(&self, previous: &ConfigWithJavaOptions) -> Vec<String> {
+        let members = self.peer_addresses();
+        let mut lines = if previous.is_ensemble() { previous.peer_addresses() } else { Vec::new() };
+        lines.retain(|line| !members.contains(line));
+
+        for (key, strict, relaxed) in RELAXING_SETTINGS {
             let is_relaxed = |config: &ConfigWithJavaOptions| {
                 config
                     .value(key)
                     .is_some_and(|value| relaxed.contains(&value.to_lowercase().as_str()))
             };
-            let is_in_use = !keys::tunes_disabled_feature(key, |key| other.value(key));
-            if is_in_use && is_relaxed(self) && !is_relaxed(other) {
-                return Some(key);
+            let is_in_use = !keys::tunes_disabled_feature(key, |key| previous.value(key));
+            if is_in_use && is_relaxed(self) && !is_relaxed(previous) {
+                lines.push(format!("{key}={strict}"));
             }
         }
-        keys::all().map(|key| key.name).find(|key| {
-            other.value(key).is_some_and(|value| other.is_protection(key, value))
-                && self.value(key).is_some_and(|value| !keys::is_essential(key, value))
-        })
+        for key in keys::all().map(|key| key.name) {
+            if let Some(value) = previous.value(key)
+                && previous.is_protection(key, value)
+                && !self.value(key).is_some_and(|value| keys::is_essential(key, value))
+            {
+                lines.push(format!("{key}={}", if is_secret(key) { "..." } else { value }));
+            }
+        }
+        lines
     }
 
     fn is_protection(&self, key: &str, value: &str) -> bool {
@@ -107,11 +118,12 @@ impl ConfigWithJavaOptions {
             .find(|key| other.value(key).is_some_and(|value| self.lacks(key, value)))
     }
 
-    /// Returns each member's line without its default role and client address, if they are valid.
-    pub fn peer_addresses(&self) -> Option<Vec<String>> {
-        let members = self.config.members(DynamicFileLookup::Server).ok()?;
+    /// Returns each member's line without its default role and client address. The list is empty
+    /// if the membership is invalid.
+    fn peer_addresses(&self) -> Vec<String> {
+        let Ok(members) = self.config.members(DynamicFileLookup::Server) else { return Vec::new() };
         let lines = members.servers.values().filter_map(|line| line.text.split(';').next());
-        Some(lines.map(|line| line.trim_end_matches(":participant").to_owned()).collect())
+        lines.map(|line| line.trim_end_matches(":participant").to_owned()).collect()
     }
 
     /// Returns whether the admin port opens only because another `admin.*` key is set.
@@ -156,6 +168,7 @@ pub fn validate(file: &Path, text: &[u8], variables: &EnvVariables) -> Result<()
     }
 }
 
-fn java_options(variables: &EnvVariables) -> SettingsSource {
+/// Returns the Java options that the server reads from `variables`.
+pub fn java_options(variables: &EnvVariables) -> SettingsSource {
     SettingsSource::of_java_options(|name| variables.get(name).cloned().unwrap_or_default())
 }

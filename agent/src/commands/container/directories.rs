@@ -1,7 +1,7 @@
 //! Chooses the data directory and the transaction log directory.
 //!
-//! Every release reads `ZOO_DATA_DIR` and `ZOO_DATA_LOG_DIR`, but older releases ignored their
-//! aliases. An alias must therefore never switch the server away from its existing data.
+//! `ZOO_DATA_DIR` and `ZOO_DATA_LOG_DIR` always apply. Their Confluent aliases and `_FILE` forms
+//! prevent startup if they would switch the server away from its existing data.
 
 use std::path::{Path, PathBuf};
 
@@ -62,7 +62,7 @@ pub fn choose_one(
     let original =
         requested.variables.get(&official).map_or(default, |value| value.trim()).to_owned();
 
-    let (variable, named) =
+    let (variable, chosen) =
         match (value(&requested.variables, &official)?, value(&requested.variables, &confluent)?) {
             (Some(own), Some(other)) if own != other => {
                 let reason = format!("${official} is {own}");
@@ -71,8 +71,7 @@ pub fn choose_one(
                 {
                     let reason = format!("this directory holds data, but {reason}");
                     return Err(variable_error(
-                        &confluent,
-                        &other,
+                        &format!("{confluent}={other}"),
                         &reason,
                         "remove one of the two variables",
                     ));
@@ -84,22 +83,16 @@ pub fn choose_one(
             (own, None) => (format!("{official}_FILE"), own.unwrap_or_else(|| original.clone())),
         };
 
-    let chosen = if stored(&original) > stored(&named) {
-        requested.warn_ignored(
-            &variable,
-            &format!("the data is in {original}; set ${official} to use another directory"),
-        );
-        original
-    } else {
-        if stored(&original) == StoredDataFormat::ZkAgent
-            && Path::new(&original) != Path::new(&named)
-        {
-            requested
-                .warnings
-                .push(format!("${variable} selects {named}, but {original} holds data too"));
-        }
-        named
-    };
+    if stored(&original) > stored(&chosen) {
+        let reason = format!("the server would start without its data in {original}");
+        let remedy = format!("replace this variable with {official}={original}, or move the data");
+        return Err(variable_error(&variable, &reason, &remedy));
+    }
+    if stored(&original) == StoredDataFormat::ZkAgent && Path::new(&original) != Path::new(&chosen)
+    {
+        let warning = format!("${variable} selects {chosen}, but {original} holds data too");
+        requested.warnings.push(warning);
+    }
 
     // Drop a Confluent Java option that would point the server away from its data.
     let hides_data = requested
@@ -115,7 +108,7 @@ pub fn choose_one(
 
     match paths::find_mistake(&chosen) {
         Some((reason, remedy)) if !Path::new(&chosen).exists() => {
-            Err(variable_error(&official, &chosen, reason, remedy))
+            Err(variable_error(&format!("{official}={chosen}"), reason, remedy))
         }
         _ => Ok(PathBuf::from(chosen)),
     }
@@ -132,7 +125,7 @@ pub fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> 
     };
     let reason = format!("not set, but {} holds data", other.display());
     let remedy = "set it to that directory, and set $ZOO_DATA_LOG_DIR to the log directory";
-    Err(variable_error("ZOO_DATA_DIR", "", &reason, remedy))
+    Err(variable_error("ZOO_DATA_DIR", &reason, remedy))
 }
 
 #[cfg(test)]

@@ -5,14 +5,13 @@
 
 use std::env;
 use std::io::Error;
-use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
 
 use super::applied_settings::ConfigWithJavaOptions;
 use super::selected_file::ConfigSelection;
-use super::{EnvVariables, directories, preserved_variables};
+use super::{EnvVariables, directories, java_env, preserved_variables};
 
 const SOCKET: &str = "health.sock";
 
@@ -21,14 +20,16 @@ pub const RUNTIME_DIRECTORY: &str = "RUNTIME_DIRECTORY";
 
 /// Replaces this process with `zkctl health`. Returns only if that fails.
 pub fn execute_health_check(variables: &EnvVariables) -> Error {
-    let target = target_options(&preserved_variables::restore(variables)).into_iter().flatten();
+    let mut variables = preserved_variables::restore(variables);
+    // A script that cannot be applied has already stopped the server.
+    let target = java_env::apply(&mut variables).ok().and_then(|_| target_options(&variables));
     let program = match env::current_exe() {
         Ok(program) => program,
         Err(error) => return error,
     };
     Command::new(program.with_file_name("zkctl"))
         .args(["health", "--timeout", "4"])
-        .args(target)
+        .args(target.into_iter().flatten())
         .exec()
 }
 
@@ -40,9 +41,8 @@ pub fn target_options(variables: &EnvVariables) -> Option<[String; 2]> {
     {
         return None;
     }
-    let selection = ConfigSelection::find(variables).ok()?;
-    let is_unused = selection.is_unused();
-    let file = selection.file.or_else(|| directories::generated_file(variables))?;
+    let file = ConfigSelection::find(variables).ok()?.file;
+    let file = file.or_else(|| directories::generated_file(variables))?;
     let applied = ConfigWithJavaOptions::read(&file, variables)?;
     let Some(plain) = applied.client_endpoints()?.plain else {
         let directory = configured_runtime_directory(variables)
@@ -55,13 +55,6 @@ pub fn target_options(variables: &EnvVariables) -> Option<[String; 2]> {
         host if host.contains(':') => format!("[{host}]:{}", plain.port),
         host => format!("{host}:{}", plain.port),
     };
-    // An argument of zkServer.sh may have overridden the variables, which only the server sees.
-    if is_unused && TcpStream::connect(&server).is_err() {
-        let mut reduced = variables.clone();
-        reduced.remove("ZOOCFGDIR");
-        reduced.remove("ZOOCFG");
-        return target_options(&reduced);
-    }
     Some(["--servers".to_owned(), server])
 }
 

@@ -55,7 +55,6 @@ pub fn check_generated(text: &str, requested: &mut EnvironmentSettings) -> Resul
             format!("set ${}=yes and configure users, or unset this variable", secure::SASL);
         return Err(variable_error(
             variable,
-            "",
             "this variable forbids anonymous clients, but no login is required",
             &remedy,
         ));
@@ -82,7 +81,7 @@ pub fn check_generated(text: &str, requested: &mut EnvironmentSettings) -> Resul
             ignored.key
         );
         let remedy = "move that option to $JVMFLAGS, or remove it";
-        return Err(variable_error(&ignored.variable, "", &reason, remedy));
+        return Err(variable_error(&ignored.variable, &reason, remedy));
     }
     Ok(())
 }
@@ -99,7 +98,6 @@ pub fn check_mounted(
         let reason = format!("a mounted zoo.cfg is used instead, and it has no {key}");
         Err(variable_error(
             variable,
-            "",
             &reason,
             "add that setting to the file, or unset the variable",
         ))
@@ -154,7 +152,7 @@ pub fn check_java_options(
     for name in JAVA_OPTIONS.into_iter().chain(JVM_VARIABLES).chain(JMX_PORT_VARIABLES) {
         let Some(flags) = variables::get(variables, name) else { continue };
         if JMX_PORT_VARIABLES.contains(&name) {
-            warnings.push(variable_error(name, "", keys::NO_JMX, keys::NO_JMX_REMEDY));
+            warnings.push(variable_error(name, keys::NO_JMX, keys::NO_JMX_REMEDY));
         }
         let options = keys::JavaOptions::of_variable(name, flags);
         if !JAVA_OPTIONS.contains(&name) {
@@ -175,7 +173,7 @@ pub fn check_java_options(
 ///
 /// # Errors
 /// Fails if the server lacks a security feature that one of the options enables.
-pub fn check_unapplied_options(
+fn check_unapplied_options(
     variable: &str,
     options: &[keys::JavaOption],
     applied: &ConfigWithJavaOptions,
@@ -186,7 +184,7 @@ pub fn check_unapplied_options(
         options.iter().map(|option| (option.key(), option.value.as_str())).collect();
     for (key, value) in settings {
         let reason = format!("this variable sets {key}, but the container does not apply it");
-        let message = variable_error(variable, "", &reason, "copy that option to $SERVER_JVMFLAGS");
+        let message = variable_error(variable, &reason, "copy that option to $SERVER_JVMFLAGS");
         if applied.lacks(key, value) {
             return Err(message);
         }

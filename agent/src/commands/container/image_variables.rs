@@ -294,7 +294,6 @@ impl EnvironmentSettings {
                 if is_indispensable(key, value) {
                     return Err(variable_error(
                         variable,
-                        "",
                         &reason,
                         "remove one of the two variables",
                     ));
@@ -419,12 +418,7 @@ fn check_client_auth(applied: &EnvVarSetting, ignored: &EnvVarSetting) -> Result
         && strictness(&ignored.value) > strictness(&applied.value)
     {
         let reason = format!("${} gives {} a stricter value", ignored.variable, ignored.key);
-        return Err(variable_error(
-            &applied.variable,
-            "",
-            &reason,
-            "remove one of the two variables",
-        ));
+        return Err(variable_error(&applied.variable, &reason, "remove one of the two variables"));
     }
     Ok(())
 }
@@ -488,20 +482,12 @@ fn key_of(rest: &str) -> Option<String> {
 }
 
 /// Returns a warning for each variable that a mounted file overrides.
-///
-/// If the file is a copy in the data directory, the directory variables are needed to find it.
-pub fn overridden_variable_warnings(
-    given: &EnvVariables,
-    file: &Path,
-    is_copy: bool,
-) -> Vec<String> {
+pub fn overridden_variable_warnings(given: &EnvVariables, file: &Path) -> Vec<String> {
     const STILL_APPLIED: [&str; 4] =
         ["ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID", "ZOO_MY_ID", "ZOO_CONF_DIR"];
     let is_overridden = |(name, value): &(&String, &String)| {
         let is_given = !value.trim().is_empty() && !is_service_link(name, value);
-        let locates_data = is_copy && name.contains("_DATA_");
         is_given
-            && !locates_data
             && (has_image_prefix(name) || JAVA_OPTIONS.contains(&name.as_str()))
             && !STILL_APPLIED.contains(&name.as_str())
     };

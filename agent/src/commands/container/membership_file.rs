@@ -13,10 +13,9 @@ use std::time::Duration;
 
 use nix::sys::signal::{SigSet, SigmaskHow, Signal, kill};
 use nix::unistd::Pid;
+use zk_config::text;
 
-use super::{
-    ContainerHost, HEADING, parse_member, read_text_file, servers, variable_error, write_settings,
-};
+use super::{ContainerHost, HEADING, parse_member, servers, variable_error, write_settings};
 use crate::commands::config_source::settings_source;
 use crate::disk::directory::provenance::MEMBERS;
 use crate::settings::load::load_contents;
@@ -35,10 +34,10 @@ pub(super) fn file(value: &str) -> Option<&Path> {
 
 fn lines_of_file(file: &Path) -> Result<Vec<String>, String> {
     let refuse = |reason: &str, remedy| {
-        variable_error("ZOO_SERVERS", &format!("@{}", file.display()), reason, remedy)
+        variable_error(&format!("ZOO_SERVERS=@{}", file.display()), reason, remedy)
     };
-    let text = read_text_file(file)
-        .ok_or_else(|| refuse("not a readable text file", "mount the server list at this path"))?;
+    let text = text::read(file)
+        .map_err(|error| refuse(&error.to_string(), "mount the server list at this path"))?;
     servers::lines(&text).map_err(|error| refuse(&error.to_string(), servers::FORMAT_HINT))
 }
 
@@ -73,14 +72,13 @@ pub(super) fn initial_servers(
     id: Option<i64>,
     host: &ContainerHost,
 ) -> Result<Vec<String>, String> {
-    let lists =
-        [lines_of_file(file)?, lines_of_settings(&read_text_file(config).unwrap_or_default())];
+    let lists = [lines_of_file(file)?, lines_of_settings(&text::read(config).unwrap_or_default())];
     let id = id.or_else(|| stored_id(config));
     lists.into_iter().find(|list| includes_server(list, id, host)).ok_or_else(|| {
         let reason = format!("no server in {} matches host {}", file.display(), host.name);
         let remedy =
             "add this host to the file; with the Helm chart, change replicas using helm upgrade";
-        variable_error("ZOO_SERVERS", "", &reason, remedy)
+        variable_error("ZOO_SERVERS", &reason, remedy)
     })
 }
 
@@ -151,7 +149,7 @@ fn watch_file(file: &Path, config: &Path) {
 pub fn watch_membership_file(config: PathBuf) -> io::Result<()> {
     let value = std::env::var("ZOO_SERVERS").unwrap_or_default();
     let Some(file) = file(&value).map(Path::to_owned) else { return Ok(()) };
-    let is_generated = read_text_file(&config).is_some_and(|text| text.starts_with(HEADING));
+    let is_generated = text::read(&config).is_ok_and(|text| text.starts_with(HEADING));
     if !is_generated {
         return Ok(());
     }

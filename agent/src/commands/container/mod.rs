@@ -14,8 +14,6 @@ mod preserved_variables;
 mod mounted_file;
 mod applied_settings;
 mod servers;
-pub mod shell_syntax;
-mod script_includes;
 mod secure;
 mod membership_file;
 mod image_variables;
@@ -45,7 +43,6 @@ use zk_wire::ensemble::MemberSpec;
 use zk_wire::properties::PropertiesDocument;
 
 use crate::disk::files::{self, create_dirs, io_error};
-use crate::settings::files::strip_byte_order_mark;
 use crate::settings::keys;
 use crate::settings::values::{SettingError, SettingOrigin};
 use applied_settings::ConfigWithJavaOptions;
@@ -77,9 +74,6 @@ const HEADING: &str = "# Made at each start from the variables ZOO_*.";
 /// The default client port.
 const CLIENT_PORT: u16 = 2181;
 
-/// The size limit for the configuration, membership and secret files that this module reads.
-const FILE_BYTES_MAX: u64 = 1 << 20;
-
 /// The configuration that has been prepared for starting the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PreparedConfig {
@@ -89,8 +83,8 @@ pub struct PreparedConfig {
     pub warnings: Vec<String>,
     /// The directory for the server's sockets, if it must be added to the environment.
     runtime_directory: Option<PathBuf>,
-    /// The new value of `SERVER_JVMFLAGS`, if it must name the JAAS file of `java.env`.
-    server_flags: Option<String>,
+    /// The new value of `SERVER_JVMFLAGS`, if a script such as `java.env` adds options.
+    pub server_flags: Option<String>,
 }
 
 impl PreparedConfig {
@@ -212,9 +206,9 @@ fn parse_member(line: &str) -> Option<ListedMember> {
     })
 }
 
-fn variable_error(variable: &str, value: &str, reason: &str, remedy: &str) -> String {
-    let given = if value.is_empty() { String::new() } else { format!("={value}") };
-    format!("${variable}{given}: {reason}; {remedy}")
+/// Formats an error about `variable`, which is a name or has the form `NAME=value`.
+fn variable_error(variable: &str, reason: &str, remedy: &str) -> String {
+    format!("${variable}: {reason}; {remedy}")
 }
 
 fn path_error(path: &Path, variable: &str, error: &std::io::Error) -> String {
@@ -223,17 +217,7 @@ fn path_error(path: &Path, variable: &str, error: &std::io::Error) -> String {
     let remedy = for_owner
         .as_deref()
         .unwrap_or("mount a volume there that the container's user can write to");
-    variable_error(variable, "", &format!("{}: {error}", path.display()), remedy)
-}
-
-/// Reads a text file. Returns `None` if it is unreadable, too large or not UTF-8.
-fn read_text_file(path: &Path) -> Option<String> {
-    let length = fs::metadata(path).ok()?.len();
-    if length > FILE_BYTES_MAX {
-        return None;
-    }
-    let bytes = fs::read(path).ok()?;
-    String::from_utf8(strip_byte_order_mark(&bytes).ok()?.to_owned()).ok()
+    variable_error(variable, &format!("{}: {error}", path.display()), remedy)
 }
 
 /// Generates the configuration file from the variables, without the `rejected` settings.
@@ -277,7 +261,7 @@ fn generate(
     fs::create_dir_all(&log).map_err(|error| path_error(&log, "ZOO_DATA_LOG_DIR", &error))?;
 
     let id = determine_id(given_id, &servers, &data, host)?;
-    let previous = read_text_file(&config);
+    let previous = zk_config::text::read(&config).ok();
     let mut lines = config_lines(&requested, &servers, [&data, &log], id, previous.as_deref());
     let mut text = lines.text();
     ignored_variables::check_generated(&text, &mut requested)?;
@@ -349,8 +333,8 @@ fn has_plain_port(requested: &EnvironmentSettings) -> bool {
 
 /// Returns the reason for ignoring Confluent's server ID, or `None` if the ID applies.
 ///
-/// With Confluent's member list, a mismatch remains an error. It means that an older image ignored
-/// both variables and ran each member as a separate standalone server.
+/// With Confluent's member list, a mismatch is an error, because the volume does not belong to the
+/// member that the list describes.
 fn unusable_confluent_id(
     given: &EnvVariables,
     requested: &EnvironmentSettings,
@@ -382,9 +366,8 @@ fn write_first_id(data: &Path, variables: &EnvVariables) -> Result<(), String> {
 }
 
 fn server_lines(list: &str) -> Result<Vec<String>, String> {
-    servers::lines(list).map_err(|error| {
-        variable_error("ZOO_SERVERS", "", &error.to_string(), servers::FORMAT_HINT)
-    })
+    servers::lines(list)
+        .map_err(|error| variable_error("ZOO_SERVERS", &error.to_string(), servers::FORMAT_HINT))
 }
 
 /// Writes the configuration file durably, because the next startup may need its membership.
@@ -427,7 +410,6 @@ fn determine_id(
             let remedy = "write this server's ID to the file, or remove the file";
             variable_error(
                 "ZOO_DATA_DIR",
-                "",
                 &format!("{}: not a whole number", path.display()),
                 remedy,
             )
@@ -439,7 +421,7 @@ fn determine_id(
                     path.display()
                 );
                 let remedy = "mount this member's volume, or correct the ID";
-                Err(variable_error("ZOO_MY_ID", &id.to_string(), &reason, remedy))
+                Err(variable_error(&format!("ZOO_MY_ID={id}"), &reason, remedy))
             }
             _ => Ok(stored),
         };
@@ -465,7 +447,6 @@ fn determine_id(
                 format!("not set, and no server in $ZOO_SERVERS matches host {}", host.name);
             Err(variable_error(
                 "ZOO_MY_ID",
-                "",
                 &reason,
                 "set it to the N of this server's server.N line",
             ))

@@ -8,40 +8,40 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use nix::unistd::geteuid;
+use zk_config::text;
 
 /// Returns whether `path` is a regular file.
 ///
 /// # Errors
 /// Fails if the file is unreadable and not empty, or if its directory is inaccessible.
 pub fn exists(path: &Path) -> Result<bool, String> {
-    let Some(size_bytes) = regular_file_size(path)? else { return Ok(false) };
-    if size_bytes > 0 {
-        File::open(path).map_err(|error| read_error(path, &error))?;
-    }
-    Ok(true)
+    Ok(readable_size(path)?.is_some())
 }
 
-/// Returns the text of a file, or `None` if it is missing or empty.
+/// Returns the text of a script, which is empty if the file is missing.
 ///
 /// # Errors
-/// Fails if the file or its directory is unreadable.
-pub fn read(path: &Path) -> Result<Option<String>, String> {
-    if matches!(regular_file_size(path)?, None | Some(0)) {
-        return Ok(None);
+/// Fails if the file or its directory is unreadable, or if the file is not text.
+pub fn read(path: &Path) -> Result<String, String> {
+    if matches!(readable_size(path)?, None | Some(0)) {
+        return Ok(String::new());
     }
-    let bytes = fs::read(path).map_err(|error| read_error(path, &error))?;
-    Ok(Some(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned()))
+    text::read_lossy(path).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Returns the file size in bytes, or `None` if `path` is missing or is not a regular file.
-fn regular_file_size(path: &Path) -> Result<Option<u64>, String> {
-    match fs::metadata(path) {
-        Ok(metadata) => Ok(metadata.is_file().then_some(metadata.len())),
+fn readable_size(path: &Path) -> Result<Option<u64>, String> {
+    let size_bytes = match fs::metadata(path) {
+        Ok(metadata) => metadata.is_file().then_some(metadata.len()),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
-            Ok(None)
+            None
         }
-        Err(error) => Err(read_error(path, &error)),
+        Err(error) => return Err(read_error(path, &error)),
+    };
+    if size_bytes > Some(0) {
+        File::open(path).map_err(|error| read_error(path, &error))?;
     }
+    Ok(size_bytes)
 }
 
 fn read_error(path: &Path, error: &io::Error) -> String {

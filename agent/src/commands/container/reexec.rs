@@ -2,7 +2,7 @@
 //!
 //! Other processes of the same user can read a process's initial environment, so variables that
 //! contain passwords are removed once the configuration is written. A TLS-only server also gets its
-//! runtime directory this way, and any server the JAAS file that `java.env` names.
+//! runtime directory this way, and any server the options of `java.env`.
 
 use std::io::Error;
 use std::os::unix::process::CommandExt;

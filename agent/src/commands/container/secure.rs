@@ -7,7 +7,7 @@ use std::fs;
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-use super::{EnvVarSetting, EnvVariables, path_error, read_text_file, variable_error};
+use super::{EnvVarSetting, EnvVariables, path_error, variable_error};
 use crate::disk::files::{io_error, write_with_mode};
 
 pub const TLS: &str = "ZOO_TLS_CLIENT_ENABLE";
@@ -128,14 +128,10 @@ pub fn from_variables(variables: &EnvVariables, conf: &Path) -> Result<SecurityS
     Ok(secure)
 }
 
-fn forbids_anonymous(variables: &EnvVariables) -> Result<bool, String> {
-    Ok(value(variables, ANONYMOUS)?.is_some() && !is_on(variables, ANONYMOUS)?)
-}
-
 /// Returns the variable that makes authentication mandatory, if any, and whether the configuration
 /// file may override it.
 pub fn requires_login(variables: &EnvVariables) -> Result<Option<(&'static str, bool)>, String> {
-    let is_strict = forbids_anonymous(variables)?;
+    let is_strict = value(variables, ANONYMOUS)?.is_some() && !is_on(variables, ANONYMOUS)?;
     let has_sasl = is_on(variables, SASL)?;
     if is_strict {
         return Ok(Some((ANONYMOUS, false)));
@@ -188,7 +184,7 @@ impl SecuritySettings {
 
         if !store("keyStore", key, key_password)? {
             let remedy = "set it to the file that contains the server's certificate and key";
-            return Err(variable_error(key, "", "not set, but TLS requires it", remedy));
+            return Err(variable_error(key, "not set, but TLS requires it", remedy));
         }
         let needs_trust = auth == PEER_AUTH || !client_auth.eq_ignore_ascii_case("none");
         if !store("trustStore", trust, trust_password)? && needs_trust {
@@ -197,7 +193,7 @@ impl SecuritySettings {
                 if auth == TLS_AUTH { ", or set $ZOO_TLS_CLIENT_AUTH=none" } else { "" };
             let remedy =
                 format!("set it to the file that contains the CA certificates{alternative}");
-            return Err(variable_error(trust, "", reason, &remedy));
+            return Err(variable_error(trust, reason, &remedy));
         }
         Ok(())
     }
@@ -231,7 +227,7 @@ impl SecuritySettings {
         let required = |name, description: &str| {
             let remedy =
                 format!("set it to {description} that this server uses to log in to its peers");
-            value(variables, name)?.ok_or_else(|| variable_error(name, "", "not set", &remedy))
+            value(variables, name)?.ok_or_else(|| variable_error(name, "not set", &remedy))
         };
         let user = required(OWN_USER, "the user")?;
         let password = required(OWN_PASSWORD, "the password")?;
@@ -241,12 +237,7 @@ impl SecuritySettings {
         for (name, password) in passwords {
             if password.contains("${") {
                 let remedy = "choose a password without those characters";
-                return Err(variable_error(
-                    name,
-                    "",
-                    "JAAS treats ${ as a property reference",
-                    remedy,
-                ));
+                return Err(variable_error(name, "JAAS treats ${ as a property reference", remedy));
             }
         }
 
@@ -340,18 +331,17 @@ fn users(
         let remedy =
             format!("set it to a comma-separated user list, and set ${passwords_variable}");
         let reason = format!("not set, so no {role} could authenticate");
-        return Err(variable_error(users_variable, "", &reason, &remedy));
+        return Err(variable_error(users_variable, &reason, &remedy));
     }
     if users.len() != passwords.len() {
         let reason = format!("{} passwords for {} users", passwords.len(), users.len());
         let remedy = "provide one password per user, separated by commas, semicolons or spaces";
-        return Err(variable_error(passwords_variable, "", &reason, remedy));
+        return Err(variable_error(passwords_variable, &reason, remedy));
     }
     if let Some(invalid) = users.iter().find(|name| name.contains(':') || name.starts_with('#')) {
         let remedy = "remove any colon or leading #";
         return Err(variable_error(
             users_variable,
-            "",
             &format!("{invalid} cannot be a user name"),
             remedy,
         ));
@@ -369,15 +359,9 @@ pub fn value(variables: &EnvVariables, name: &str) -> Result<Option<String>, Str
     let text = match file_or_text(variables, name) {
         None => return Ok(None),
         Some(ValueSource::Text(text)) => text.to_owned(),
-        Some(ValueSource::File(path)) => read_text_file(&path).ok_or_else(|| {
-            let name = format!("{name}_FILE");
-            let path = path.display().to_string();
-            variable_error(
-                &name,
-                &path,
-                "not a readable text file",
-                "check the path and its permissions",
-            )
+        Some(ValueSource::File(path)) => zk_config::text::read(&path).map_err(|error| {
+            let variable = format!("{name}_FILE={}", path.display());
+            variable_error(&variable, &error.to_string(), "check the file and its permissions")
         })?,
     };
     Ok(Some(text.trim().to_owned()).filter(|text| !text.is_empty()))
@@ -387,8 +371,9 @@ pub fn value(variables: &EnvVariables, name: &str) -> Result<Option<String>, Str
 /// a security feature.
 pub fn is_on(variables: &EnvVariables, name: &str) -> Result<bool, String> {
     let text = value(variables, name)?.unwrap_or_default();
-    parse_switch(&text)
-        .ok_or_else(|| variable_error(name, &text, "not a boolean", "set it to yes or no"))
+    parse_switch(&text).ok_or_else(|| {
+        variable_error(&format!("{name}={text}"), "not a boolean", "set it to yes or no")
+    })
 }
 
 /// Parses the value of a switch. An empty value means off.
@@ -458,7 +443,7 @@ mod tests {
             (vec![on, (USERS, "a:b"), (PASSWORDS, "hidden")], "$ZOO_SERVER_USERS: a:b cannot be"),
             (
                 vec![on, users, ("ZOO_SERVER_PASSWORDS_FILE", "/none")],
-                "$ZOO_SERVER_PASSWORDS_FILE=/none: not a readable text file; ",
+                "$ZOO_SERVER_PASSWORDS_FILE=/none: No such file or directory",
             ),
         ] {
             let error = generated_lines(&given).unwrap_err();

@@ -9,8 +9,6 @@
 //!
 //! Entries are separated by whitespace, commas or semicolons. Any other format is rejected.
 
-use std::fmt;
-
 use crate::settings::hosts::invalid_character;
 use crate::settings::unknown_keys::is_member_address;
 
@@ -24,16 +22,11 @@ type ServerEntry = (Option<i64>, String);
 pub const FORMAT_HINT: &str = "write each server as server.N=host:2888:3888;2181";
 
 /// An entry of the server list that cannot be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{entry}: {reason}")]
 pub struct InvalidServerEntry {
     entry: String,
     reason: &'static str,
-}
-
-impl fmt::Display for InvalidServerEntry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.entry, self.reason)
-    }
 }
 
 /// Converts a server list to `server.N=...` lines.

@@ -10,6 +10,7 @@ const THREE_SERVERS: &str = "server.1=zk-0.zk:2888:3888;2181 server.2=zk-1.zk:28
 const JAAS: &str =
     "Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_a=\"b\"; };";
 const JAAS_OPTION: &str = "-Djava.security.auth.login.config=~/jaas";
+const LOGIN_OPTION: &str = "-Dzookeeper.sessionRequireClientSASLAuth=true";
 const DIGEST_LOGIN: &str = "enforce.auth.enabled=true\nenforce.auth.schemes=digest\n";
 
 struct TestVolume(tempfile::TempDir);
@@ -356,7 +357,7 @@ fn a_list_in_a_file_need_not_name_a_server_that_leaves() {
     let new = TestVolume::new();
     let file = stays.0.path().join("list");
     let given = [("ZOO_SERVERS", &*format!("@{}", file.display()))];
-    assert!(new.prepare(&given, "zk-2").unwrap_err().contains("not a readable text file"));
+    assert!(new.prepare(&given, "zk-2").unwrap_err().contains("list: No such file"));
     for list in [THREE_SERVERS, "\u{feff}server.1=zk-0.zk:2888:3888;2181\r\n"] {
         fs::write(&file, list).unwrap();
         stays.prepare(&given, "zk-0").unwrap();
@@ -453,14 +454,15 @@ fn confluents_directories_never_hide_existing_data() {
             let mut requested =
                 EnvironmentSettings::from_variables(&variables.into(), &[]).unwrap();
             let chosen = directories::choose_one(&mut requested, role, default.to_str().unwrap());
-            (chosen.unwrap(), requested.warnings.len())
+            chosen.map(|chosen| (chosen, requested.warnings.len()))
         };
-        assert_eq!(choose(), (named.clone(), 0));
+        assert_eq!(choose(), Ok((named.clone(), 0)));
         volume.store(&format!("default/zk-agent/{file}"));
         volume.store("named/zk-agent/lock");
-        assert_eq!(choose(), (default.clone(), 1));
+        let remedy = format!("replace this variable with ZOO_{suffix}={}", default.display());
+        assert!(choose().unwrap_err().contains(&remedy));
         volume.store(&format!("named/zk-agent/{file}"));
-        assert_eq!(choose(), (named.clone(), 1));
+        assert_eq!(choose(), Ok((named.clone(), 1)));
     }
 }
 
@@ -526,45 +528,77 @@ fn a_mistake_in_the_metrics_address_does_not_expose_the_port() {
 }
 
 #[test]
-fn java_env_stops_the_start_only_for_a_missing_protection() {
-    const LOGIN: &str = "-Dzookeeper.sessionRequireClientSASLAuth=true";
-    let volume = TestVolume::new();
-    volume.store("c/java.env");
-    let script = volume.0.path().join("c/java.env");
-    fs::write(&script, format!("JVMFLAGS=-Xmx1g # {LOGIN}\nCLIENT_JVMFLAGS='{LOGIN}'\n")).unwrap();
-    assert!(volume.prepare(&[], "box").unwrap().warnings[0].contains("java.env has no effect"));
-    fs::write(&script, format!("export SERVER_JVMFLAGS=\"{LOGIN}\"\n")).unwrap();
-    assert!(volume.prepare(&[], "box").unwrap_err().contains("java.env sets sessionRequire"));
-    volume.write("jaas", JAAS);
-    volume.prepare(&[("SERVER_JVMFLAGS", LOGIN), ("JVMFLAGS", JAAS_OPTION)], "box").unwrap();
+fn the_options_of_java_env_apply() {
+    for (file, script) in [
+        ("c/java.env", "ulimit -n 8192\nexport SERVER_JVMFLAGS=\"$SERVER_JVMFLAGS LOGIN\""),
+        ("c/zookeeper-env.sh", "\u{feff}JVMFLAGS='LOGIN'\r\n"),
+        ("c/java.env", "A='LOGIN'; JVMFLAGS=\"$UNSET $A\"; SERVER_JVMFLAGS=-Xmx1g"),
+        ("c/java.env", "export JAVA_TOOL_OPTIONS=\"LOGIN\""),
+        ("c/java.env", "JVMFLAGS=@$ZOOCFGDIR/../options"),
+        ("c/java.env", "JVMFLAGS=$JAVA_OPTS"),
+        ("e/java.env", "JVMFLAGS='LOGIN'"),
+    ] {
+        let options = format!("{JAAS_OPTION} {LOGIN_OPTION}");
+        let volume = TestVolume::new();
+        volume.write("jaas", JAAS);
+        volume.write("options", &options);
+        volume.write(file, &script.replace("LOGIN", &options));
+        let given = format!("JAVA_OPTS={options}|ZOOCFGDIR=~/e|SERVER_JVMFLAGS=-DmaxCnxns=7");
+        let applied = applied_with_scripts(&volume, &given);
+        assert!(applied.requires_login(), "{script}");
+        assert_eq!(applied.value("maxCnxns"), Some("7"), "{script}");
+    }
+}
+
+/// Returns the settings of a server whose scripts have added to `SERVER_JVMFLAGS`.
+fn applied_with_scripts(volume: &TestVolume, given: &str) -> ConfigWithJavaOptions {
+    let prepared = volume.prepare_from(given).unwrap();
+    let variables = [(java_env::SERVER_FLAGS.to_owned(), prepared.server_flags.unwrap())];
+    ConfigWithJavaOptions::read(&prepared.config, &variables.into()).unwrap()
 }
 
 #[test]
-fn scripts_cause_one_warning_unless_a_login_is_required() {
-    const LOGIN: &str =
-        "JVMFLAGS=-Dzookeeper.enforce.auth.enabled=true -Dzookeeper.enforce.auth.schemes=digest";
-    let java_env = ("c/java.env", "cd $ZOOCFGDIR/auth && . ./login.sh");
-    let zookeeper_env = ("c/zookeeper-env.sh", "ZOOCFG=secure.cfg");
-    for scripts in [vec![], vec![java_env], vec![zookeeper_env], vec![java_env, zookeeper_env]] {
-        let volume = TestVolume::new();
-        volume.write("c/auth/login.sh", LOGIN);
-        for (file, text) in &scripts {
-            volume.write(file, text);
-        }
-        let warnings_with = |given: &str| {
-            let mut warnings = volume.prepare_from(given).unwrap().warnings;
-            warnings.retain(|warning| warning.contains("did not run"));
-            warnings
-        };
+fn the_environment_overrides_java_env_unless_that_drops_a_protection() {
+    let volume = TestVolume::new();
+    volume.write("c/java.env", "JVMFLAGS=-DmaxCnxns=1");
+    let applied = applied_with_scripts(&volume, "SERVER_JVMFLAGS=-DmaxCnxns=2");
+    assert_eq!(applied.value("maxCnxns"), Some("2"));
 
-        for config in ["c/unused", "c/zoo.cfg"] {
-            volume.write(config, "dataDir=~/d\nclientPort=2181\n");
-            let warnings = warnings_with("");
-            assert_eq!(warnings.len(), scripts.len().min(1), "{config}: {warnings:?}");
-            assert!(scripts.iter().all(|(file, _)| warnings[0].contains(file)), "{warnings:?}");
-            assert!(warnings_with(LOGIN).is_empty(), "{config}: {scripts:?}");
+    let off = LOGIN_OPTION.replace("true", "false");
+    for (scripted, given) in [
+        (LOGIN_OPTION, format!("JVMFLAGS={off}")),
+        (&off, format!("JAVA_TOOL_OPTIONS={LOGIN_OPTION}")),
+    ] {
+        volume.write("c/java.env", &format!("JVMFLAGS={scripted}"));
+        assert!(volume.prepare_from(&given).unwrap_err().contains("disagree about sessionRequire"));
+    }
+}
+
+#[test]
+fn a_script_that_is_not_understood_stops_the_start() {
+    for line in [". $ZOOCFGDIR/hidden.sh", "JVMFLAGS=$(sh hidden.sh)", "A=-Dzookeeper.a=hidden"] {
+        for name in ["java.env", "zookeeper-env.sh"] {
+            let volume = TestVolume::new();
+            volume.write(&format!("c/{name}"), &format!("# Options\n{line}\n"));
+            let refusal = volume.prepare_from("SERVER_JVMFLAGS=-Xmx1g").unwrap_err();
+            assert!(refusal.contains(&format!("c/{name}:2: ")), "{refusal}");
+            assert!(
+                refusal.contains("SERVER_JVMFLAGS") && !refusal.contains("hidden"),
+                "{refusal}"
+            );
+            assert_eq!(volume.id(), None);
         }
     }
+}
+
+#[test]
+fn a_script_cannot_select_another_file_unnoticed() {
+    let volume = TestVolume::new();
+    volume.write("c/zookeeper-env.sh", "ZOOCFG=secure.cfg");
+    volume.write("c/secure.cfg", "dataDir=~/d\nclientPort=2181\n");
+    let remedy = volume.expand("ZOOCFG=~/c/secure.cfg");
+    assert!(volume.prepare_from("").unwrap_err().contains(&remedy));
+    assert!(volume.prepare_from(&remedy).unwrap().config.ends_with("secure.cfg"));
 }
 
 #[test]
@@ -580,70 +614,32 @@ fn option_files_in_kafka_opts_are_applied_or_reported_once() {
 }
 
 #[test]
-fn a_jaas_file_is_loaded_if_java_env_names_it_literally() {
-    const LOGIN: &str = "ZOO_CFG_EXTRA=sessionRequireClientSASLAuth=true";
-    for (script, is_loaded) in [
-        ("export SERVER_JVMFLAGS=\"$SERVER_JVMFLAGS OPTION\"", true),
-        ("\u{feff}JVMFLAGS='OPTION'\r\n", true),
-        ("A=OPTION; JVMFLAGS=$A", true),
-        ("JVMFLAGS=-Djava.security.auth.login.config=${ZOOCFGDIR}/../jaas", true),
-        ("CLIENT_JVMFLAGS=OPTION.client\nSERVER_JVMFLAGS=OPTION", true),
-        ("CLIENT_JVMFLAGS=OPTION", false),
-        ("UNUSED=OPTION # JVMFLAGS=OPTION", false),
-        ("JVMFLAGS=OPTION$SUFFIX", false),
-        ("test $A && JVMFLAGS=OPTION.other || JVMFLAGS=OPTION", false),
-    ] {
-        let volume = TestVolume::new();
-        volume.write("jaas", JAAS);
-        volume.write("c/java.env", &script.replace("OPTION", JAAS_OPTION));
-        assert_eq!(volume.prepare_from("").unwrap().server_flags.is_some(), is_loaded, "{script}");
-        assert_eq!(volume.prepare_from(LOGIN).is_ok(), is_loaded, "{script}");
-        let explicit = volume.prepare_from(&format!("{LOGIN}|JVMFLAGS={JAAS_OPTION}")).unwrap();
-        assert_eq!(explicit.server_flags, None, "{script}");
-    }
-}
-
-#[test]
-fn an_unusable_jaas_file_in_java_env_causes_only_a_warning() {
-    for (file, text) in
-        [("other", JAAS), ("jaas", "Server {"), ("jaas", "Server { a.B required; };")]
-    {
-        let volume = TestVolume::new();
-        volume.write(file, text);
-        volume.write("c/java.env", &format!("JVMFLAGS={JAAS_OPTION}"));
-        for config in ["c/unused", "c/zoo.cfg"] {
-            volume.write(config, "dataDir=~/d\nclientPort=2181\n");
-            let prepared = volume.prepare_from("").unwrap();
-            assert_eq!(prepared.server_flags, None, "{text}");
-            assert!(prepared.warnings.concat().contains("cannot use the JAAS"), "{prepared:?}");
-        }
-    }
+fn an_unusable_option_in_java_env_stops_the_start() {
+    let volume = TestVolume::new();
+    volume.write("c/java.env", &format!("JVMFLAGS={JAAS_OPTION}"));
+    let refusal = volume.prepare_from("").unwrap_err();
+    assert!(refusal.contains("/jaas") && refusal.contains("java.env"), "{refusal}");
 }
 
 #[test]
 fn every_variable_that_reaches_java_is_checked() {
     const LOGIN: &str = "-Dzookeeper.enforce.auth.enabled=true -Dzookeeper.enforce.auth.schemes=ip";
-    for (name, script, reaches_java) in [
-        ("KAFKA_HEAP_OPTS", "", true),
-        ("KAFKA_JVM_PERFORMANCE_OPTS", "", true),
-        ("KAFKA_GC_LOG_OPTS", "", true),
-        ("KAFKA_JMX_OPTS", "", true),
-        ("KAFKA_LOG4J_OPTS", "", true),
-        ("JAVA_OPTS", "JVMFLAGS=\"-Xmx1g $JAVA_OPTS\"", true),
-        ("MORE", "A=${OTHER:-${MORE}}; JVMFLAGS=$A", true),
-        ("MORE", "JVMFLAGS=$(echo $MORE)", true),
-        ("MORE", "echo $MORE; CLIENT_JVMFLAGS=$MORE; JVMFLAGS=$MORE_FLAGS", false),
-        ("JAVA_OPTS", "", false),
+    for (name, reaches_java) in [
+        ("KAFKA_HEAP_OPTS", true),
+        ("KAFKA_JVM_PERFORMANCE_OPTS", true),
+        ("KAFKA_GC_LOG_OPTS", true),
+        ("KAFKA_JMX_OPTS", true),
+        ("KAFKA_LOG4J_OPTS", true),
+        ("JAVA_OPTS", false),
     ] {
         let volume = TestVolume::new();
-        volume.write("c/java.env", script);
         volume.write("options", LOGIN);
         for flags in [LOGIN, "@~/options", &format!("'{LOGIN}'")] {
             let refusal = volume.prepare(&[(name, flags)], "box").err();
             assert_eq!(
                 refusal.map(|text| text.contains(name)),
                 reaches_java.then_some(true),
-                "{name}: {script}"
+                "{name}"
             );
             volume.prepare(&[(name, flags), ("SERVER_JVMFLAGS", LOGIN)], "box").unwrap();
         }
@@ -682,68 +678,46 @@ fn used_volume(given: &str) -> TestVolume {
 }
 
 #[test]
-fn a_selected_file_applies_to_an_existing_server_without_moving_its_data() {
+fn a_selected_file_that_would_hide_data_is_refused() {
     let volume = used_volume("");
-    for (directories, warns) in
-        [("dataDir=~/other", true), ("dataDir=~/d", true), ("dataDir=~/d/\ndataLogDir=~/l", false)]
-    {
-        volume.write(
-            "e/zoo.cfg",
-            &format!("\u{feff}{directories}\r\nclientPort=2182\n{DIGEST_LOGIN}"),
-        );
-        let prepared = volume.prepare_from("ZOOCFGDIR=~/e").unwrap();
-        let applied = ConfigWithJavaOptions::read(&prepared.config, &EnvVariables::new()).unwrap();
-        assert!(applied.requires_login());
-        assert_eq!(applied.directories(), Some(["d", "l"].map(|name| volume.0.path().join(name))));
-        assert_eq!(prepared.warnings.concat().contains("other directories"), warns, "{prepared:?}");
-    }
-    // A later mistake is left for the server to report, instead of restoring the old settings.
-    volume.write("e/zoo.cfg", "dataDir=~/d\ndataLogDir=~/l\ntickTime=x\n");
-    assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap().config.ends_with("e/zoo.cfg"));
-}
-
-#[test]
-fn an_existing_server_keeps_its_settings_if_the_selected_file_does_not_fit() {
-    let members = &*format!("ZOO_SERVERS={THREE_SERVERS}");
-    for (given, lines) in [
-        ("", "tickTime=x"),
-        ("ZOO_CFG_EXTRA=audit.enable=true", "audit.enable=false"),
-        ("ZOO_CFG_EXTRA=audit.enable=true", ""),
-        (members, ""),
-        (members, "server.1=localhost:1:2"),
-        (members, "initLimit=5\nsyncLimit=2\nserver.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4"),
-    ] {
-        let volume = used_volume(given);
-        let given = format!("{given}|ZOOCFGDIR=~/e");
-        let text = format!("dataDir=~/other\nclientPort=2181\n{lines}\n");
-        volume.write("e/zoo.cfg", &text);
-        let prepared = volume.prepare_from(&given).unwrap();
-        assert!(prepared.config.ends_with(GENERATED_FILE), "{given}: {lines}");
-        assert!(prepared.warnings.concat().contains("cannot switch"), "{prepared:?}");
-        volume.write("e/zoo.cfg", &format!("{text}{DIGEST_LOGIN}"));
-        assert!(volume.prepare_from(&given).unwrap_err().contains("without its enforce.auth"));
+    let remedy = volume.expand("set dataDir=~/d and dataLogDir=~/l in the file");
+    // The second round checks a server that has already used the file.
+    for _ in 0..2 {
+        for directories in ["dataDir=~/other", "dataDir=~/other\ndataLogDir=~/l", "dataDir=~/d"] {
+            volume.write("e/zoo.cfg", &format!("{directories}\nclientPort=2182\n"));
+            let refusal = volume.prepare_from("ZOOCFGDIR=~/e").unwrap_err();
+            assert!(refusal.contains(&remedy), "{refusal}");
+        }
+        volume.write("e/zoo.cfg", "\u{feff}dataDir=~/d/\r\ndataLogDir=~/l\r\nclientPort=2182\r\n");
+        assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap().config.ends_with("e/zoo.cfg"));
     }
 }
 
 #[test]
-fn a_selected_file_does_not_change_which_clients_an_existing_server_accepts() {
+fn a_selected_file_must_keep_members_and_protections_at_its_first_use() {
     const BASE: &str = "dataDir=~/d\ndataLogDir=~/l\nclientPort=2181\n";
-    for (previous, selected, reason) in [
-        (DIGEST_LOGIN, &*DIGEST_LOGIN.replace("true", "false"), "relaxes enforce.auth.enabled"),
-        ("", "skipACL=yes", "relaxes skipACL"),
-        ("java.security.auth.login.config=~/jaas", "", "lacks java.security"),
-        ("", "clientPort=2182", "closes client port 2181"),
+    const MEMBERS: &str = "server.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4\n";
+    for (previous, selected, missing) in [
+        (DIGEST_LOGIN, &*DIGEST_LOGIN.replace("true", "false"), "enforce.auth.enabled=true"),
+        ("audit.enable=true", "", "audit.enable=true"),
+        ("", "skipACL=yes", "skipACL=no"),
+        (MEMBERS, "", "server.1=127.0.0.1:1:2 server.2=127.0.0.1:3:4"),
+        (MEMBERS, "server.1=127.0.0.1:1:2;2181", "server.2=127.0.0.1:3:4"),
     ] {
-        for default in ["c/unused", "c/zoo.cfg"] {
+        for default in ["d/conf/zoo.cfg", "c/zoo.cfg"] {
             let volume = used_volume("");
-            volume.write("jaas", JAAS);
             volume.write(default, &format!("{BASE}{previous}"));
-            volume.write("e/zoo.cfg", &format!("{BASE}{selected}"));
-            let given = format!("ZOO_CFG_EXTRA={previous}");
-            let before = volume.prepare_from(&given).unwrap();
-            let after = volume.prepare_from(&format!("{given}|ZOOCFGDIR=~/e")).unwrap();
-            assert_eq!(after.config, before.config);
-            assert!(after.warnings.concat().contains(reason), "{after:?}");
+            let prepare = |lines: &str| {
+                volume.write("e/zoo.cfg", &format!("{BASE}{selected}\n{lines}"));
+                volume.prepare_from("ZOOCFGDIR=~/e")
+            };
+            // A refusal does not count as a use.
+            for _ in 0..2 {
+                let refusal = prepare("").unwrap_err();
+                assert!(refusal.ends_with(&format!("selected file: {missing}")), "{refusal}");
+            }
+            prepare(&missing.replace(' ', "\n")).unwrap();
+            prepare("").unwrap();
         }
     }
 }
@@ -762,62 +736,37 @@ fn a_server_that_has_lost_its_selected_file_is_refused() {
 }
 
 #[test]
-fn a_server_on_a_copy_does_not_start_without_its_data() {
+fn a_stored_copy_of_the_selected_file_locates_the_data() {
     let volume = TestVolume::new();
     volume.store("v/zk-agent/identity");
-    volume.write("c/zoo.cfg", "dataDir=~/v\nclientPort=2181\n");
-    volume.write("e/zoo.cfg", "dataDir=~/other\nclientPort=2181\n");
-    let warnings = volume.prepare_from("ZOOCFGDIR=~/e").unwrap().warnings.concat();
-    assert!(!warnings.contains("ZOO_DATA"), "{warnings}");
-    fs::remove_file(volume.expand("~/c/zoo.cfg")).unwrap();
-    assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap_err().contains("without its data"));
-    volume.write("e/zoo.cfg", "dataDir=~/v\nclientPort=2181\n");
-    volume.prepare_from("ZOOCFGDIR=~/e").unwrap();
+    volume.store("l/zk-agent/log-1");
+    // The data directory has moved since the copy was written.
+    volume.write("v/conf/selected.cfg", "dataDir=~/before\ndataLogDir=~/l\nclientPort=2181\n");
+    let remedy = volume.expand("set dataDir=~/v and dataLogDir=~/l in the file");
+    for directory in ["other", "v"] {
+        volume.write("e/zoo.cfg", &format!("dataDir=~/{directory}\nclientPort=2181\n"));
+        assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap_err().contains(&remedy));
+    }
+    volume.write("e/zoo.cfg", "dataDir=~/v\ndataLogDir=~/l\nclientPort=2181\n");
+    assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap().config.ends_with("e/zoo.cfg"));
 }
 
 #[test]
-fn a_server_on_a_copy_starts_after_its_data_has_moved() {
+fn a_selected_file_applies_once_the_data_has_moved() {
     let volume = used_volume("");
     volume.write("e/zoo.cfg", "dataDir=~/other\ndataLogDir=~/l\nclientPort=2181\n");
-    assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap().config.ends_with("selected.cfg"));
     fs::rename(volume.expand("~/d"), volume.expand("~/other")).unwrap();
     assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap().config.ends_with("e/zoo.cfg"));
 }
 
 #[test]
-fn the_health_check_skips_a_selected_file_that_the_server_does_not_use() {
-    let volume = TestVolume::new();
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let open = listener.local_addr().unwrap();
-    // The local port of a connection is reserved, but accepts no connections.
-    let connection = std::net::TcpStream::connect(open).unwrap();
-    let closed = connection.local_addr().unwrap();
-    volume.write("c/zoo.cfg", "dataDir=~/d\nclientPort=2181\n");
-    let variables = [("ZOO_CONF_DIR", "~/c"), ("ZOOCFGDIR", "~/e")]
-        .map(|(name, value)| (name.to_owned(), volume.expand(value)));
-    let target = |port: u16| {
-        let text = format!("dataDir=~/d\nclientPortAddress=127.0.0.1\nclientPort={port}\n");
-        volume.write("e/zoo.cfg", &text);
-        let [_, server] = health::target_options(&variables.clone().into()).unwrap();
-        server
-    };
-    assert_eq!(target(open.port()), open.to_string());
-    assert_eq!(target(closed.port()), "localhost:2181");
-    volume.prepare_from("ZOOCFGDIR=~/e").unwrap();
-    assert_eq!(target(closed.port()), closed.to_string());
-}
-
-#[test]
-fn data_in_both_directories_causes_a_warning() {
+fn a_server_that_has_used_its_selected_file_ignores_the_data_of_a_neighbor() {
     let volume = used_volume("");
     volume.write("e/zoo.cfg", "dataDir=~/v\nclientPort=2181\n");
-    let warnings = || volume.prepare_from("ZOOCFGDIR=~/e").unwrap().warnings.concat();
-    assert!(!warnings().contains("holds data too"));
-    volume.store("v/version-2/snapshot.0");
-    assert!(warnings().contains("/v holds data too"));
     volume.store("v/zk-agent/identity");
+    assert!(volume.prepare_from("ZOOCFGDIR=~/e").unwrap_err().contains("would hide"));
     volume.store("v/conf/selected.cfg");
-    assert!(warnings().contains("/d holds data too"));
+    volume.prepare_from("ZOOCFGDIR=~/e").unwrap();
 }
 
 #[test]
@@ -893,61 +842,6 @@ fn a_member_without_a_server_list_is_refused() {
         volume.write(file, &THREE_SERVERS.replace(' ', "\n"));
         let refusal = volume.prepare_from("ZOO_MY_ID=2").unwrap_err();
         assert!(refusal.contains(&format!("{file} indicates an ensemble")), "{refusal}");
-    }
-}
-
-#[test]
-fn files_that_java_env_includes_are_examined() {
-    let volume = TestVolume::new();
-    volume.store("c/java.env");
-    let flags = volume.0.path().join("c/flags.sh");
-    let prepare = |script: &str| {
-        fs::write(volume.0.path().join("c/java.env"), script).unwrap();
-        volume.prepare(&[], "box")
-    };
-    for script in [
-        format!(". {}", flags.display()),
-        format!("JVMFLAGS=`cat {}`", flags.display()),
-        "if true; then source \"${ZOOCFGDIR}/flags.sh\"; fi".to_owned(),
-        ". $ZOOBINDIR/flags.sh".to_owned(),
-        "for f in $(dirname $0)/*.sh; do . $f; done".to_owned(),
-        "JVMFLAGS=$(< $ZOOCFGDIR/flags.sh)".to_owned(),
-        "NAME=flags; JVMFLAGS=$(cat /dev/null $ZOOCFGDIR/$NAME.sh)".to_owned(),
-    ] {
-        fs::write(&flags, "JVMFLAGS=-Xmx1g\n. $ZOOCFGDIR/java.env\n").unwrap();
-        prepare(&script).unwrap();
-        fs::write(&flags, "JVMFLAGS=-Dzookeeper.sessionRequireClientSASLAuth=true").unwrap();
-        assert!(prepare(&script).unwrap_err().contains("flags.sh sets session"), "{script}");
-    }
-    prepare(". $ZOOCFGDIR/missing.sh\necho source $OTHER # ; . $OTHER").unwrap();
-    prepare("[ -f $HOME/.profile ] && . ~/.profile; . $OTHER").unwrap();
-    assert!(prepare("A=$(cat $OTHER); JVMFLAGS=$A").unwrap_err().contains("cannot determine"));
-    std::os::unix::fs::symlink("secret", volume.0.path().join("c/secret")).unwrap();
-    prepare("JMXPASS=$(cat $ZOOCFGDIR/secret)").unwrap();
-    assert!(prepare("JVMFLAGS=$(cat $ZOOCFGDIR/secret)").unwrap_err().contains("cannot read"));
-}
-
-#[test]
-fn java_env_may_read_the_memory_limit_from_an_unknown_directory() {
-    let volume = TestVolume::new();
-    volume.store("c/java.env");
-    let prepare = |flags: &str| {
-        fs::write(volume.0.path().join("c/java.env"), format!("JVMFLAGS=\"{flags}\"")).unwrap();
-        volume.prepare(&[], "box")
-    };
-    for heap in [
-        "-Xmx$(cat $CGROUP/memory.max)",
-        "-Xmx$(( $(< ${CGROUP}/memory.high) / 2 ))",
-        "-XX:MaxRAM=`cat $CGROUP/memory.limit_in_bytes`",
-    ] {
-        prepare(heap).unwrap();
-        for (option, reason) in [
-            ("$(cat $OTHER/flags)", "cannot determine"),
-            ("-Dzookeeper.sessionRequireClientSASLAuth=true", "sets sessionRequire"),
-        ] {
-            let refusal = prepare(&format!("{heap} {option}")).unwrap_err();
-            assert!(refusal.contains(reason), "{heap} {option}: {refusal}");
-        }
     }
 }
 

@@ -60,7 +60,7 @@ pub fn check(
         } else {
             continue;
         };
-        return Err(variable_error(name, "", &reason, &format!("{remedy}, or unset the variable")));
+        return Err(variable_error(name, &reason, &format!("{remedy}, or unset the variable")));
     }
     Ok(())
 }

@@ -47,7 +47,9 @@ pub fn id(official: Option<&str>, other: Option<&str>) -> Result<Option<i64>, St
         None => Ok(None),
         Some(text) => {
             let id = text.parse::<i64>().map(Some);
-            id.map_err(|_| super::variable_error(name, text, "not a whole number", REMEDY))
+            id.map_err(|_| {
+                super::variable_error(&format!("{name}={text}"), "not a whole number", REMEDY)
+            })
         }
     };
     let official = parse("ZOO_MY_ID", official)?;
@@ -56,8 +58,7 @@ pub fn id(official: Option<&str>, other: Option<&str>) -> Result<Option<i64>, St
         (Some(my_id), Some(server_id)) if my_id != server_id => {
             let reason = format!("$ZOO_MY_ID is {my_id}");
             Err(super::variable_error(
-                "ZOO_SERVER_ID",
-                &server_id.to_string(),
+                &format!("ZOO_SERVER_ID={server_id}"),
                 &reason,
                 "remove one of the two variables",
             ))

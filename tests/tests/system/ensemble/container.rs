@@ -52,7 +52,7 @@ fn the_size_follows_the_file() {
     }
 }
 
-/// Goal: the JAAS file of `java.env` reaches the server, which cannot require SASL without it.
+/// Goal: the options of `java.env` reach the server, which cannot require SASL without them.
 #[test]
 fn a_single_server_starts_with_the_jaas_file_of_java_env() {
     let scratch = ScratchDir::new("container-jaas");
