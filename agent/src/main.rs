@@ -125,6 +125,9 @@ fn run_in_container() -> ExitCode {
                 logging::print_message(warning);
             }
             if let Some(error) = container::adjust_environment(&variables, &prepared) {
+                if prepared.server_flags.is_some() {
+                    return refuse(&format!("cannot apply the options of java.env: {error}"));
+                }
                 logging::print_message(&format!(
                     "cannot change the environment, so any passwords in it stay visible: {error}"
                 ));
