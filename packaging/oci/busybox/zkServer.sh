@@ -20,6 +20,8 @@ use_config() {
     [ -f "$file" ] || refuse "$file does not exist; mount it, or remove it from the command"
     directory=$(realpath "$(dirname "$file")")
     ZOOCFG=$directory/${file##*/}
+    # As with ZooKeeper's script, java.env is still read from the original directory.
+    export ZOOCFGDIR="${ZOOCFGDIR:-${ZOO_CONF_DIR:-/conf}}"
     [ "${file##*/}" != zoo.cfg ] || export ZOO_CONF_DIR="$directory"
 }
 
