@@ -73,11 +73,21 @@ fn options_that_only_a_start_knows_stop_it_with_their_place() {
     folder(&scratch, &[("conf/zoo.cfg", &config()), ("conf/java.env", java)]);
     let (exit, table, remarks) = planned(&scratch, "conf");
     assert_eq!(exit, 10, "{table}{remarks}");
-    let row = row(&table, "-Djute.maxbuffer");
-    assert!(
-        row[2] == "unsupported" && row[3].contains("java.env:2: $(cat /etc/size): "),
-        "{row:?}"
-    );
+    let row = row(&table, "Java options");
+    assert!(row[2] == "unsupported" && row[3].contains("java.env:2: "), "{row:?}");
+    assert!(!table.contains("/etc/size"), "a command may contain a password: {table}");
+}
+
+#[test]
+fn a_script_like_debians_needs_no_change() {
+    let scratch = ScratchDir::new("migration-debian");
+    let environment = "NAME=zookeeper\nZOOCFGDIR=/etc/$NAME/conf\nZOOCFG=\"$ZOOCFGDIR/zoo.cfg\"\n\
+        ZOOMAIN=org.apache.zookeeper.server.quorum.QuorumPeerMain\n\
+        ZOO_LOG4J_PROP=INFO,ROLLINGFILE\nJAVA_OPTS=\"\"\n\n# For `zkCli.sh`\n\
+        JAVA=$JAVA_HOME/bin/java\nCLASSPATH=\"$CLASSPATH:/usr/share/java/*\"\n";
+    folder(&scratch, &[("conf/zoo.cfg", &config()), ("conf/environment", environment)]);
+    let (exit, table, remarks) = planned(&scratch, "conf");
+    assert_eq!(exit, 0, "{table}{remarks}");
 }
 
 #[test]

@@ -194,11 +194,34 @@ fn options_of_a_stopped_server_are_found_in_its_unit() {
     says(&ran, 2, &[place, "enforce.auth.schemes=digest", "jute.maxbuffer=5000", "maxCnxns=7"]);
     assert!(!ran.error.contains("skipACL"), "the drop-in has replaced it: {ran:?}");
     says(&host.dry_run(), 0, &["-Dzookeeper.enforce.auth.enabled\ttrue\trenamed"]);
+
+    host.write("variables", "OWN=\"-Xmx1g\n  -Djute.maxbuffer=5001\"\n");
+    says(&host.dry_run(), 0, &["-Djute.maxbuffer\t5001\trenamed"]);
     host.write(
-        "units/confluent.service.d/z.conf",
-        "Environment=JVMFLAGS=-Dzookeeper.superUser=%i\n",
+        "units/service.d/all.conf",
+        "[Service]\nEnvironment=JVMFLAGS=-Dzookeeper.superUser=%N",
     );
-    says(&host.dry_run(), 10, &["z.conf:1: %"]);
+    says(&host.dry_run(), 0, &["superUser\tconfluent\t"]);
+
+    host.write("open-quote", "A=b\nJVMFLAGS='-Xmx1g\n");
+    for (line, location) in [
+        ("Environment=JVMFLAGS=-Dzookeeper.superUser=%H", "z.conf:2: "),
+        ("Environment=JVMFLAGS=-Dzookeeper.superUser=\\x41", "z.conf:2: "),
+        ("Environment=\"JVMFLAGS=-Xmx1g", "z.conf:2: "),
+        ("Environment=JVMFLAGS=-Xmx1g -Dzookeeper.superUser=a", "z.conf:2: "),
+        ("EnvironmentFile=-/etc/zookeeper/*.env", "z.conf:2: "),
+        ("EnvironmentFile=-%E/zookeeper.env", "z.conf:2: "),
+        ("PassEnvironment=JVMFLAGS", "z.conf:2: "),
+        ("UnsetEnvironment=KAFKA_OPTS", "z.conf:2: "),
+        ("ExecStart=/bin/sh -c '. /etc/more; /opt/start.sh $OWN'", "z.conf:2: "),
+        ("ExecStart=/opt/start.sh $OWN $UNSET", "z.conf:2: "),
+        ("ExecStart=/bin/env JVMFLAGS=-Dzookeeper.superUser=a /opt/start.sh $OWN", "z.conf:2: "),
+        (&format!("EnvironmentFile={}", host.path("open-quote")), "open-quote:2: "),
+    ] {
+        host.write("units/confluent.service.d/z.conf", &format!("[Service]\n{line}\n"));
+        says(&host.dry_run(), 10, &[location, "--options-taken"]);
+        says(&host.copied(&["--dry-run", "--options-taken"]), 0, &[location]);
+    }
 }
 
 #[test]
@@ -212,7 +235,10 @@ fn options_of_our_unit_are_found_before_the_stop() {
         "[Service]\nExecStart=/usr/bin/zk-agent \"-DsuperUser=a b\"\n",
     );
     says(&checked(), 0, &["superUser=a b"]);
-    host.write("units/ours.service.d/a.conf", "Environment=JVMFLAGS=-Dzookeeper.skipACL=yes\n");
+    host.write(
+        "units/ours.service.d/a.conf",
+        "[Service]\nEnvironment=JVMFLAGS=-Dzookeeper.skipACL=yes\n",
+    );
     says(&checked(), 2, &["zk-agent would run with skipACL=yes"]);
 }
 

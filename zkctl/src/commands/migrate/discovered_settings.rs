@@ -7,6 +7,7 @@ use zk_config::ServerConfig;
 use zk_config::client::DEFAULT_PORT;
 use zk_config::hosts::is_wildcard;
 pub use zk_config::names::JAAS_FILE;
+use zk_config::shell::UNKNOWN;
 use zk_config::zookeeper::{self, is_path};
 pub use zk_config::zookeeper::{is_ignored_in_file, key_of_option, names_a_file};
 use zk_secure::sasl::jaas;
@@ -14,7 +15,7 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::PropertiesDocument;
 
 use super::newest_data::ServerProgram;
-use super::start_scripts::ScriptEnvironment;
+use super::start_scripts::StartScripts;
 use crate::base::zoo_cfg;
 use crate::ensemble::client_addresses::join_host_port;
 
@@ -36,7 +37,7 @@ pub struct DiscoveredSettings {
     /// Other JVM options.
     pub options: Vec<String>,
     /// The scripts that set the options.
-    pub scripts: ScriptEnvironment,
+    pub scripts: StartScripts,
     /// The dynamic configuration file, if there is one.
     pub dynamic: Option<PropertiesDocument>,
     /// The server's working directory, if it is known.
@@ -48,6 +49,11 @@ pub struct DiscoveredSettings {
 }
 
 impl DiscoveredSettings {
+    /// Collects the settings of a file alone.
+    pub fn from_file(file: PropertiesDocument) -> DiscoveredSettings {
+        DiscoveredSettings { file, ..DiscoveredSettings::default() }
+    }
+
     /// Collects the settings of a running process.
     pub fn from_process(
         file: PropertiesDocument,
@@ -64,10 +70,7 @@ impl DiscoveredSettings {
     }
 
     /// Collects the settings that a stopped server would start with.
-    pub fn from_scripts(
-        file: PropertiesDocument,
-        mut scripts: ScriptEnvironment,
-    ) -> DiscoveredSettings {
+    pub fn from_scripts(file: PropertiesDocument, scripts: StartScripts) -> DiscoveredSettings {
         let options = scripts.options();
         DiscoveredSettings { file, scripts, ..DiscoveredSettings::default() }.with_options(options)
     }
@@ -75,7 +78,7 @@ impl DiscoveredSettings {
     fn with_options(mut self, options: Vec<String>) -> DiscoveredSettings {
         for word in options {
             match word.strip_prefix("-D").and_then(|text| text.split_once('=')) {
-                Some((name, value)) if self.scripts.first_unresolved(name).is_none() => {
+                Some((name, value)) if !name.contains(UNKNOWN) => {
                     self.properties.retain(|(existing, _)| existing != name);
                     self.properties.push((name.to_owned(), value.to_owned()));
                 }

@@ -15,14 +15,13 @@ use zk_wire::status::ServerMode;
 
 use super::access_check::{AccessBaseline, RequiredSettings, format_setting};
 use super::discovered_settings::{DiscoveredSettings, is_ignored_in_file};
-use super::fips;
 use super::installation::{
-    InstallationQuery, REPLY_TIMEOUT, ServerInstallation, ServingStatus, WaivedChecks, check_config,
+    REPLY_TIMEOUT, ServerInstallation, ServingStatus, WaivedChecks, check_config,
 };
-use super::keeper_features;
 use super::newest_data::{MigrationDataDirs, ServerProgram};
 use super::plan::SettingDisposition;
 use super::process::agent_options;
+use super::rollback_warnings;
 use super::steps::{self, print_progress};
 use super::systemd_units::SystemdUnit;
 use super::undo::UndoStack;
@@ -97,8 +96,8 @@ struct CheckedMember {
     agent: PathBuf,
     target: ServerProgram,
     data_dirs: MigrationDataDirs,
-    data: PathBuf,
-    log: PathBuf,
+    /// The installation of the program that runs before the switch.
+    old: ServerInstallation,
     /// The client addresses of all members, starting with this member.
     addresses: Vec<String>,
     baseline: AccessBaseline,
@@ -117,12 +116,9 @@ pub fn run(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<()> {
     let stopped = stop(ctx, args, &member, &mut undo);
     let has_started = stopped.is_ok();
     stopped.and_then(|()| start(ctx, args, &member)).map_err(|failure| {
-        let local_address = &member.addresses[0];
         let target = member.target;
-        let warning = member.data_dirs.warning(
-            target,
-            has_started && steps::may_run(target, local_address, srvr(local_address)),
-        );
+        let may_be_running = has_started && steps::may_run(ctx, &member.old, target);
+        let warning = member.data_dirs.warning(target, may_be_running);
         // Until its first snapshot, zk-agent needs the files that the export has replaced.
         let revert = || match undo.run() {
             Ok(()) => {
@@ -144,19 +140,13 @@ fn srvr(address: &str) -> Option<ServingStatus> {
 
 fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> {
     let addresses = addresses(&args.members)?;
-    let target = if args.direction == MigrationDirection::ToApache {
-        ServerProgram::ZooKeeper
-    } else {
-        ServerProgram::ZkAgent
+    let target = match args.direction {
+        MigrationDirection::ToApache => ServerProgram::ZooKeeper,
+        MigrationDirection::ToZkAgent => ServerProgram::ZkAgent,
     };
     let conf = &args.config;
     let address = Some(addresses[0].as_str());
-    let mut old = ServerInstallation::read(&InstallationQuery {
-        conf,
-        program: target.other(),
-        address,
-        stop: &args.stop,
-    })?;
+    let mut old = ServerInstallation::read(conf, target.other(), address, &args.stop)?;
     let agent = args.zk_agent.clone().map_or_else(host::find_agent, Ok)?;
     // Check now that the executable works, because the export runs only after the server has
     // stopped.
@@ -200,15 +190,7 @@ fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> 
         let voters = old.settings.members().map_or(0, |list| list.voters().count());
         check_ids(ctx, &members, voters, old.id)?;
     }
-    Ok(CheckedMember {
-        agent,
-        target,
-        data_dirs,
-        data: old.data_dir,
-        log: old.log_dir,
-        addresses,
-        baseline,
-    })
+    Ok(CheckedMember { agent, target, data_dirs, old, addresses, baseline })
 }
 
 /// Checks that zk-agent will start with the same effective settings as ZooKeeper, including the
@@ -250,6 +232,7 @@ fn check_for_zk_agent(
         let location = old
             .settings
             .scripts
+            .variables
             .location_of(name)
             .map(|source| format!("{source}: "))
             .unwrap_or_default();
@@ -293,14 +276,8 @@ fn check_for_zookeeper(args: &InPlaceArgs, old: &ServerInstallation) -> Result<R
     }
 
     // ZooKeeper will read the same file, but will not inherit the options of zk-agent.
-    let zookeeper =
-        DiscoveredSettings { file: old.settings.file.clone(), ..DiscoveredSettings::default() };
-    if let Some(warning) = fips::warning(&old.settings, &zookeeper, &args.start) {
-        eprintln!("zkctl: {warning}");
-    }
-    if let Some(warning) = keeper_features::warning(&old.settings) {
-        eprintln!("zkctl: {warning}");
-    }
+    let zookeeper = DiscoveredSettings::from_file(old.settings.file.clone());
+    rollback_warnings::print(&old.settings, &zookeeper, &args.start);
     Ok(RequiredSettings { settings, ..RequiredSettings::default() })
 }
 
@@ -308,7 +285,9 @@ fn check_for_zookeeper(args: &InPlaceArgs, old: &ServerInstallation) -> Result<R
 /// without running it.
 fn start_options(start: &str) -> Result<Vec<String>> {
     let inherited = match SystemdUnit::named(start, &["start", "restart", "enable"]) {
-        Some(unit) => unit.agent_options()?,
+        Some(unit) => unit.agent_options().map_err(|problem| {
+            failed(format!("{problem}, so zk-agent's options are unknown; move them to zoo.cfg"))
+        })?,
         None if start.contains("systemctl") => Vec::new(),
         None => agent_options(|name| std::env::var(name).unwrap_or_default(), Path::to_path_buf),
     };
@@ -341,8 +320,9 @@ fn check_ensemble(
         )));
     }
     if is_leader(&modes[0]) && !leader_last {
-        let remedy = "migrate it last, with --leader-last (migrate.sh: LEADER_LAST=1)";
-        return Err(failed(format!("this member is the leader; {remedy}")));
+        return Err(failed(
+            "this member is the leader; migrate it last, with --leader-last".into(),
+        ));
     }
     Ok(())
 }
@@ -401,6 +381,7 @@ fn wait(
     Err(failed(format!("{local_address} {failure} within {} s", args.wait)))
 }
 
+/// Stops the old server, and prepares its data for the new one.
 fn stop(
     ctx: &CommandContext<'_>,
     args: &InPlaceArgs,
@@ -411,18 +392,27 @@ fn stop(
     print_progress(ctx, &format!("stopping {local_address}"));
     run_attached(Command::new("bash").args(["-c", &args.stop]), "the stop command")?;
     steps::wait_closed(local_address, Duration::from_secs(args.wait.into()))?;
-    wait(args, local_address, "did not close its files", || !has_open_files(member))?;
-    hand_over_data(ctx, args, member, undo)
+    wait(args, local_address, "did not close its files", || !has_open_files(&member.old))?;
+
+    let ServerInstallation { data_dir, log_dir, .. } = &member.old;
+    if member.target == ServerProgram::ZooKeeper {
+        let export = steps::export_command(&member.agent, &args.config, args.extended_types);
+        return steps::install_export(ctx, export, data_dir, log_dir, undo).map(drop);
+    }
+    // zk-agent reads ZooKeeper's files in place, and its own files from an earlier migration are
+    // outdated. Moving them aside is never reverted, because ZooKeeper does not need them.
+    let stamp = steps::stamp();
+    for dir in [data_dir, log_dir] {
+        steps::move_aside(ctx, &dir.join("zk-agent"), &stamp, &mut UndoStack::default())?;
+    }
+    Ok(())
 }
 
 fn start(ctx: &CommandContext<'_>, args: &InPlaceArgs, member: &CheckedMember) -> Result<()> {
     let local_address = &member.addresses[0];
     run_attached(Command::new("bash").args(["-c", &args.start]), "the start command")?;
-    wait(args, local_address, "did not start serving", || srvr(local_address).is_some())?;
-    if let Some(status) = srvr(local_address) {
-        steps::check_program(member.target, local_address, status)?;
-    }
-    member.baseline.check(member.target)?;
+    let limit = Duration::from_secs(args.wait.into());
+    steps::wait_serving(ctx, &member.old, member.target, &member.baseline, limit)?;
 
     // The member has caught up once it reaches the highest zxid that any member had when it started
     // serving.
@@ -452,39 +442,14 @@ fn run_attached(command: &mut Command, name: &str) -> Result<()> {
 /// Returns whether any process has a transaction log or zk-agent's lock file open. This is needed
 /// because ZooKeeper closes its port before it finishes writing. Always returns `false` if `fuser`
 /// is not installed.
-fn has_open_files(member: &CheckedMember) -> bool {
-    let logs = [&member.data, &member.log].map(|dir| steps::log_files(&dir.join("version-2")));
+fn has_open_files(old: &ServerInstallation) -> bool {
+    let logs = [&old.data_dir, &old.log_dir].map(|dir| steps::log_files(&dir.join("version-2")));
     let mut files: Vec<PathBuf> = logs.into_iter().flatten().flatten().collect();
-    files.push(member.data.join("zk-agent/lock"));
+    files.push(old.data_dir.join("zk-agent/lock"));
     files.retain(|file| file.exists());
     let mut fuser = Command::new("fuser");
     fuser.arg("-s").args(&files).stderr(Stdio::null());
     !files.is_empty() && fuser.status().is_ok_and(|status| status.success())
-}
-
-fn hand_over_data(
-    ctx: &CommandContext<'_>,
-    args: &InPlaceArgs,
-    member: &CheckedMember,
-    undo: &mut UndoStack,
-) -> Result<()> {
-    match args.direction {
-        // zk-agent reads ZooKeeper's files in place. Any zk-agent files from an earlier migration
-        // are outdated, so they are moved aside.
-        MigrationDirection::ToZkAgent => {
-            // This step is never reverted, because ZooKeeper does not need these files.
-            let mut undo = UndoStack::default();
-            let stamp = steps::stamp();
-            for dir in [&member.data, &member.log] {
-                steps::move_aside(ctx, &dir.join("zk-agent"), &stamp, &mut undo)?;
-            }
-            Ok(())
-        }
-        MigrationDirection::ToApache => {
-            let export = steps::export_command(&member.agent, &args.config, args.extended_types);
-            steps::install_export(ctx, export, &member.data, &member.log, undo).map(drop)
-        }
-    }
 }
 
 #[cfg(test)]

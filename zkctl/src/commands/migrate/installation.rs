@@ -9,6 +9,7 @@ use zk_config::membership::DynamicFileLookup;
 use zk_wire::Zxid;
 use zk_wire::properties::PropertiesDocument;
 use zk_wire::status::ServerMode;
+use zk_wire::tool_output::{config_refusal, config_warnings};
 
 use super::access_check::{AccessBaseline, AnonymousAccess};
 use super::discovered_settings::DiscoveredSettings;
@@ -16,14 +17,13 @@ use super::file_access;
 use super::newest_data::ServerProgram;
 use super::plan::{
     self, ConfigCheckResult, DestinationPaths, MigrationPlan, PlanRow, SettingDisposition,
-    parse_check_output,
 };
 use super::process::ServerProcess;
 use super::request_limit;
-use super::start_scripts::ScriptEnvironment;
+use super::start_scripts::StartScripts;
 use super::systemd_units::SystemdUnit;
 use crate::base::failure::{CommandFailure, Result, exit};
-use crate::base::host::{self, file_failure};
+use crate::base::host;
 use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE};
 use crate::commands::tls;
 use crate::session::client_session::ConnectOptions;
@@ -31,26 +31,8 @@ use crate::session::context::CommandContext;
 use crate::session::four_letter::{Endpoint, FourLetterResponse, ask_uninterrupted, connect};
 use crate::session::server_condition::{ServerCondition, classify};
 
-/// A file outside the configuration directory that Debian's init script also reads.
-const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
-
-/// The scripts next to `zoo.cfg` that set JVM options, in execution order. The first is Debian's,
-/// and the others are sourced by ZooKeeper's `bin/zkEnv.sh`.
-const SCRIPTS: [&str; 3] = ["environment", "zookeeper-env.sh", "java.env"];
-
 /// How long to wait for a server to reply.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The information needed to find a server on this host.
-pub struct InstallationQuery<'a> {
-    /// The server's `zoo.cfg`, or the directory that contains it.
-    pub conf: &'a Path,
-    pub program: ServerProgram,
-    /// A plaintext client address that overrides the configured address.
-    pub address: Option<&'a str>,
-    /// The command that stops the server, which may identify its systemd unit.
-    pub stop: &'a str,
-}
 
 /// The checks that the operator has chosen to override.
 #[derive(Clone, Copy)]
@@ -78,37 +60,13 @@ pub struct ServerInstallation {
 }
 
 /// Reads a stopped server's settings, including the options in its systemd unit and start scripts.
-fn read_stopped_settings(
-    conf: &Path,
-    file: PropertiesDocument,
-    stop: &str,
-) -> Result<DiscoveredSettings> {
-    let conf_dir = host::parent(conf);
+fn read_stopped_settings(conf: &Path, file: PropertiesDocument, stop: &str) -> DiscoveredSettings {
     let unit = SystemdUnit::find(conf, stop);
-    let mut scripts = ScriptEnvironment::new(&conf_dir.display().to_string());
-    if let Some(unit) = &unit {
-        unit.apply_to(&mut scripts)?;
-    }
-
-    let mut files: Vec<PathBuf> = SCRIPTS.iter().map(|name| conf_dir.join(name)).collect();
-    if conf_dir.starts_with("/etc/zookeeper") {
-        // This file overrides Debian's `environment` file, so it is read second.
-        files.insert(1, PathBuf::from(DEBIAN_DEFAULTS));
-    }
-    for file in files {
-        match std::fs::read(&file) {
-            // Comments may be in any encoding.
-            Ok(text) => {
-                scripts.read(&file.display().to_string(), &String::from_utf8_lossy(&text));
-            }
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => return Err(file_failure(&file, &error)),
-        }
-    }
-    Ok(DiscoveredSettings {
+    let scripts = StartScripts::read(host::parent(conf), unit.as_ref());
+    DiscoveredSettings {
         working_dir: unit.and_then(|unit| unit.working_dir()),
         ..DiscoveredSettings::from_scripts(file, scripts)
-    })
+    }
 }
 
 /// Reads the dynamic configuration file and `myid`. Returns the data directory, the path of the
@@ -210,25 +168,29 @@ impl ServingStatus {
 impl ServerInstallation {
     /// Reads a server's configuration. The Java options come from its process if it is running, and
     /// from its start scripts otherwise.
-    pub fn read(query: &InstallationQuery<'_>) -> Result<ServerInstallation> {
-        let conf =
-            &if query.conf.is_dir() { query.conf.join("zoo.cfg") } else { query.conf.into() };
+    ///
+    /// `conf` is its `zoo.cfg`, or the directory with that file. `given_address` is a plaintext
+    /// client address that overrides the configured one. The `stop` command may name its unit.
+    pub fn read(
+        conf: &Path,
+        program: ServerProgram,
+        given_address: Option<&str>,
+        stop: &str,
+    ) -> Result<ServerInstallation> {
+        let conf = &if conf.is_dir() { conf.join("zoo.cfg") } else { conf.into() };
         let file = zoo_cfg::read(conf)?;
-        let mut file_only =
-            DiscoveredSettings { file: file.clone(), ..DiscoveredSettings::default() };
+        let mut file_only = DiscoveredSettings::from_file(file.clone());
         let (_, _, id) = locate(conf, &mut file_only)?;
-        let expected = query.address.map_or_else(|| file_only.address(id).0, str::to_owned);
+        let expected = given_address.map_or_else(|| file_only.address(id).0, str::to_owned);
 
         let running = ServerProcess::find(conf, &expected);
         let process = running.as_ref().ok().and_then(Option::as_ref);
-        let process = process.filter(|process| process.program == query.program);
+        let process = process.filter(|process| process.program == program);
         let mut settings = match process {
             Some(process) => {
                 DiscoveredSettings::from_process(file, &process.options, &process.working_dir)
             }
-            None if query.program == ServerProgram::ZooKeeper => {
-                read_stopped_settings(conf, file, query.stop)?
-            }
+            None if program == ServerProgram::ZooKeeper => read_stopped_settings(conf, file, stop),
             None => file_only,
         };
 
@@ -256,20 +218,18 @@ impl ServerInstallation {
             return Err(CommandFailure::new(exit::CHECK_FAILED, message));
         }
 
-        let (address, is_tls_only) = match query.address {
+        let (address, is_tls_only) = match given_address {
             Some(address) => (address.to_owned(), false),
             None => settings.address(id),
         };
         let remedy = "or write its Java options into zoo.cfg and add --options-taken";
-        let inspection_error = match (
-            &running,
-            process.and_then(|process| process.other_conf(conf)),
-        ) {
+        let other_conf = process.and_then(|process| process.other_conf(conf));
+        let inspection_error = match (&running, other_conf) {
             (Err(failure), _) => {
                 Some(format!("cannot read the running server's options: {failure}, {remedy}"))
             }
             (_, Some(other)) => {
-                let alternative = if query.address.is_some() {
+                let alternative = if given_address.is_some() {
                     ", or list the member with this myid first"
                 } else {
                     ""
@@ -335,13 +295,13 @@ impl ServerInstallation {
         for (key, reason) in tls::find_rejected_certificates(&plan.file) {
             plan.mark(&key, disposition, &format!("{reason}{alternative}"));
         }
-        if let Some(reason) = &self.inspection_error {
+        for reason in self.settings.scripts.problems.iter().chain(&self.inspection_error) {
             plan.rows.push(PlanRow::new("Java options", "", SettingDisposition::Unknown, reason));
         }
         for row in &mut plan.rows {
             if waived.options && row.disposition == SettingDisposition::Unknown {
                 row.disposition = SettingDisposition::Ignored;
-                row.remark = "skipped because of --options-taken".to_owned();
+                row.remark = format!("skipped because of --options-taken ({})", row.remark);
             }
         }
         Ok(plan)
@@ -374,13 +334,13 @@ impl ServerInstallation {
         }
 
         let output = host::run(&mut check_config(agent, &path, &[]))?;
-        Ok(match parse_check_output(&path, output.code, &output.stdout, &output.stderr) {
-            ConfigCheckResult::Accepted(mut warnings) => {
-                warnings.retain(|(key, _)| overrides.value(key).is_none());
-                ConfigCheckResult::Accepted(warnings)
-            }
-            refused => refused,
-        })
+        if output.code != 0 {
+            let (line, message) = config_refusal(&path, &output.stderr);
+            return Ok(ConfigCheckResult::Rejected(line, message));
+        }
+        let mut warnings = config_warnings(&output.stdout);
+        warnings.retain(|(key, _)| overrides.value(key).is_none());
+        Ok(ConfigCheckResult::Accepted(warnings))
     }
 
     /// Records the server's current access rules, for comparison with a new server that reads
@@ -426,17 +386,16 @@ impl ServerInstallation {
     /// Returns notes and warnings for the operator.
     pub fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
-        for path in [&self.data_dir, &self.log_dir] {
-            if path.starts_with("/tmp") || path.starts_with("/var/tmp") {
-                let message = "a reboot or a cleanup job may empty this directory; the data will \
-                               be copied to a safe place";
-                remarks.push(format!("{}: {message}", path.display()));
-                break;
-            }
+        let is_temporary =
+            |path: &&PathBuf| path.starts_with("/tmp") || path.starts_with("/var/tmp");
+        if let Some(path) = [&self.data_dir, &self.log_dir].into_iter().find(is_temporary) {
+            let message = "a reboot or a cleanup job may empty this directory; the data will be \
+                           copied to a safe place";
+            remarks.push(format!("{}: {message}", path.display()));
         }
         remarks.push(match self.pid {
             Some(pid) => format!("the Java options are taken from the running process {pid}"),
-            None if self.settings.properties.is_empty() && self.settings.options.is_empty() => {
+            None if self.settings.scripts.options().is_empty() => {
                 "the server is stopped, and no Java options were found in a systemd unit or in the \
                  scripts next to zoo.cfg. If the server gets options from another source, for \
                  example to require a login, start the server before you migrate"
@@ -472,6 +431,13 @@ impl ServerInstallation {
 mod tests {
     use super::*;
     use crate::session::server_condition::sample_responses;
+
+    #[test]
+    fn a_refusal_of_check_config_is_traced_to_its_line() {
+        let error = "zk-agent: /t/zoo.cfg:3: tickTime=x: not a number; give ms";
+        let expected = (3, "tickTime=x: not a number; give ms".to_owned());
+        assert_eq!(config_refusal(Path::new("/t/zoo.cfg"), error), expected);
+    }
 
     #[test]
     fn any_server_that_reports_a_role_counts_as_serving() {

@@ -10,8 +10,8 @@
 
 mod newest_data;
 mod process;
-mod start_scripts;
 mod systemd_units;
+mod start_scripts;
 mod discovered_settings;
 mod access_check;
 mod behavior_changes;
@@ -19,7 +19,7 @@ mod request_limit;
 mod plan;
 mod file_access;
 mod fips;
-mod keeper_features;
+mod rollback_warnings;
 mod installation;
 mod args;
 mod directories;
@@ -32,7 +32,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use zk_config::keys::{self, SettingRiskArea};
-use zk_wire::properties::{PropertiesDocument, is_secret};
+use zk_wire::properties::is_secret;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, find_agent};
@@ -40,10 +40,10 @@ use crate::session::context::CommandContext;
 use access_check::{AccessBaseline, RequiredSettings};
 use args::{BackToZookeeperArgs, CommonMigrateArgs, FromZookeeperArgs};
 use directories::AgentDirectories;
-use discovered_settings::DiscoveredSettings;
-use installation::{InstallationQuery, ServerInstallation, WaivedChecks};
+use installation::{ServerInstallation, WaivedChecks};
 use newest_data::ServerProgram;
 use plan::{DestinationPaths, MigrationPlan, PlanRow, SettingDisposition};
+use steps::PreparedData;
 
 /// The subcommands that migrate a server from ZooKeeper to zk-agent and back.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -59,13 +59,7 @@ pub enum MigrateCommand {
 /// Inspects the ZooKeeper installation. The `stop` command may identify its systemd unit.
 fn find_zookeeper(conf: &Path, stop: Option<&str>) -> Result<ServerInstallation> {
     let stop = stop.unwrap_or(steps::STOP_ZOOKEEPER);
-    ServerInstallation::read(&InstallationQuery {
-        conf,
-        program: ServerProgram::ZooKeeper,
-        address: None,
-        stop,
-    })
-    .map_err(unchanged)
+    ServerInstallation::read(conf, ServerProgram::ZooKeeper, None, stop).map_err(unchanged)
 }
 
 fn build_plan(
@@ -114,26 +108,24 @@ fn print_plan(ctx: &mut CommandContext<'_>, plan: &MigrationPlan) -> Result<()> 
     ctx.printer.flush()
 }
 
-/// Requires `--yes` or a confirmation on the terminal.
-fn confirm(common: &CommonMigrateArgs, question: &str) -> Result<()> {
-    if common.yes || host::ask_confirmation(question)? {
-        return Ok(());
-    }
-    Err(CommandFailure::new(
-        exit::UNCONFIRMED,
-        "migrate: nothing was changed; add --yes to proceed",
-    ))
-}
-
-/// Checks that the other members will keep a quorum while this member is down.
-fn check_safe_to_stop(
+/// Runs the last checks before the old server stops. It requires `--yes` or a confirmation on the
+/// terminal, and a quorum without this member if the member is serving.
+fn confirm_stop(
     ctx: &CommandContext<'_>,
-    address: &str,
+    source: &ServerInstallation,
     common: &CommonMigrateArgs,
+    is_serving: bool,
+    question: &str,
 ) -> Result<()> {
-    if common.force {
+    source.check_tls_options(ctx)?;
+    if !common.yes && !host::ask_confirmation(question)? {
+        let message = "migrate: nothing was changed; add --yes to proceed";
+        return Err(CommandFailure::new(exit::UNCONFIRMED, message));
+    }
+    if !is_serving || common.force {
         return Ok(());
     }
+    let address = &source.address;
     let (safe, reason) = crate::commands::safe_to_stop::is_server_safe(ctx, address)?;
     if safe {
         return Ok(());
@@ -172,14 +164,11 @@ fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Res
     }
 
     let before = source.srvr(ctx);
-    if !ctx.printer.is_json() {
-        match &before {
-            Some(status) => {
-                eprintln!("zkctl: {} is currently serving ({})", source.address, status.mode)
-            }
-            None => eprintln!("zkctl: {} is not currently serving", source.address),
-        }
-    }
+    let state = match &before {
+        Some(status) => format!("is currently serving ({})", status.mode),
+        None => "is not currently serving".to_owned(),
+    };
+    steps::print_progress(ctx, &format!("{} {state}", source.address));
 
     if plan.is_blocked() {
         let message = "migrate: some settings in the table are unsupported or unreadable; nothing \
@@ -202,12 +191,11 @@ fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Res
         return Ok(());
     }
 
-    source.check_tls_options(ctx)?;
-    confirm(common, &format!("stop {} and start zk-agent in its place?", source.address))?;
-    if before.is_some() {
-        check_safe_to_stop(ctx, &source.address, common)?;
-    }
-    let copied = steps::prepare_migration(ctx, &source, &plan, &dirs, args)?;
+    let question = format!("stop {} and start zk-agent in its place?", source.address);
+    confirm_stop(ctx, &source, common, before.is_some(), &question)?;
+    let copied = PreparedData::prepare(ServerProgram::ZkAgent, |undo| {
+        steps::stop_and_copy(ctx, &source, &plan, &dirs, args, undo)
+    })?;
     baseline.required = (source.inspection_error.is_none()).then(|| plan.required_settings());
     steps::start_and_check(ctx, &source, common, copied, &baseline, before.as_ref())?;
     for (_, dir) in dirs.all() {
@@ -230,17 +218,10 @@ fn required_for_rollback(
     zookeeper: &ServerInstallation,
     common: &CommonMigrateArgs,
 ) -> Result<Option<RequiredSettings>> {
-    let query = InstallationQuery {
-        conf: &common.to,
-        program: ServerProgram::ZkAgent,
-        address: None,
-        stop: "",
-    };
-    let agent = ServerInstallation::read(&query).map_err(|failure| {
-        unchanged(CommandFailure::new(
-            failure.exit_code,
-            format!("{failure}, or add --options-taken"),
-        ))
+    let agent = ServerInstallation::read(&common.to, ServerProgram::ZkAgent, None, "");
+    let agent = agent.map_err(|mut failure| {
+        failure.message += ", or add --options-taken";
+        unchanged(failure)
     })?;
     let settings = agent.settings.effective_settings(ServerProgram::ZkAgent);
     // Each program has its own directories, and ZooKeeper's admin port follows different rules.
@@ -270,6 +251,9 @@ fn required_for_rollback(
         ..required.clone()
     };
     if let Some(pairs) = changed.describe_access_differences(ServerProgram::ZooKeeper, &actual) {
+        for problem in &zookeeper.settings.scripts.problems {
+            eprintln!("zkctl: {problem}");
+        }
         let message = format!(
             "ZooKeeper would not admit the same clients as zk-agent: ZooKeeper's files have \
              {pairs}; correct these settings, or add --options-taken"
@@ -283,24 +267,6 @@ fn required_for_rollback(
     Ok(agent.inspection_error.is_none().then_some(required))
 }
 
-fn print_rollback_warnings(zookeeper: &ServerInstallation, common: &CommonMigrateArgs) {
-    // Later steps report an unreadable configuration file.
-    let file =
-        std::fs::read(&common.to).ok().and_then(|bytes| PropertiesDocument::parse(&bytes).ok());
-    let agent =
-        DiscoveredSettings { file: file.unwrap_or_default(), ..DiscoveredSettings::default() };
-    let start_command = common.start.as_deref().unwrap_or_default();
-    if let Some(warning) = fips::warning(&agent, &zookeeper.settings, start_command) {
-        eprintln!("zkctl: {warning}");
-    }
-    if let Some(warning) = request_limit::warning(&agent, &zookeeper.settings) {
-        eprintln!("zkctl: {warning}");
-    }
-    if let Some(warning) = keeper_features::warning(&agent) {
-        eprintln!("zkctl: {warning}");
-    }
-}
-
 fn back_to_zookeeper(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -> Result<()> {
     let common = &args.common;
     let conf = steps::original_config_path(&common.to)?;
@@ -309,7 +275,11 @@ fn back_to_zookeeper(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -
     steps::locate_data_dirs(&source, common)?
         .check_is_behind(ServerProgram::ZooKeeper, before.as_ref().map(|status| status.program))
         .map_err(unchanged)?;
-    print_rollback_warnings(&source, common);
+    let agent = steps::agent_settings(common);
+    rollback_warnings::print(&agent, &source.settings, common.start.as_deref().unwrap_or(""));
+    if let Some(warning) = request_limit::warning(&agent, &source.settings) {
+        eprintln!("zkctl: {warning}");
+    }
     let required = if args.options_taken { None } else { required_for_rollback(&source, common)? };
 
     let [data, _] = steps::configured_dirs(common);
@@ -324,13 +294,12 @@ fn back_to_zookeeper(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -
         return Ok(());
     }
 
-    source.check_tls_options(ctx)?;
-    confirm(common, &format!("stop zk-agent and start {} again?", conf.display()))?;
-    if before.is_some() {
-        check_safe_to_stop(ctx, &source.address, common)?;
-    }
+    let question = format!("stop zk-agent and start {} again?", conf.display());
+    confirm_stop(ctx, &source, common, before.is_some(), &question)?;
     let baseline = AccessBaseline { required, ..source.access_baseline(ctx, &conf) };
-    let exported = steps::prepare_rollback(ctx, &source, args)?;
+    let exported = PreparedData::prepare(ServerProgram::ZooKeeper, |undo| {
+        steps::stop_and_export(ctx, &source, args, undo)
+    })?;
     steps::start_and_check(ctx, &source, common, exported, &baseline, before.as_ref())
 }
 

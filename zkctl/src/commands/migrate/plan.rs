@@ -4,11 +4,13 @@
 //! from `check-config` is added to the row for its key.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
+use zk_config::keys::option_file;
+use zk_config::shell::UNKNOWN;
 use zk_secure::store::NO_TRUST_ATTRIBUTE_WARNING;
 use zk_wire::properties::{PropertiesDocument, is_secret};
-use zk_wire::tool_output::{ConfigWarningKind, config_refusal, config_warnings};
+use zk_wire::tool_output::ConfigWarningKind;
 
 use super::access_check::{ADMIN_ENABLED_KEY, RequiredSettings, controls_access};
 use super::behavior_changes;
@@ -132,8 +134,7 @@ impl MigrationPlan {
     /// Returns the settings that zk-agent must run with. Paths are resolved, so call this only
     /// after the files that the plan refers to exist.
     pub fn required_settings(&self) -> RequiredSettings {
-        let discovered =
-            DiscoveredSettings { file: self.file.clone(), ..DiscoveredSettings::default() };
+        let discovered = DiscoveredSettings::from_file(self.file.clone());
         RequiredSettings {
             settings: discovered.effective_settings(ServerProgram::ZkAgent),
             ignored_keys: self.ignored_keys.clone(),
@@ -222,10 +223,7 @@ impl MigrationPlan {
             let affects_access =
                 JAVA_SECURITY_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
                     && value != "false";
-            let (disposition, remark) = match (
-                key_of_option(name),
-                discovered.scripts.first_unresolved(value),
-            ) {
+            let (disposition, remark) = match (key_of_option(name), value.contains(UNKNOWN)) {
                 (None, _) if affects_access => {
                     let reason = "Java uses this option for access control, and zk-agent has no \
                                   equivalent key; configure the same restriction in zoo.cfg or \
@@ -242,10 +240,11 @@ impl MigrationPlan {
                 (Some(key), _) if self.file.entries().any(|(existing, _)| existing == key) => {
                     (SettingDisposition::Ignored, format!("zoo.cfg sets {key}"))
                 }
-                (Some(_), Some(unresolved)) => {
-                    (SettingDisposition::Unknown, unresolved.to_string())
+                (Some(_), true) => {
+                    let option = format!("-D{name}={value}");
+                    (SettingDisposition::Unknown, discovered.scripts.describe_unknown(&option))
                 }
-                (Some(key), None) => {
+                (Some(key), false) => {
                     self.file.set(key, &discovered.resolve_path(key, value));
                     (SettingDisposition::Renamed, format!("{key} in zoo.cfg"))
                 }
@@ -253,26 +252,25 @@ impl MigrationPlan {
             // Hide the values of unknown properties, because a JAAS file may use them as passwords.
             let is_known =
                 key_of_option(name).is_some() || disposition != SettingDisposition::Ignored;
-            let shown =
-                if is_known { discovered.scripts.display_value(value) } else { String::new() };
+            let shown = if is_known { value.replace(UNKNOWN, "?") } else { String::new() };
             self.rows.push(PlanRow::new(&format!("-D{name}"), &shown, disposition, remark));
         }
 
         for option in &discovered.options {
-            let shown = discovered.scripts.display_value(option);
+            let shown = option.replace(UNKNOWN, "?");
             let key = if is_secret(&shown) {
                 shown.split('=').next().unwrap_or_default()
             } else {
                 &shown
             };
-            // An unresolved word may expand to any option, and an unresolved -D to any property.
+            // An unknown word may expand to any option, and an unknown -D to any property.
             let may_set = !option.starts_with('-') || option.starts_with("-D");
-            self.rows.push(match discovered.scripts.first_unresolved(option) {
-                Some(unresolved) if may_set => {
-                    PlanRow::new(key, "", SettingDisposition::Unknown, unresolved.to_string())
-                }
-                _ => PlanRow::new(key, "", SettingDisposition::Ignored, JVM_ONLY_REMARK),
-            });
+            if may_set && option.contains(UNKNOWN) || option_file(option).is_some() {
+                let remark = discovered.scripts.describe_unknown(option);
+                self.rows.push(PlanRow::new(key, "", SettingDisposition::Unknown, remark));
+            } else {
+                self.rows.push(PlanRow::new(key, "", SettingDisposition::Ignored, JVM_ONLY_REMARK));
+            }
         }
     }
 
@@ -392,27 +390,19 @@ pub fn plan(
     Ok(plan)
 }
 
-/// Interprets the exit code and the output of `zk-agent check-config FILE`.
-pub fn parse_check_output(file: &Path, code: i32, out: &str, error: &str) -> ConfigCheckResult {
-    if code != 0 {
-        let (line, message) = config_refusal(file, error);
-        return ConfigCheckResult::Rejected(line, message);
-    }
-    ConfigCheckResult::Accepted(config_warnings(out))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::commands::migrate::discovered_settings::tests::discovered;
-    use crate::commands::migrate::start_scripts::ScriptEnvironment;
+    use crate::commands::migrate::start_scripts::StartScripts;
 
     const CONFIG: &str = "# c\ntickTime=2000\ndataDir=/tmp/zookeeper\ndataLogDir=/log\n\
         clientPort=2181\nforceSync = no\nbogus=1\nsslQuorum=true\nclientPort=2199\n";
 
     fn stopped(config: &str, text: &str) -> DiscoveredSettings {
-        let mut scripts = ScriptEnvironment::new("/conf");
-        scripts.read("java.env", text);
+        let conf_dir = tempfile::tempdir().unwrap();
+        std::fs::write(conf_dir.path().join("java.env"), text).unwrap();
+        let scripts = StartScripts::read(conf_dir.path(), None);
         DiscoveredSettings::from_scripts(
             PropertiesDocument::parse(config.as_bytes()).unwrap(),
             scripts,
@@ -531,7 +521,7 @@ mod tests {
 
     #[test]
     fn unresolved_values_stop_the_migration() {
-        let flags = "JVMFLAGS=\"-Xmx$HEAP -Djute.maxbuffer=$SIZE -Dfoo=$BAR $MORE\"";
+        let flags = "JVMFLAGS=\"-Xmx$HEAP -Djute.maxbuffer=$SIZE -Dfoo=$BAR $MORE @/options\"";
         let config = "dataDir=/d\ndynamicConfigFile=conf/members\n";
         let discovered = stopped(config, flags);
         let destination = DestinationPaths { data: "/new".into(), log: None, dynamic: None };
@@ -539,12 +529,14 @@ mod tests {
             Ok(ConfigCheckResult::Accepted(Vec::new()))
         })
         .unwrap();
-        assert_eq!(disposition(&plan, "-Xmx$HEAP").disposition, SettingDisposition::Ignored);
+        assert_eq!(disposition(&plan, "-Xmx?").disposition, SettingDisposition::Ignored);
         assert_eq!(disposition(&plan, "-Dfoo").disposition, SettingDisposition::Ignored);
         let size = disposition(&plan, "-Djute.maxbuffer");
-        assert_eq!((size.disposition, size.value.as_str()), (SettingDisposition::Unknown, "$SIZE"));
-        assert!(size.remark.starts_with("java.env:1: $SIZE: "), "{size:?}");
-        assert_eq!(disposition(&plan, "$MORE").disposition, SettingDisposition::Unknown);
+        assert_eq!((size.disposition, size.value.as_str()), (SettingDisposition::Unknown, "?"));
+        assert!(size.remark.contains("java.env:1: this option depends"), "{size:?}");
+        for word in ["?", "@/options"] {
+            assert_eq!(disposition(&plan, word).disposition, SettingDisposition::Unknown);
+        }
         assert_eq!(
             disposition(&plan, "dynamicConfigFile").disposition,
             SettingDisposition::Unsupported
@@ -579,26 +571,6 @@ mod tests {
         assert_eq!(outcome("", &[3, 10, 0]), (None, None));
         assert_eq!(outcome(ADDRESS, &[3, 9, 7]), (None, None));
         assert_eq!(outcome(ADDRESS, &[]), (None, Some(SettingDisposition::Changed)));
-    }
-
-    #[test]
-    fn the_output_of_check_config_is_parsed() {
-        let file = Path::new("/t/zoo.cfg");
-        let error = "zk-agent: /t/zoo.cfg:3: tickTime=x: not a number; give ms";
-        match parse_check_output(file, 78, "", error) {
-            ConfigCheckResult::Rejected(3, reason) => {
-                assert_eq!(reason, "tickTime=x: not a number; give ms")
-            }
-            _ => panic!("{error}"),
-        }
-        let out = "tickTime=1\n# warning: /t/zoo.cfg:4: bogus: has no effect: it is like no key\n";
-        match parse_check_output(file, 0, out, "") {
-            ConfigCheckResult::Accepted(warnings) => {
-                assert_eq!(warnings[0].0, "bogus");
-                assert_eq!(warnings[0].1, "has no effect: it is like no key");
-            }
-            ConfigCheckResult::Rejected(..) => panic!("{out}"),
-        }
     }
 
     #[test]

@@ -125,18 +125,34 @@ pub fn wait_closed(address: &str, limit: Duration) -> Result<()> {
     Err(CommandFailure::new(exit::TIMEOUT, format!("{address} did not stop")))
 }
 
-fn wait_serving(ctx: &CommandContext<'_>, source: &ServerInstallation) -> Result<ServingStatus> {
+/// Waits until `target` serves at the address of `source`, and checks its access rules.
+pub fn wait_serving(
+    ctx: &CommandContext<'_>,
+    source: &ServerInstallation,
+    target: ServerProgram,
+    baseline: &AccessBaseline,
+    limit: Duration,
+) -> Result<ServingStatus> {
+    let address = &source.address;
     let mut status = None;
-    wait_for(STEP_TIMEOUT, || {
+    wait_for(limit, || {
         status = source.srvr(ctx);
         status.is_some()
     });
-    status.ok_or_else(|| {
-        CommandFailure::new(
-            exit::TIMEOUT,
-            format!("{} did not start serving within {} s", source.address, STEP_TIMEOUT.as_secs()),
-        )
-    })
+    let Some(status) = status else {
+        let message = format!("{address} did not start serving within {} s", limit.as_secs());
+        return Err(CommandFailure::new(exit::TIMEOUT, message));
+    };
+    if status.program != target {
+        let message = format!(
+            "{} is serving at {address}, not {}; check --stop and --start",
+            status.program.name(),
+            target.name()
+        );
+        return Err(CommandFailure::new(exit::FAILED, message));
+    }
+    baseline.check(target)?;
+    Ok(status)
 }
 
 /// Checks that a standalone server has all the transactions of its predecessor.
@@ -150,23 +166,17 @@ fn check_no_data_lost(
 ) -> Result<()> {
     let served =
         before.filter(|status| status.program != after.program).and_then(|status| status.zxid);
-    match (served.max(copied), after.zxid) {
-        (Some(old_zxid), Some(new_zxid))
-            if new_zxid < old_zxid && after.mode == ServerMode::Standalone =>
-        {
-            let new = after.program.name();
-            let old = after.program.other().name();
-            Err(CommandFailure::new(
-                exit::FAILED,
-                format!(
-                    "migrate: {old} has the newest data, up to zxid {old_zxid}, but {new} has \
-                     transactions only up to {new_zxid}; stop {new} now, and check which dataDir \
-                     it was started with"
-                ),
-            ))
-        }
-        _ => Ok(()),
+    let Some((old_zxid, new_zxid)) = served.max(copied).zip(after.zxid) else { return Ok(()) };
+    if new_zxid >= old_zxid || after.mode != ServerMode::Standalone {
+        return Ok(());
     }
+    let new = after.program.name();
+    let old = after.program.other().name();
+    let message = format!(
+        "migrate: {old} has the newest data, up to zxid {old_zxid}, but {new} has transactions \
+         only up to {new_zxid}; stop {new} now, and check which dataDir it was started with"
+    );
+    Err(CommandFailure::new(exit::FAILED, message))
 }
 
 /// Builds the error for a zk-agent command that did not report a zxid. Without that zxid, lost
@@ -179,13 +189,15 @@ fn missing_zxid(command: &str) -> CommandFailure {
     CommandFailure::new(exit::FAILED, message)
 }
 
+/// Reads zk-agent's configuration file. Later steps report an unreadable file.
+pub fn agent_settings(common: &CommonMigrateArgs) -> DiscoveredSettings {
+    DiscoveredSettings::from_file(zoo_cfg::read(&common.to).unwrap_or_default())
+}
+
 /// Reads zk-agent's data and log directories from its configuration, because they may have moved
 /// since the migration.
 pub fn configured_dirs(common: &CommonMigrateArgs) -> [PathBuf; 2] {
-    let discovered = DiscoveredSettings {
-        file: zoo_cfg::read(&common.to).unwrap_or_default(),
-        ..DiscoveredSettings::default()
-    };
+    let discovered = agent_settings(common);
     let data =
         discovered.directory("dataDir").unwrap_or_else(|| common.data_dir_or_default().to_owned());
     let log = discovered.directory("dataLogDir").unwrap_or_else(|| data.clone());
@@ -201,29 +213,16 @@ pub fn locate_data_dirs(
     Ok(MigrationDataDirs::new(&find_agent()?, [data, log], [&source.data_dir, &source.log_dir]))
 }
 
-/// Returns whether the process that listens on `address` could be `target`.
-pub fn may_run(target: ServerProgram, address: &str, status: Option<ServingStatus>) -> bool {
-    match status {
-        Some(status) => status.program == target,
-        None => connect(address, Duration::from_secs(1)).is_ok(),
-    }
-}
-
-/// Fails if `status` came from the program that should have been stopped, rather than `target`.
-pub fn check_program(
+/// Returns whether the process that listens at the address of `source` could be `target`.
+pub fn may_run(
+    ctx: &CommandContext<'_>,
+    source: &ServerInstallation,
     target: ServerProgram,
-    address: &str,
-    status: ServingStatus,
-) -> Result<ServingStatus> {
-    if status.program == target {
-        return Ok(status);
+) -> bool {
+    match source.srvr(ctx) {
+        Some(status) => status.program == target,
+        None => connect(&source.address, Duration::from_secs(1)).is_ok(),
     }
-    let message = format!(
-        "{} is serving at {address}, not {}; check --stop and --start",
-        status.program.name(),
-        target.name()
-    );
-    Err(CommandFailure::new(exit::FAILED, message))
 }
 
 /// Data that has been copied or exported, and is ready for the target program.
@@ -232,6 +231,45 @@ pub struct PreparedData {
     /// The newest zxid in the prepared data.
     zxid: Option<Zxid>,
     undo: UndoStack,
+}
+
+impl PreparedData {
+    /// Runs the `steps` that stop the old server and prepare its data, and reverts them if they
+    /// fail. They return the newest zxid.
+    pub fn prepare(
+        target: ServerProgram,
+        steps: impl FnOnce(&mut UndoStack) -> Result<Option<Zxid>>,
+    ) -> Result<PreparedData> {
+        let mut undo = UndoStack::default();
+        match steps(&mut undo) {
+            Ok(zxid) => Ok(PreparedData { target, zxid, undo }),
+            Err(failure) => Err(undo.revert_after(failure, target.other())),
+        }
+    }
+}
+
+/// Returns the default commands that start and stop a program.
+fn service_commands(program: ServerProgram) -> (&'static str, &'static str) {
+    match program {
+        ServerProgram::ZkAgent => (START_AGENT, STOP_AGENT),
+        ServerProgram::ZooKeeper => (START_ZOOKEEPER, STOP_ZOOKEEPER),
+    }
+}
+
+/// Stops the old server, which runs `program`, and waits until its port is closed.
+fn stop_server(
+    program: ServerProgram,
+    address: &str,
+    common: &CommonMigrateArgs,
+    undo: &mut UndoStack,
+) -> Result<()> {
+    let (start, stop) = service_commands(program);
+    if common.stop.is_none() {
+        undo.push(move || shell(start));
+    }
+    shell(common.stop.as_deref().unwrap_or(stop))?;
+    undo.stays_stopped = common.stop.is_some();
+    wait_closed(address, STEP_TIMEOUT)
 }
 
 /// Starts the target program and checks it. After a failure, the migration is reverted only if the
@@ -244,23 +282,12 @@ pub fn start_and_check(
     baseline: &AccessBaseline,
     before: Option<&ServingStatus>,
 ) -> Result<()> {
-    let (start, stop) = match target {
-        ServerProgram::ZkAgent => (START_AGENT, STOP_AGENT),
-        ServerProgram::ZooKeeper => (START_ZOOKEEPER, STOP_ZOOKEEPER),
-    };
+    let (start, stop) = service_commands(target);
     print_progress(ctx, &format!("starting {}", target.name()));
     let started_at = jiff::Timestamp::now();
-    let mut status =
-        shell(common.start.as_deref().unwrap_or(start)).and_then(|()| wait_serving(ctx, source));
-    if let Err(failure) = &mut status
-        && target == ServerProgram::ZkAgent
-        && common.start.is_none()
-        && let Some(error) = last_logged_error(started_at)
-    {
-        failure.message += &format!("; the server's log ends with: {error}");
-    }
-    let status = status.and_then(|status| check_program(target, &source.address, status));
-    let failure = match status.and_then(|status| baseline.check(target).map(|()| status)) {
+    let status = shell(common.start.as_deref().unwrap_or(start))
+        .and_then(|()| wait_serving(ctx, source, target, baseline, STEP_TIMEOUT));
+    let mut failure = match status {
         Ok(after) => {
             let znodes = after.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
             print_progress(ctx, &format!("{} is serving ({}{znodes})", source.address, after.mode));
@@ -268,6 +295,12 @@ pub fn start_and_check(
         }
         Err(failure) => failure,
     };
+    if target == ServerProgram::ZkAgent
+        && common.start.is_none()
+        && let Some(error) = last_logged_error(started_at)
+    {
+        failure.message += &format!("; the server's log ends with: {error}");
+    }
 
     if common.start.is_none()
         && let Err(cleanup_failure) = shell(stop)
@@ -275,8 +308,7 @@ pub fn start_and_check(
         print_progress(ctx, &cleanup_failure.message);
     }
     let data_dirs = locate_data_dirs(source, common)?;
-    let may_be_running = may_run(target, &source.address, source.srvr(ctx));
-    match data_dirs.warning(target, may_be_running) {
+    match data_dirs.warning(target, may_run(ctx, source, target)) {
         Some(warning) => {
             Err(CommandFailure::new(failure.exit_code, format!("migrate: {failure}; {warning}")))
         }
@@ -292,29 +324,13 @@ fn last_logged_error(since: jiff::Timestamp) -> Option<String> {
     Some(output.stdout.trim().to_owned()).filter(|line| !line.is_empty())
 }
 
-/// Stops ZooKeeper and prepares its data for zk-agent, reverting the changes on failure.
-pub fn prepare_migration(
-    ctx: &CommandContext<'_>,
-    source: &ServerInstallation,
-    plan: &MigrationPlan,
-    dirs: &AgentDirectories,
-    args: &FromZookeeperArgs,
-) -> Result<PreparedData> {
-    let mut undo = UndoStack::default();
-    match stop_and_copy(ctx, source, plan, dirs, &args.common, &args.conf, &mut undo) {
-        Ok(zxid) => Ok(PreparedData { target: ServerProgram::ZkAgent, zxid, undo }),
-        Err(failure) => Err(undo.revert_after(failure, ServerProgram::ZooKeeper)),
-    }
-}
-
 /// Stops the old server, and copies its data and settings. Returns the newest zxid of the copy.
-fn stop_and_copy(
+pub fn stop_and_copy(
     ctx: &CommandContext<'_>,
     source: &ServerInstallation,
     plan: &MigrationPlan,
     dirs: &AgentDirectories,
-    common: &CommonMigrateArgs,
-    conf: &Path,
+    FromZookeeperArgs { common, conf, .. }: &FromZookeeperArgs,
     undo: &mut UndoStack,
 ) -> Result<Option<Zxid>> {
     let stamp = stamp();
@@ -337,12 +353,7 @@ fn stop_and_copy(
         shell(STOP_AGENT)?;
     }
     print_progress(ctx, &format!("stopping {}", source.address));
-    if common.stop.is_none() {
-        undo.push(|| shell(START_ZOOKEEPER));
-    }
-    shell(common.stop.as_deref().unwrap_or(STOP_ZOOKEEPER))?;
-    undo.stays_stopped = common.stop.is_some();
-    wait_closed(&source.address, STEP_TIMEOUT)?;
+    stop_server(ServerProgram::ZooKeeper, &source.address, common, undo)?;
 
     for (_, dir) in dirs.all() {
         for name in ["version-2", "zk-agent", "myid"] {
@@ -496,20 +507,8 @@ fn is_log(file_name: &OsStr) -> bool {
     file_name.to_string_lossy().starts_with("log.")
 }
 
-/// Stops zk-agent and exports its data for ZooKeeper, reverting the changes on failure.
-pub fn prepare_rollback(
-    ctx: &CommandContext<'_>,
-    source: &ServerInstallation,
-    args: &BackToZookeeperArgs,
-) -> Result<PreparedData> {
-    let mut undo = UndoStack::default();
-    match stop_and_export(ctx, source, args, &mut undo) {
-        Ok(zxid) => Ok(PreparedData { target: ServerProgram::ZooKeeper, zxid, undo }),
-        Err(failure) => Err(undo.revert_after(failure, ServerProgram::ZkAgent)),
-    }
-}
-
-fn stop_and_export(
+/// Stops zk-agent, and exports its data for ZooKeeper. Returns the newest exported zxid.
+pub fn stop_and_export(
     ctx: &CommandContext<'_>,
     source: &ServerInstallation,
     args: &BackToZookeeperArgs,
@@ -517,12 +516,7 @@ fn stop_and_export(
 ) -> Result<Option<Zxid>> {
     let common = &args.common;
     print_progress(ctx, &format!("stopping zk-agent at {}", source.address));
-    if common.stop.is_none() {
-        undo.push(|| shell(START_AGENT));
-    }
-    shell(common.stop.as_deref().unwrap_or(STOP_AGENT))?;
-    undo.stays_stopped = common.stop.is_some();
-    wait_closed(&source.address, STEP_TIMEOUT)?;
+    stop_server(ServerProgram::ZkAgent, &source.address, common, undo)?;
     let export = export_command(&find_agent()?, &common.to, args.extended_types);
     let zxid = install_export(ctx, export, &source.data_dir, &source.log_dir, undo)?;
     zxid.map(Some).ok_or_else(|| missing_zxid("export"))

@@ -4,14 +4,18 @@
 //! and stopped.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use zk_config::keys::split_arguments;
+use zk_config::keys::{option_file, split_arguments};
+use zk_config::shell::{ShellVariables, UNKNOWN};
+use zk_config::text;
+use zk_config::unit_syntax::{UnitAssignment, environment_file, service_settings, split_words};
 
 use super::process::{agent_options, parse_agent_args};
-use super::start_scripts::ScriptEnvironment;
-use crate::base::failure::Result;
-use crate::base::host::file_failure;
+
+/// The name under which the Java options on a unit's command line are stored as a variable.
+pub const COMMAND_VARIABLE: &str = "ExecStart";
 
 /// The directories that contain units, in order of decreasing precedence. Any directories in
 /// `SYSTEMD_UNIT_PATH` are searched first.
@@ -23,16 +27,14 @@ const UNIT_DIRS: [&str; 5] = [
     "/lib/systemd/system",
 ];
 
-/// A `key=value` line in a unit or an environment file.
-struct UnitAssignment {
-    /// The source location, as `FILE:LINE`.
-    location: String,
-    key: String,
-    value: String,
+/// A systemd unit with its drop-ins. Its errors name a file, and never quote a value.
+pub struct SystemdUnit {
+    name: String,
+    /// The assignments in the `[Service]` sections, in order.
+    settings: Vec<UnitAssignment>,
+    /// The error for a file of the unit that cannot be read.
+    read_error: Option<String>,
 }
-
-/// The assignments in a systemd unit and its drop-ins, in order.
-pub struct SystemdUnit(Vec<UnitAssignment>);
 
 impl SystemdUnit {
     /// Finds the first unit to which `command` applies one of the systemctl `verbs`.
@@ -45,7 +47,7 @@ impl SystemdUnit {
         let names = names.map(|pair| format!("{}.service", pair[1].trim_end_matches(".service")));
         names
             .map(|name| SystemdUnit::read(&unit_dirs, &files, &name))
-            .find(|unit| !unit.0.is_empty())
+            .find(|unit| !unit.settings.is_empty() || unit.read_error.is_some())
     }
 
     /// Finds the unit named in the `stop` command, or else a unit that starts ZooKeeper with
@@ -53,8 +55,10 @@ impl SystemdUnit {
     pub fn find(conf: &Path, stop: &str) -> Option<SystemdUnit> {
         let conf = std::path::absolute(conf).ok()?.display().to_string();
         let starts = |unit: &SystemdUnit| {
-            unit.values("ExecStart")
-                .any(|(_, command)| command.contains(&conf) && !command.contains("zk-agent"))
+            unit.values("ExecStart").any(|setting| {
+                let command = unit.expand_specifiers(&setting.value);
+                command.contains(&conf) && !command.contains("zk-agent")
+            })
         };
         SystemdUnit::named(stop, &["stop", "disable"]).or_else(|| {
             let unit_dirs = unit_dirs();
@@ -65,97 +69,167 @@ impl SystemdUnit {
 
     fn read(unit_dirs: &[PathBuf], files: &BTreeMap<String, PathBuf>, name: &str) -> SystemdUnit {
         let template = name.split_once('@').map(|(stem, _)| format!("{stem}@.service"));
-        let mut names = vec![name];
-        names.extend(template.as_deref());
+        let mut names: Vec<String> = [name.to_owned()].into_iter().chain(template).collect();
+        let unit_file = names.iter().find_map(|name| files.get(name));
+        // Drop-ins may also belong to the target of an alias, to a name prefix, or to all services.
+        let target = unit_file.and_then(|file| file.read_link().ok());
+        names.extend(target.and_then(|target| Some(target.file_name()?.to_str()?.to_owned())));
+        names.extend(name.rmatch_indices('-').map(|(end, _)| format!("{}-.service", &name[..end])));
+        names.extend(unit_file.map(|_| "service".to_owned()));
         let drop_in_dirs = names
             .iter()
             .flat_map(|name| unit_dirs.iter().map(move |dir| dir.join(format!("{name}.d"))));
         let drop_ins = files_by_name(drop_in_dirs, ".conf");
-        let mut lines = Vec::new();
-        let unit_file = names.iter().find_map(|name| files.get(*name));
+
+        let mut unit = SystemdUnit { name: name.to_owned(), settings: vec![], read_error: None };
         for file in unit_file.into_iter().chain(drop_ins.values()) {
-            // A masked unit or a dangling link contributes no assignments.
-            lines.extend(assignments(file, &std::fs::read(file).unwrap_or_default()));
-        }
-        SystemdUnit(lines)
-    }
-
-    /// Returns the location and value of each assignment to `key`. As in systemd, an empty value
-    /// cancels all earlier assignments.
-    fn values(&self, key: &str) -> impl Iterator<Item = (&str, &str)> {
-        let entries: Vec<_> = self
-            .0
-            .iter()
-            .filter(|entry| entry.key == key)
-            .map(|entry| (entry.location.as_str(), entry.value.as_str()))
-            .collect();
-        let first =
-            entries.iter().rposition(|(_, value)| value.is_empty()).map_or(0, |index| index + 1);
-        entries.into_iter().skip(first)
-    }
-
-    /// Returns the unit's working directory, if it is an absolute path.
-    pub fn working_dir(&self) -> Option<PathBuf> {
-        let (_, dir) = self.values("WorkingDirectory").last()?;
-        Some(PathBuf::from(dir.trim_start_matches('-'))).filter(|path| path.is_absolute())
-    }
-
-    /// Returns the unit's environment variables. A later assignment overrides an earlier one.
-    fn variables(&self) -> Result<Vec<UnitAssignment>> {
-        let mut entries = Vec::new();
-        for (location, line) in self.values("Environment") {
-            for (name, value) in
-                split_arguments(line, false).iter().filter_map(|word| word.split_once('='))
-            {
-                entries.push(UnitAssignment {
-                    location: location.to_owned(),
-                    key: name.to_owned(),
-                    value: value.to_owned(),
-                });
+            let path = file.display().to_string();
+            match text::read_lossy(file) {
+                Ok(text) => unit.settings.extend(service_settings(&path, &text)),
+                // systemd ignores a dangling link.
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => unit.read_error = Some(format!("{path}: {error}")),
             }
         }
-        for (_, path) in self.values("EnvironmentFile") {
-            let file = Path::new(path.trim_start_matches('-'));
-            let bytes = match std::fs::read(file) {
-                Err(_) if path.starts_with('-') && !file.exists() => continue,
-                read => read.map_err(|error| file_failure(file, &error))?,
+        unit
+    }
+
+    /// Returns the assignments to `key`. As in systemd, an empty value cancels all earlier ones.
+    fn values(&self, key: &str) -> impl Iterator<Item = &UnitAssignment> {
+        let is_reset = |setting: &UnitAssignment| setting.key == key && setting.value.is_empty();
+        let first = self.settings.iter().rposition(is_reset).map_or(0, |index| index + 1);
+        self.settings[first..].iter().filter(move |setting| setting.key == key)
+    }
+
+    /// Replaces the specifiers that derive from the unit's name. Any other becomes [`UNKNOWN`].
+    fn expand_specifiers(&self, value: &str) -> String {
+        let stem = self.name.trim_end_matches(".service");
+        let mut expanded = String::new();
+        let mut characters = value.chars();
+        while let Some(character) = characters.next() {
+            if character != '%' {
+                expanded.push(character);
+                continue;
+            }
+            expanded += match characters.next() {
+                None | Some('%') => "%",
+                Some('n') => &self.name,
+                Some('N') => stem,
+                Some('i') => stem.split_once('@').map_or("", |(_, instance)| instance),
+                Some(_) => UNKNOWN,
             };
-            for mut entry in assignments(file, &bytes) {
-                entry.value = split_arguments(&entry.value, false).join(" ");
-                entries.push(entry);
-            }
         }
-        Ok(entries)
+        expanded
     }
 
-    /// Adds the unit's environment variables and command-line options to `scripts`.
-    pub fn apply_to(&self, scripts: &mut ScriptEnvironment) -> Result<()> {
-        for variable in self.variables()? {
-            scripts.set(&variable.location, &variable.key, &variable.value);
+    fn words(&self, setting: &UnitAssignment) -> Result<Vec<String>, String> {
+        split_words(&self.expand_specifiers(&setting.value))
+            .map_err(|problem| format!("{}: {problem}", setting.location))
+    }
+
+    /// Returns the unit's working directory, if it is a known absolute path.
+    pub fn working_dir(&self) -> Option<PathBuf> {
+        let dir = self.expand_specifiers(&self.values("WorkingDirectory").last()?.value);
+        let dir = dir.trim_start_matches('-');
+        (dir.starts_with('/') && !dir.contains(UNKNOWN)).then(|| dir.into())
+    }
+
+    /// Adds the unit's environment to `variables`. Environment files override `Environment=`.
+    fn read_environment(&self, variables: &mut ShellVariables) -> Result<(), String> {
+        for setting in self.values("Environment") {
+            for word in self.words(setting)? {
+                // systemd ignores a word without a name, but the word may be a forgotten option.
+                let (name, value) = word.split_once('=').unwrap_or((&word, ""));
+                let value = if name.starts_with('-') { &word } else { value };
+                variables.set(&setting.location, name, value);
+            }
         }
-        for (location, line) in self.values("ExecStart") {
-            scripts.set_command(location, &split_arguments(line, false));
+        for UnitAssignment { location, value, .. } in self.values("EnvironmentFile") {
+            let path = self.expand_specifiers(value.trim_start_matches('-'));
+            if path.contains(UNKNOWN) || path.contains(['*', '?', '[']) {
+                return Err(format!("{location}: the path has a wildcard or a specifier"));
+            }
+            let text = match text::read_lossy(Path::new(&path)) {
+                Err(error) if value.starts_with('-') && error.kind() == ErrorKind::NotFound => {
+                    continue;
+                }
+                read => read.map_err(|error| format!("{path}: {error}"))?,
+            };
+            for variable in environment_file(&path, &text).map_err(|error| error.to_string())? {
+                variables.set(&variable.location, &variable.key, &variable.value);
+            }
+        }
+        if let Some(UnitAssignment { location, key, .. }) =
+            self.values("PassEnvironment").chain(self.values("UnsetEnvironment")).next()
+        {
+            return Err(format!("{location}: zkctl does not evaluate {key}"));
+        }
+        self.read_error.clone().map_or(Ok(()), Err)
+    }
+
+    /// Returns the arguments in an `ExecStart=` line, with its variables expanded.
+    fn arguments(
+        &self,
+        command: &UnitAssignment,
+        variables: &ShellVariables,
+    ) -> Result<Vec<String>, String> {
+        let mut arguments = Vec::new();
+        for word in self.words(command)?.iter().skip(1) {
+            if let Some(name) = word.strip_prefix('$').filter(|name| !name.starts_with(['{', '$']))
+            {
+                arguments.extend(split_arguments(variables.get(name), false));
+                continue;
+            }
+            let expand = |text: &str| {
+                let mut parts = text.split("${");
+                let mut expanded = parts.next().unwrap_or_default().to_owned();
+                for (name, rest) in parts.map(|part| part.split_once('}').unwrap_or(("", part))) {
+                    expanded.extend([variables.get(name), rest]);
+                }
+                expanded
+            };
+            arguments.push(word.split("$$").map(expand).collect::<Vec<_>>().join("$"));
+        }
+        Ok(arguments)
+    }
+
+    /// Adds the unit's environment to `variables`, and its Java options as [`COMMAND_VARIABLE`].
+    pub fn apply_to(&self, variables: &mut ShellVariables) -> Result<(), String> {
+        self.read_environment(variables)?;
+        let Some(command) = self.values("ExecStart").last() else { return Ok(()) };
+        let mut arguments = self.arguments(command, variables)?;
+        let may_be_option = |word: &&str| {
+            word.starts_with(UNKNOWN) || word.contains("-D") || option_file(word).is_some()
+        };
+        // The JVM's own options may contain spaces, as in `-XX:OnError="kill -9 %%p"`.
+        arguments.retain(|word| !word.starts_with("-X") || may_be_option(&word.as_str()));
+        let words = arguments.iter().flat_map(|argument| argument.split_whitespace());
+        let options: Vec<&str> = words.filter(may_be_option).collect();
+        variables.set(&command.location, COMMAND_VARIABLE, &options.join(" "));
+        if arguments.iter().any(|argument| argument.contains(char::is_whitespace)) {
+            let problem = "an argument contains spaces, and may be a shell command";
+            return Err(format!("{}: {problem}", command.location));
         }
         Ok(())
     }
 
     /// Returns the options that this unit passes to zk-agent.
-    pub fn agent_options(&self) -> Result<Vec<String>> {
-        let variables = self.variables()?;
-        let value = |name: &str| {
-            let last = variables.iter().rfind(|variable| variable.key == name);
-            last.map(|variable| variable.value.clone()).unwrap_or_default()
-        };
-        let words = self.values("ExecStart").flat_map(|(_, line)| split_arguments(line, false));
-        let words = words.flat_map(|word| match word.strip_prefix('$') {
-            Some(name) if name.starts_with('{') => vec![value(name.trim_matches(['{', '}']))],
-            Some(name) => split_arguments(&value(name), false),
-            None => vec![word],
-        });
-        let (options, _) = parse_agent_args(&words.collect::<Vec<_>>());
+    pub fn agent_options(&self) -> Result<Vec<String>, String> {
+        let mut variables = ShellVariables::default();
+        self.read_environment(&mut variables)?;
+        let mut arguments = Vec::new();
+        for command in self.values("ExecStart") {
+            arguments.extend(self.arguments(command, &variables)?);
+        }
+        let (options, _) = parse_agent_args(&arguments);
         // By default, systemd starts a service in the root directory.
         let working_dir = self.working_dir().unwrap_or_else(|| PathBuf::from("/"));
-        Ok([agent_options(value, |path| working_dir.join(path)), options].concat())
+        let value = |name: &str| variables.get(name).to_owned();
+        let options = [agent_options(value, |path| working_dir.join(path)), options].concat();
+        if options.iter().any(|option| option.contains(UNKNOWN)) {
+            return Err(format!("{}: a Java option has a specifier or an escape", self.name));
+        }
+        Ok(options)
     }
 }
 
@@ -174,26 +248,4 @@ fn files_by_name(dirs: impl Iterator<Item = PathBuf>, suffix: &str) -> BTreeMap<
         }
     }
     files
-}
-
-/// Parses the assignments in a file, skipping comments and joining lines that end in a backslash.
-fn assignments(file: &Path, bytes: &[u8]) -> Vec<UnitAssignment> {
-    let text = String::from_utf8_lossy(bytes);
-    let lines = text.lines().map(str::trim).zip(1..);
-    let mut lines = lines.filter(|(line, _)| !line.starts_with(['#', ';']));
-    let mut entries = Vec::new();
-    while let Some((first, number)) = lines.next() {
-        let mut line = first.to_owned();
-        while let Some(continued) = line.strip_suffix('\\') {
-            line = format!("{continued} {}", lines.next().map_or("", |(more, _)| more));
-        }
-        if let Some((key, value)) = line.split_once('=') {
-            entries.push(UnitAssignment {
-                location: format!("{}:{number}", file.display()),
-                key: key.trim().to_owned(),
-                value: value.trim().to_owned(),
-            });
-        }
-    }
-    entries
 }
