@@ -77,16 +77,7 @@ impl PortListener {
             other => other?,
         };
 
-        let socket = TcpListener::from_std(std::net::TcpListener::from(fd));
-        let address = socket.local_addr()?;
-        Ok(PortListener {
-            socket: Some(socket),
-            address,
-            ready: false,
-            resume_ms: 0,
-            failing: false,
-            own: true,
-        })
+        Ok(PortListener { ready: false, own: true, ..PortListener::from_inherited(fd, None)? })
     }
 
     /// Wraps a socket that is already listening.

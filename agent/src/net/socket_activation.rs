@@ -24,7 +24,7 @@ use crate::sys;
 /// The name under which a socket unit passes the client port.
 pub const CLIENT: &str = "client";
 /// The name under which a socket unit passes the TLS client port.
-const SECURE: &str = "secure";
+pub const SECURE: &str = "secure";
 /// The name prefix for listening sockets that the service manager keeps across a restart.
 pub const KEPT: &str = "kept-";
 /// The name under which the service manager keeps client connections.
@@ -106,35 +106,22 @@ impl PassedSockets {
         Ok(passed)
     }
 
-    /// Opens the client port. This prefers a socket unit, then a kept socket with the same address,
-    /// and otherwise binds a new socket.
+    /// Opens the port whose socket has this name. This prefers a socket unit, then a kept socket
+    /// with the same address, and otherwise binds a new socket.
     ///
     /// # Errors
     /// Fails if the socket cannot be bound or configured.
-    pub fn open_client_port(
+    pub fn open(
         &mut self,
+        name: &str,
         wanted: SocketAddr,
         backlog: Option<i32>,
     ) -> std::io::Result<PortListener> {
-        match self.from_unit(CLIENT, wanted)? {
+        // The sockets of both client ports are kept under one name.
+        let kept_name = if name == SECURE { CLIENT } else { name };
+        match self.from_unit(name, wanted)? {
             Some(listener) => Ok(listener),
-            None => self.reuse_or_bind(CLIENT, wanted, backlog),
-        }
-    }
-
-    /// Opens the client port that accepts only TLS. Its socket is kept under the same name as the
-    /// plaintext port, because earlier versions refuse to start if they receive an unknown name.
-    ///
-    /// # Errors
-    /// Fails if the socket cannot be bound or configured.
-    pub fn open_secure_port(
-        &mut self,
-        wanted: SocketAddr,
-        backlog: Option<i32>,
-    ) -> std::io::Result<PortListener> {
-        match self.from_unit(SECURE, wanted)? {
-            Some(listener) => Ok(listener),
-            None => self.reuse_or_bind(CLIENT, wanted, backlog),
+            None => self.reuse_or_bind(kept_name, wanted, backlog),
         }
     }
 
@@ -148,22 +135,15 @@ impl PassedSockets {
         name: &str,
         wanted: SocketAddr,
     ) -> std::io::Result<Option<PortListener>> {
-        let mut candidates = Vec::new();
-        for (index, (other_name, _)) in self.sockets.iter().enumerate() {
-            if other_name == name {
-                candidates.push(index);
-            }
-        }
-
         // Prefer the socket with the configured address, and fall back to the first one.
-        let is_match = |index: &&usize| {
-            address_of(&self.sockets[**index].1)
-                .is_some_and(|address| is_same_address(address, wanted))
-        };
-        let Some(index) = candidates.iter().find(is_match).or(candidates.first()) else {
+        let is_wanted = |fd| address_of(fd).is_some_and(|address| is_same_address(address, wanted));
+        let exact = self.sockets.iter().position(|(other, fd)| other == name && is_wanted(fd));
+        let Some(index) =
+            exact.or_else(|| self.sockets.iter().position(|(other, _)| other == name))
+        else {
             return Ok(None);
         };
-        let listener = PortListener::from_inherited(self.sockets.remove(*index).1, None)?;
+        let listener = PortListener::from_inherited(self.sockets.remove(index).1, None)?;
         let address = listener.address();
         if wanted.port() != 0 && !is_same_address(address, wanted) {
             log::warn!(
@@ -282,7 +262,7 @@ mod tests {
     fn the_socket_of_a_unit_wins_over_the_settings() {
         let (name, fd, address) = listening("client");
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
-        let listener = passed.open_client_port("127.0.0.1:2181".parse().unwrap(), None).unwrap();
+        let listener = passed.open(CLIENT, "127.0.0.1:2181".parse().unwrap(), None).unwrap();
         assert_eq!(listener.address(), address);
         assert_eq!(passed.unused().count(), 0);
     }
@@ -296,7 +276,7 @@ mod tests {
         let held = fd.try_clone().unwrap();
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         let wildcard = SocketAddr::new("0.0.0.0".parse().unwrap(), address.port());
-        let mut listener = passed.open_client_port(wildcard, None).unwrap();
+        let mut listener = passed.open(CLIENT, wildcard, None).unwrap();
         assert_eq!(listener.address(), wildcard);
         let _client = std::net::TcpStream::connect(address).unwrap();
         assert!(listener.accept(0).unwrap().is_some(), "the new listener should get the client");
@@ -320,7 +300,7 @@ mod tests {
             let held = PortListener::bind(old, None).unwrap();
             let fd = held.own_fd().unwrap().try_clone_to_owned().unwrap();
             let mut passed = PassedSockets::new(vec![("kept-client".to_owned(), fd)]).unwrap();
-            let listener = passed.open_client_port(new, None).unwrap();
+            let listener = passed.open(CLIENT, new, None).unwrap();
             assert_eq!(listener.address().is_ipv6(), new.is_ipv6() && has_ipv6(), "{old} to {new}");
         }
     }
@@ -331,13 +311,13 @@ mod tests {
         let (name, fd) = kept_at(address);
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
         // Binding a new socket would fail here, because the kept socket is still open.
-        let listener = passed.open_client_port(address, Some(7)).unwrap();
+        let listener = passed.open(CLIENT, address, Some(7)).unwrap();
         assert_eq!(listener.address(), address);
         drop(listener);
         let (_reserved, old) = reserve_port();
         let (name, fd) = kept_at(old);
         let mut passed = PassedSockets::new(vec![(name, fd)]).unwrap();
-        let elsewhere = passed.open_client_port("127.0.0.1:0".parse().unwrap(), None).unwrap();
+        let elsewhere = passed.open(CLIENT, "127.0.0.1:0".parse().unwrap(), None).unwrap();
         assert_ne!(elsewhere.address(), old);
         assert_eq!(
             passed.inherited_names(),
@@ -356,11 +336,11 @@ mod tests {
         let (_, _other_program, taken) = listening("");
         let start = || PassedSockets::new(vec![(name.clone(), held.try_clone().unwrap())]).unwrap();
         for _ in 0..2 {
-            let error = start().open_client_port(taken, None).unwrap_err();
+            let error = start().open(CLIENT, taken, None).unwrap_err();
             assert_eq!(error.kind(), std::io::ErrorKind::AddrInUse);
         }
         let mut passed = start();
-        assert_eq!(passed.open_client_port(old, None).unwrap().address(), old);
+        assert_eq!(passed.open(CLIENT, old, None).unwrap().address(), old);
         assert_eq!(passed.inherited_names(), ["kept-client"]);
     }
 

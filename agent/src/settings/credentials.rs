@@ -19,12 +19,13 @@ use crate::settings::values::{SettingError, SettingOrigin};
 /// contents.
 pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, SettingError> {
     let Some(path) = directory.map(|dir| dir.join(name)) else { return Ok(None) };
-    let refuse = |reason: String| SettingError {
-        origin: SettingOrigin::WholeFile(path.clone()),
-        setting: format!("credential {name}"),
-        reason,
-        remedy: "correct the unit's LoadCredential= setting or the file that it names".to_owned(),
-        is_transient: false,
+    let refuse = |reason: String| {
+        let remedy = "correct the unit's LoadCredential= setting or the file that it names";
+        SettingOrigin::WholeFile(path.clone()).refuse(
+            &format!("credential {name}"),
+            &reason,
+            remedy,
+        )
     };
     let read_error = |error: Error| {
         let is_transient = is_transient(&error);

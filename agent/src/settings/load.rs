@@ -140,13 +140,7 @@ fn report_ignored_options(source: &SettingsSource, values: &SettingValues) {
     for option in &source.options.ignored {
         let origin = SettingOrigin::Environment(option.variable.clone());
         if option.may_drop_protection(|key| values.configured(key)) {
-            let refusal = SettingError {
-                origin,
-                setting: option.subject.clone(),
-                reason: option.reason.clone(),
-                remedy: option.remedy.to_owned(),
-                is_transient: false,
-            };
+            let refusal = origin.refuse(&option.subject, &option.reason, option.remedy);
             values.defer(ErrorScope::Host, refusal);
         } else {
             let text = format!("{NO_EFFECT}: {}; {}", option.reason, option.remedy);

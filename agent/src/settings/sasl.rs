@@ -268,13 +268,7 @@ fn content_error(path: &Path, line: Option<usize>, given: &str, reason: &str) ->
         Some(line) => SettingOrigin::File(path, line),
         None => SettingOrigin::WholeFile(path),
     };
-    SettingError {
-        origin,
-        setting: given.to_owned(),
-        reason: reason.to_owned(),
-        remedy: String::new(),
-        is_transient: false,
-    }
+    origin.refuse(given, reason, "")
 }
 
 /// Parses a JAAS file, expanding references to Java properties.

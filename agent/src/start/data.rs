@@ -5,7 +5,7 @@ use std::path::Path;
 use zk_core::provenance::Provenance;
 use zk_core::start::{StartupDecision, StoredMetadata};
 use zk_core::{Config, EmptyDiskPolicy, EnsembleId, LoadedState, Replica, StoredEpochs};
-use zk_secure::process::random_u64;
+use zk_secure::process::{random_bytes, random_u64};
 use zk_wire::Zxid;
 
 use super::ServerError;
@@ -74,9 +74,7 @@ pub fn recover(
 
     let LoadedState { tree, epochs, .. } = &recovered;
     stored.configure(&mut config);
-    config.session_id_key = DirectoryIdentity::generate(server_id, wall_ms)
-        .map_err(system_error("generate a key for session IDs"))?
-        .directory_id;
+    config.session_id_key = u128::from_ne_bytes(random_bytes());
     if let Some(ensemble) = &mut config.ensemble {
         let is_empty = tree.last_zxid() == Zxid::ZERO && *epochs == StoredEpochs::default();
         if is_empty && take_initialize(&settings.log_dir)? {
@@ -84,8 +82,7 @@ pub fn recover(
         }
         let (id, agreed) = dir.identity().ensemble.unwrap_or_default();
         ensemble.ensemble_id = EnsembleId { id, agreed };
-        let fresh = DirectoryIdentity::generate(server_id, wall_ms);
-        ensemble.startup_nonce = fresh.directory_id;
+        ensemble.startup_nonce = u128::from_ne_bytes(random_bytes());
     }
 
     let epoch = epochs.current;

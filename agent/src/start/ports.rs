@@ -11,6 +11,7 @@ use crate::handover::InheritedConnections;
 use crate::log_events::SOCKET_UNUSED;
 use crate::net::certificates::{CertificateWatcher, LoadedCertificates};
 use crate::net::clients::ClientHandshakes;
+use crate::net::socket_activation::{CLIENT, SECURE};
 use crate::net::{ClientListeners, ClientTable, PassedSockets, PeerConnections, peers};
 use crate::service::network_restrictions::NetworkRestrictions;
 use crate::service::systemd::SystemdNotifier;
@@ -47,11 +48,11 @@ pub(super) fn open_ports(
     let address = settings.client_address;
     let is_secure = settings.client_kind == PortTlsMode::Secure;
     let key = if is_secure { "secureClientPort" } else { "clientPort" };
-    let main = passed.open_client_port(address, settings.backlog);
+    let main = passed.open(CLIENT, address, settings.backlog);
     let main = main.map_err(|error| ServerError::Port(key, address, error))?;
     let mut ports = ClientListeners { main, kind: settings.client_kind, secure: None };
     if let Some(address) = settings.secure.as_ref().and_then(|secure| secure.address) {
-        let secure = passed.open_secure_port(address, settings.backlog);
+        let secure = passed.open(SECURE, address, settings.backlog);
         ports.secure =
             Some(secure.map_err(|error| ServerError::Port("secureClientPort", address, error))?);
     }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-pub use zk_wire::properties::strip_byte_order_mark;
+use zk_wire::properties::strip_byte_order_mark;
 use zk_wire::properties::{PropertyEntry, parse_bytes};
 
 use crate::values::{ErrorScope, SettingError, SettingOrigin};
@@ -12,13 +12,7 @@ use crate::values::{ErrorScope, SettingError, SettingOrigin};
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 fn refuse_file(path: &Path, label: &str, reason: String, remedy: &str) -> SettingError {
-    SettingError {
-        origin: SettingOrigin::WholeFile(path.to_owned()),
-        setting: label.to_owned(),
-        reason,
-        remedy: remedy.to_owned(),
-        is_transient: false,
-    }
+    SettingOrigin::WholeFile(path.to_owned()).refuse(label, &reason, remedy)
 }
 
 const SAVE_AS_UTF8: &str = "save it as UTF-8";

@@ -112,12 +112,8 @@ fn dynamic_list(
     let mut earlier_entries: BTreeMap<String, (String, usize)> = BTreeMap::new();
     for entry in read_entries(path, DYNAMIC_CONFIG_FILE)? {
         let origin = SettingOrigin::File(path.to_owned(), entry.line);
-        let refuse = |reason: &str, remedy: &str| SettingError {
-            origin: origin.clone(),
-            setting: format!("{}={}", entry.key, entry.value),
-            reason: reason.to_owned(),
-            remedy: remedy.to_owned(),
-            is_transient: false,
+        let refuse = |reason: &str, remedy: &str| {
+            origin.refuse(&format!("{}={}", entry.key, entry.value), reason, remedy)
         };
         let known = keys::is_membership_key(&entry.key);
         if entry.key == "version" {
@@ -163,13 +159,11 @@ pub fn check_standalone_line(
     if let Some(myid) = stored_id(data_dir)
         && myid != *id
     {
-        return Err(SettingError {
-            origin: SettingOrigin::WholeFile(path),
-            setting: format!("myid={myid}"),
-            reason: format!("the membership contains only server {id}"),
-            remedy: "add server.N lines for the other members, or correct the ID".to_owned(),
-            is_transient: false,
-        });
+        return Err(SettingOrigin::WholeFile(path).refuse(
+            &format!("myid={myid}"),
+            &format!("the membership contains only server {id}"),
+            "add server.N lines for the other members, or correct the ID",
+        ));
     }
     if !values.has(STANDALONE_ENABLED) {
         let text = "is the only server listed, so it runs standalone; add the other members, or \
@@ -253,12 +247,8 @@ pub fn my_id(
     own_addresses: Option<fn() -> Vec<IpAddr>>,
 ) -> Result<Option<i64>, SettingError> {
     let path = data_dir.join("myid");
-    let refuse = |given: &str, reason: String, remedy: &str| SettingError {
-        origin: SettingOrigin::WholeFile(path.clone()),
-        setting: given.to_owned(),
-        reason,
-        remedy: remedy.to_owned(),
-        is_transient: false,
+    let refuse = |given: &str, reason: String, remedy: &str| {
+        SettingOrigin::WholeFile(path.clone()).refuse(given, &reason, remedy)
     };
     const REMEDY: &str = "write this server's ID (the N in its server.N line) to this file";
 

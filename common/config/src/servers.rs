@@ -34,13 +34,7 @@ pub struct ServerLine {
 impl ServerLine {
     /// Builds an error that points to this line.
     pub fn refuse(&self, reason: &str, remedy: &str) -> SettingError {
-        SettingError {
-            origin: self.origin.clone(),
-            setting: self.text.clone(),
-            reason: reason.to_owned(),
-            remedy: remedy.to_owned(),
-            is_transient: false,
-        }
+        self.origin.refuse(&self.text, reason, remedy)
     }
 
     /// Returns the host names that the other members use to reach this server.
@@ -84,13 +78,7 @@ impl ConfiguredMembership {
         origin: SettingOrigin,
     ) -> Result<(), SettingError> {
         let given = format!("{key}={value}");
-        let refuse = |reason: String, remedy: &str| SettingError {
-            origin: origin.clone(),
-            setting: given.clone(),
-            reason,
-            remedy: remedy.to_owned(),
-            is_transient: false,
-        };
+        let refuse = |reason: String, remedy: &str| origin.refuse(&given, &reason, remedy);
         let remedy = if key.starts_with("server.") {
             "correct the line, as in server.1=zk1:2888:3888"
         } else {
@@ -127,12 +115,12 @@ impl ConfiguredMembership {
     /// place of a consequence, such as a missing client port.
     pub fn empty_file_error(&self) -> Option<SettingError> {
         let path = self.dynamic_file.as_ref()?;
-        self.servers.is_empty().then(|| SettingError {
-            origin: SettingOrigin::WholeFile(path.clone()),
-            setting: DYNAMIC_CONFIG_FILE.to_owned(),
-            reason: "the file is empty or has no server lines".to_owned(),
-            remedy: "copy the server lines from another member".to_owned(),
-            is_transient: false,
+        self.servers.is_empty().then(|| {
+            SettingOrigin::WholeFile(path.clone()).refuse(
+                DYNAMIC_CONFIG_FILE,
+                "the file is empty or has no server lines",
+                "copy the server lines from another member",
+            )
         })
     }
 

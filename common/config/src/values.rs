@@ -53,6 +53,19 @@ pub struct SettingError {
     pub is_transient: bool,
 }
 
+impl SettingOrigin {
+    /// Builds the error for a setting from this place. See [`SettingError`] for the fields.
+    pub fn refuse(&self, setting: &str, reason: &str, remedy: &str) -> SettingError {
+        SettingError {
+            origin: self.clone(),
+            setting: setting.to_owned(),
+            reason: reason.to_owned(),
+            remedy: remedy.to_owned(),
+            is_transient: false,
+        }
+    }
+}
+
 impl SettingError {
     /// Returns the key that was refused.
     pub fn key(&self) -> &str {
@@ -298,7 +311,7 @@ impl SettingValues {
             Some(given) => (format!("{key}={}", given.value), given.origin.clone()),
             None => (key.to_owned(), self.origin(key)),
         };
-        SettingError { origin, setting, reason: reason.to_owned(), remedy, is_transient: false }
+        origin.refuse(&setting, reason, &remedy)
     }
 
     /// Records an error and lets loading continue. The error may turn out not to matter, if the

@@ -2,7 +2,6 @@
 
 use serde_json::json;
 use zk_wire::Acl;
-use zkclient::calls::Mode;
 
 use crate::base::duration;
 use crate::base::failure::{CommandFailure, Result};

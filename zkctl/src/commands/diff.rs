@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{Result, refuse};
 use crate::session::context::CommandContext;
 use crate::tree::compare::{DifferenceKind, differences, load_subtree};
 use crate::tree::copy::{close_destination, open_destination};

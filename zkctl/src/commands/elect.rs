@@ -3,7 +3,7 @@
 use serde_json::json;
 use zkclient::recipes;
 
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, refuse};
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 use crate::tree::locked_command::{

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use zkclient::recipes;
 
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{Result, refuse};
 use crate::commands::sessions;
 use crate::output::printer::{OutputFormat, date, hex, print_notice, printable};
 use crate::session::client_session::ClientSession;

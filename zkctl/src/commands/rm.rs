@@ -1,6 +1,6 @@
 //! The `rm` command, and its zkCli.sh equivalents `delete` and `deleteall`.
 
-use std::io::{IsTerminal, Write as _};
+use std::io::IsTerminal;
 
 use serde_json::json;
 

@@ -20,9 +20,9 @@ use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::member_probe::{MemberProber, ObservedMember, ServerFault, ServingState};
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::rejoin::NextStart;
-use crate::ensemble::servers::{CONFIG_ZNODE, configuration_at, parse_config};
-use crate::output::printer::{OutputFormat, print_notice};
-use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
+use crate::ensemble::servers::configuration_at;
+use crate::output::printer::print_notice;
+use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::connect;
 
@@ -537,6 +537,7 @@ pub fn safe_to_stop(ctx: &mut CommandContext<'_>, args: &SafeToStopArgs) -> Resu
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ensemble::servers::parse_config;
 
     const THREE: &str = "server.1=a:1:2:participant;0.0.0.0:2181\n\
         server.2=b:1:2:participant\nserver.3=[fe80::1]:1:2:participant;2183\n\

@@ -10,7 +10,6 @@ use super::{ZkcliError, ZkcliResult, ZkcliShell, fail, java_format, request_erro
 use crate::base::failure::CommandFailure;
 use crate::commands::quota::{self, LIMITS, QuotaRecord, ROOT, USAGE, quota_path};
 use crate::session::context::child;
-use crate::tree::walk;
 
 /// The znode that contains the ensemble's configuration.
 const CONFIG: &str = "/zookeeper/config";

@@ -73,13 +73,15 @@ fn bind_all(
     passed: &mut PassedSockets,
     bound: &mut Vec<(LookupTarget, PortListener)>,
 ) -> Result<(), (String, String)> {
+    let socket_name = socket_activation::port_name(port);
     let mut missing = None;
     for name in listen_endpoints(names, listen_on_all) {
         if bound.iter().any(|(known, _)| known == name) {
             continue;
         }
         let failed = |reason: String| (format!("{}:{}", name.0, name.1), reason);
-        match address_of(name, listen_on_all).map(|address| open(port, address, passed)) {
+        match address_of(name, listen_on_all).map(|address| passed.open(socket_name, address, None))
+        {
             Some(Ok(listener)) => bound.push((name.clone(), listener)),
             Some(Err(error)) if error.kind() != io::ErrorKind::AddrNotAvailable => {
                 return Err(failed(error.to_string()));
@@ -91,18 +93,6 @@ fn bind_all(
     match missing {
         Some(failure) if bound.is_empty() => Err(failure),
         _ => Ok(()),
-    }
-}
-
-fn open(
-    port: PeerPort,
-    address: SocketAddr,
-    passed: &mut PassedSockets,
-) -> io::Result<PortListener> {
-    let name = socket_activation::port_name(port);
-    match passed.from_unit(name, address)? {
-        Some(listener) => Ok(listener),
-        None => passed.reuse_or_bind(name, address, None),
     }
 }
 

@@ -9,7 +9,7 @@ use super::change::{
 };
 use super::local_server::LocalServerConfig;
 use super::peers::share_a_member;
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, refuse};
 use crate::ensemble::member_probe::serving;
 use crate::ensemble::member_states::states;
 use crate::ensemble::servers::configuration;

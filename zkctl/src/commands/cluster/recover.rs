@@ -14,7 +14,7 @@ use super::args::RecoverArgs;
 use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, confirm, print_progress};
 use super::local_server::{LocalServerConfig, StoredDataSummary};
 use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer};
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, refuse};
 use crate::base::host::file_failure;
 use crate::output::printer::{date, print_notice, printable};
 use crate::session::context::CommandContext;
@@ -130,8 +130,7 @@ fn check_peers(
     {
         return refuse(
             "this server is serving, so it has a quorum; if the others have only just stopped, \
-             try again after syncLimit has passed. To restore a backup, specify --from"
-                .into(),
+             try again after syncLimit has passed. To restore a backup, specify --from",
         );
     }
 
@@ -195,7 +194,7 @@ fn check_peers(
     if !is_backup && stored.zxid <= Zxid::ZERO {
         let message = "this host has no data; run this command on a surviving member, or specify \
                        --from";
-        return refuse(message.into());
+        return refuse(message);
     }
     Ok(epoch)
 }

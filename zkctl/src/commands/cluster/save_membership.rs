@@ -5,7 +5,7 @@ use super::change::{
     DataDirAction, ServerChange, print_progress, run_shell, with_active_membership,
 };
 use super::local_server::LocalServerConfig;
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{Result, refuse};
 use crate::base::host;
 use crate::ensemble::admin::EnsembleReport;
 use crate::session::context::CommandContext;

@@ -15,9 +15,9 @@ use crate::base::zoo_cfg;
 use crate::commands::health::checks;
 use crate::ensemble::admin::client::AdminClient;
 use crate::ensemble::client_addresses::ClientAddressResolver;
-use crate::ensemble::servers::{CONFIG_ZNODE, configuration_at, parse_config};
+use crate::ensemble::servers::configuration_at;
 use crate::output::printer::{printable, printable_multiline};
-use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
+use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{Endpoint, FourLetterResponse, ask, forbidden_message};
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::args::JobArgs;
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::ask_confirmation;
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::output::printer::print_notice;

@@ -20,7 +20,7 @@ use crate::ensemble::member_probe::ObservedMember;
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::servers::{LocatedServers, locate_members};
 use crate::output::printer::{self, OutputFormat};
-use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
+use crate::session::client_session::{ClientSession, addresses};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::forbidden_message;
 use crate::session::server_condition::{ServerCondition, query_status};

@@ -15,7 +15,7 @@ use crate::commands::tls::config_state::{CLIENT_PORT_KEY_STORE, QUORUM_KEY_STORE
 use crate::ensemble::member_probe::{MemberProber, ObservedMember};
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::ensemble::servers::{CONFIG_ZNODE, configuration_at, parse_config};
-use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
+use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{forbidden_message, host};
 use crate::session::server_condition::{ServerCondition, query_status};
