@@ -1,62 +1,31 @@
 //! The handover state with TLS, and the files of the ensemble jobs, of release 0.3.0.
 
 use std::fs;
-use std::io::IoSlice;
-use std::net::{TcpListener, TcpStream};
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::net::TcpStream;
 
-use nix::sys::socket::{
-    AddressFamily, ControlMessage, MsgFlags, SockFlag, SockType, sendmsg, socketpair,
-};
 use serde_json::{Value, json};
 use zk_secure::tls::{
     CertificateChain, ClientCertificatePolicy, SavedKeys, SavedRecordLayer, SavedTlsBuffers,
     SavedTlsStream, TlsServer, TlsStream,
 };
 use zk_tests::fixture::{RawSession, sorted_strings};
-use zk_tests::process::TestProcess;
-use zk_tests::program::agent_binary;
-use zk_tests::raw::{RawConnection, RawReply};
-use zk_tests::service_manager::{FakeServiceManager, StoredHandover};
+use zk_tests::raw::RawConnection;
 use zk_tests::{record, tunnel};
 use zk_wire::{Code, Op, Reader};
 
-use super::checks::{CLIENT_PORT, as_of_now, assert_contains};
+use super::checks::{CLIENT_PORT, assert_contains};
+use super::handover::{adopt_connections, call, connected_sockets, receive};
 use super::unpacked::Unpacked;
 use super::znodes::{self, assert_same, unhex};
 use crate::zkctl::ssh_hosts::SshHosts;
 
 /// The IANA number of the only cipher suite that `handover` allows.
 const TLS_CHACHA20_POLY1305_SHA256: u16 = 0x1303;
-/// An xid that the recorded clients had not reached.
-const XID: i32 = 1000;
 /// The number of hosts in `managed`.
 const HOST_COUNT: u8 = 3;
 
 fn unpack(archive: &str) -> Unpacked {
     Unpacked::new("4d54ebb4", &[archive])
-}
-
-/// Returns the connecting end and the nonblocking accepted end of a new connection on loopback.
-fn connected_sockets() -> (TcpStream, TcpStream) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let connecting = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-    let (accepted, _) = listener.accept().unwrap();
-    accepted.set_nonblocking(true).unwrap();
-    (connecting, accepted)
-}
-
-/// Queues sockets in a socket pair, and returns the receiving end.
-///
-/// This sends the release's own message, because `pass_fds::park` would use the current format.
-fn park_with_message(sockets: [TcpStream; 2], message: &[u8]) -> OwnedFd {
-    let (sender, receiver) =
-        socketpair(AddressFamily::Unix, SockType::SeqPacket, None, SockFlag::SOCK_CLOEXEC).unwrap();
-    let fds = sockets.each_ref().map(|socket| socket.as_raw_fd());
-    let rights = [ControlMessage::ScmRights(&fds)];
-    let bytes = [IoSlice::new(message)];
-    sendmsg::<()>(sender.as_raw_fd(), &bytes, &rights, MsgFlags::empty(), None).unwrap();
-    receiver
 }
 
 /// Continues the client's side of the TLS connection with the recorded keys.
@@ -93,36 +62,15 @@ fn through_tls(socket: TcpStream, stream: TlsStream) -> RawConnection {
     RawConnection::from_stream(connecting)
 }
 
-#[track_caller]
-fn receive(client: &mut RawConnection) -> RawReply {
-    RawReply::parse(&client.frame().expect("the connection was closed"))
-}
-
-#[track_caller]
-fn call(client: &mut RawConnection, op: Op, body: &[u8]) -> RawReply {
-    client.send_request(XID, op, body);
-    receive(client)
-}
-
 /// Goal: both connections keep their sessions and watches, and the TLS client keeps its identity.
 /// Method: new connections replace the recorded connections, and continue without a handshake.
 #[test]
 fn handed_over_tls_and_plaintext_connections_are_adopted() {
     let files = unpack("handover");
     let _ports = files.keep_ports_near(CLIENT_PORT);
-    files.relocate("handover/zoo.cfg", "handover");
     let recorded: Value = serde_json::from_str(&files.read("handover.json")).unwrap();
     assert_eq!(recorded["sockets"], json!(["tls", "plain"]));
-    let (tls_socket, accepted_tls) = connected_sockets();
-    let (plain_socket, accepted_plain) = connected_sockets();
-    let message = unhex(recorded["message"].as_str().unwrap());
-    let stored = StoredHandover {
-        connection: Some(park_with_message([accepted_tls, accepted_plain], &message)),
-        state: Some(as_of_now(&fs::read(files.path("handover/state")).unwrap())),
-    };
-    let manager = FakeServiceManager::new(&files.path("handover"));
-    let mut command = manager.command(agent_binary(), stored);
-    let _server = TestProcess::spawn(command.args(["--config", "zoo.cfg"]), &files.path("output"));
+    let (_server, [tls_socket, plain_socket]) = adopt_connections(&files, &recorded);
 
     let mut tls = through_tls(tls_socket, client_stream(&files, &recorded));
     let mut plain = RawConnection::from_stream(plain_socket);
@@ -147,7 +95,7 @@ fn handed_over_tls_and_plaintext_connections_are_adopted() {
 
 /// Replaces the stored client addresses in a text with the addresses of `hosts`.
 fn on_loopback(hosts: &SshHosts, text: &str) -> String {
-    let port = hosts.ok("printf %s $PORT");
+    let port = hosts.port();
     let mut text = text.to_owned();
     for n in 1..=HOST_COUNT {
         text = text.replace(&format!("zk{n}:2281"), &format!("127.0.0.{n}:{port}"));

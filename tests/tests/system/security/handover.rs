@@ -104,7 +104,7 @@ fn log_in(conn: &mut RawSession) {
     log_in_as(conn, "ann", "secret");
 }
 
-fn log_in_as(conn: &mut RawSession, user: &str, password: &str) {
+pub fn log_in_as(conn: &mut RawSession, user: &str, password: &str) {
     let mut client = DigestClient::new(user, password, [1; 30], CLIENTS);
     let mut step = client.step(&[]);
     while let ClientStep::Continue(token) = step {

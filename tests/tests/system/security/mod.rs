@@ -5,7 +5,7 @@ mod advisories;
 mod check;
 mod client_expiry;
 mod expiry;
-mod handover;
+pub mod handover;
 mod lifecycle;
 mod listeners;
 mod metrics;

@@ -142,6 +142,11 @@ impl SshHosts {
         hosts
     }
 
+    /// Creates hosts whose servers have not been started, for a test that supplies their files.
+    pub fn stopped(count: u8) -> SshHosts {
+        SshHosts::new(count, UNSECURED_SETTINGS)
+    }
+
     fn new(count: u8, settings: &str) -> SshHosts {
         let port = free_ports(5).start;
         let hosts = SshHosts { scratch: ScratchDir::new("ssh"), count, port };
@@ -186,6 +191,11 @@ impl SshHosts {
         self.ok("zkctl context set test --ssh \"$TOP/ssh\" --dir zk-tls && zkctl context use test");
         self.on_all("systemctl start zk-agent");
         self.wait_until_synced();
+    }
+
+    /// Returns the client port of every host.
+    pub fn port(&self) -> u16 {
+        self.port
     }
 
     /// Collects a value for each host.
