@@ -98,7 +98,7 @@ groups:
             A member has been out of sync with the leader for 1 minute.
 
             Run `zkctl ensemble status` or `zkctl cluster status`, and follow its advice.
-          manual: docs/guides/troubleshoot-the-quorum.md
+          manual: docs/guides/troubleshoot-servers.md#a-member-does-not-join
 
       # A follower dials its leader, so it can be in sync although nobody can connect to it. A server that is not
       # ready may be the one that is partitioned, so its view is ignored.
@@ -117,7 +117,7 @@ groups:
 
             Run `zkctl ensemble status` or `zkctl cluster status` to see the hosts and the port. Then check the
             firewall and the name resolution.
-          manual: docs/guides/troubleshoot-the-quorum.md
+          manual: docs/guides/troubleshoot-servers.md#a-member-is-running-but-the-others-cannot-reach-it
 
       - alert: ZkAgentNotReady
         expr: zk_agent_ready == 0
