@@ -3,7 +3,7 @@
 #
 #   build.sh BINARIES UNITS OUT     folder of zk-agent and zkctl, folder of the units, zk-agent_VERSION.raw
 #
-# docs/guides/run-as-a-portable-service.md shows how to attach it. The units are those of the packages, with their own sandbox, so the profile
+# docs/guides/run-with-systemd.md shows how to attach it. The units are those of the packages, with their own sandbox, so the profile
 # (trusted) adds none. Settings (/etc/zk-agent) and data (/var/lib/zk-agent) stay on the host. Needs squashfs-tools.
 # The same binaries give the same bytes.
 set -euo pipefail
@@ -46,7 +46,7 @@ for service in "$root"/usr/lib/systemd/system/*.service; do
         *-backup.service | *-verify.service) printf 'BindReadOnlyPaths=/var/lib/zk-agent\n' >> "$service" ;;
     esac
 done
-# The host needs its own user and settings; docs/guides/run-as-a-portable-service.md shows how to copy these files out.
+# The host needs its own user and settings; docs/guides/run-with-systemd.md shows how to copy these files out.
 mkdir -p "$root"/usr/lib/sysusers.d "$root/usr/share/zk-agent"
 cp "$units/zk-agent.sysusers" "$root/usr/lib/sysusers.d/zk-agent.conf"
 cp "$(dirname "$0")/../config/zoo.cfg" "$root/usr/share/zk-agent/"

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""sizing.py DIRECTORY - measures the examples in docs/getting-started/hardware-and-sizing.md.
+"""sizing.py DIRECTORY - measures the examples in docs/getting-started/plan-a-deployment.md.
 
 DIRECTORY contains optimized builds of zk-agent and zkctl. For each example, `zkctl bench` fills three new servers and
 then sends requests at a fixed rate. Each figure is that of the server with the highest value.

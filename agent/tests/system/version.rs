@@ -9,7 +9,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Each file, with the texts that precede the version in it.
 const MENTIONS: [(&str, &[&str]); 12] = [
     ("README.md", &["**Version "]),
-    ("docs/guides/run-as-a-portable-service.md", &["zk-agent_"]),
+    ("docs/guides/run-with-systemd.md", &["zk-agent_"]),
     ("docs/guides/run-in-a-container.md", &["zk-agent:"]),
     ("docs/guides/run-with-podman.md", &["zk-agent:"]),
     ("docs/guides/switch-from-another-image.md", &["zk-agent:"]),

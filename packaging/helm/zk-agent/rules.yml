@@ -46,7 +46,7 @@ groups:
             cannot write.
 
             Run `zkctl ensemble status` or `zkctl cluster status`, and follow its advice. Do not delete any data.
-          manual: docs/guides/troubleshoot-the-quorum.md
+          manual: docs/guides/troubleshoot-servers.md#no-quorum-zkctl-health-exits-with-code-12
 
       - alert: ZkAgentSeveralLeaders
         expr: |
@@ -86,7 +86,7 @@ groups:
 
             Run `systemctl status zk-agent` on its host. If the server is running, check `/health/ready?verbose` and
             then the firewall.
-          manual: docs/guides/troubleshoot-startup.md
+          manual: docs/guides/troubleshoot-servers.md#the-server-does-not-start
 
       - alert: ZkAgentMemberMissing
         expr: max by (namespace, job, ensemble, sid) (zk_agent_member_up) == 0
@@ -174,7 +174,7 @@ groups:
             The 99th percentile commit latency has been above 500 ms for 10 minutes.
 
             Run `zkctl top slow` to see which stage is slow.
-          manual: docs/guides/troubleshoot-latency-and-overload.md#find-slow-requests
+          manual: docs/guides/troubleshoot-servers.md#find-slow-requests
 
       - alert: ZkAgentStalls
         expr: increase(zk_agent_loop_stall_seconds_total[10m]) > 2
@@ -197,7 +197,7 @@ groups:
 
             Free up space or enlarge the disk, but do not delete the server's files manually. The server recovers
             without a restart. `zkctl health` shows why the log cannot be written.
-          manual: docs/guides/troubleshoot-disks-and-memory.md#the-disk-is-full
+          manual: docs/guides/troubleshoot-servers.md#the-disk-is-full
 
       - alert: ZkAgentDiskFilling
         expr: |
@@ -228,7 +228,7 @@ groups:
 
             Raise the limit on all members, because they all hold the same data. Use `zkctl du /` to find large
             subtrees.
-          manual: docs/reference/memory.md
+          manual: docs/concepts/storage.md#memory
 
       - alert: ZkAgentFileDescriptors
         expr: |
@@ -279,7 +279,7 @@ groups:
             sample of the backup metric from the last 14 days.
 
             Check `journalctl -u zk-agent-backup` or the log of your backup job.
-          manual: docs/guides/back-up-your-data.md#monitor-backups
+          manual: docs/guides/back-up-and-restore.md#monitor-backups
 
       # A repair at startup can finish before the first scrape, so increase() would miss it.
       - alert: ZkAgentRepaired
@@ -307,7 +307,7 @@ groups:
             incorrect one.
 
             Before you restart anything, copy the data directory of every member, and run `zkctl debug bundle`.
-          manual: docs/guides/troubleshoot-disks-and-memory.md#resolve-a-digest-mismatch
+          manual: docs/guides/troubleshoot-servers.md#resolve-a-digest-mismatch
 
       - alert: ZkAgentSessionsExpiring
         expr: |

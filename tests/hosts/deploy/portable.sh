@@ -2,7 +2,7 @@
 # The portable service: what systemd says of the image, and a host that it is attached to.
 #
 # Goal: the same binaries give the same image, its units are those of the packages and as closed there as
-# anywhere, and the lines of docs/guides/run-as-a-portable-service.md make a server of it on a host that has no package of ours: it
+# anywhere, and the lines of docs/guides/run-with-systemd.md make a server of it on a host that has no package of ours: it
 # serves, is backed up, is replaced by the next image without refusing a connection, and leaves its data behind.
 # Method: packed twice; attached as a file through a loop device by portablectl in a container with systemd
 # as PID 1; the host's /etc/hosts names the address it listens on; a client connects all the time.
@@ -22,7 +22,7 @@ at_exit finish
 
 on() { host_exec h1 "$@"; }
 sh_on() { host_exec h1 sh -c "$1"; }
-as_written() { on sh -ec "cd /srv; $(shown docs/guides/run-as-a-portable-service.md "$@")"; }
+as_written() { on sh -ec "cd /srv; $(shown docs/guides/run-with-systemd.md "$@")"; }
 property() { on systemctl show -P "$1" "${2:-zk-agent}"; }
 # The image holds zkctl, and the host has it from there.
 serves() { on zkctl -s here:2181 --timeout "$DEADLINE_S" ls /; }

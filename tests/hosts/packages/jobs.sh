@@ -427,7 +427,7 @@ drop_in_examples() {
             mkdir -p "$(dirname "$drop_in")"
         fi
         echo "$line" >> "$drop_in"
-    done < <(code_blocks docs/guides/customize-the-systemd-service.md ini)
+    done < <(code_blocks docs/guides/run-with-systemd.md ini)
     # systemd needs a shared mount to pass credentials, and Docker's mounts are private.
     on zk2 'mount --make-shared /run'
     host_copy "$work/system" zk2:/etc/systemd

@@ -377,7 +377,7 @@ a_day_with_credentials() {
     check "... and stops" on safe systemctl stop zk-agent
 }
 
-# As docs/guides/customize-the-systemd-service.md advises: only root can read the secrets.
+# As docs/guides/run-with-systemd.md advises: only root can read the secrets.
 the_sandbox_denies_nothing() {
     local drop_ins=/etc/systemd/system/zk-agent.service.d
     need strace

@@ -73,9 +73,10 @@ pub const DATA: &[SettingKey] = &[
     switch("enforceQuota").always_printed().reloads().help(
         "Rejects writes that would exceed a hard quota"),
     int("agent.treeMemoryPercent", 0..=100).default("75").always_printed().reloads().extension().help(
-        "The percentage of [available memory](memory.md) that the data tree may use. \
-         Available memory is the cgroup's memory limit minus 32 MiB. Writes that would grow the \
-         tree beyond the configured percentage are rejected. A value of 0 removes the limit"),
+        "The percentage of [available memory](../concepts/storage.md#memory) that the data tree \
+         may use. Available memory is the cgroup's memory limit minus 32 MiB. Writes that would \
+         grow the tree beyond the configured percentage are rejected. A value of 0 removes the \
+         limit"),
 ];
 
 #[rustfmt::skip]
@@ -131,12 +132,12 @@ pub const CLIENTS: &[SettingKey] = &[
          slow`. The server also logs up to one slow request per second. A value of 0 turns this \
          tracking off"),
     int("agent.holdMs", 0..=60_000).default("3000").always_printed().reloads().extension().help(
-        "How long the server [keeps clients connected](../concepts/held-connections.md) during \
-         an election or a restart, in milliseconds. If the wait reaches a third of a client's \
-         session timeout, the server disconnects that client. If the session timeout is very \
-         short, the server disconnects the client sooner, leaving it 1.2 seconds to reconnect. A \
-         value of 0 disconnects clients immediately, as ZooKeeper does. A change from 0 to a \
-         positive value takes effect after the next leader election"),
+        "How long the server [keeps clients connected](../concepts/failover.md#held-connections) \
+         during an election or a restart, in milliseconds. If the wait reaches a third of a \
+         client's session timeout, the server disconnects that client. If the session timeout is \
+         very short, the server disconnects the client sooner, leaving it 1.2 seconds to \
+         reconnect. A value of 0 disconnects clients immediately, as ZooKeeper does. A change from \
+         0 to a positive value takes effect after the next leader election"),
     int("jute.maxbuffer", 64..=INT_MAX).default("1048575").always_printed()
         .binds_connections(true).option_only().help(
         "The maximum request size, in bytes. ZooKeeper accepts this setting only as the Java \
@@ -236,7 +237,7 @@ pub const ENSEMBLE: &[SettingKey] = &[
     int("syncLimit", INTS).at_least(0).derived("required in an ensemble").file_only().help(
         "How long a member may be unresponsive before it is considered down, in ticks. This \
          setting also limits how long the ensemble tolerates a [stalled \
-         disk](../concepts/guarantees.md#slow-disks)"),
+         disk](../concepts/failover.md#slow-disks)"),
     text("dynamicConfigFile").decides(Members).strict().file_only().help(
         "A separate file that contains the membership. The hexadecimal suffix of the file name is \
          the membership version"),
@@ -244,9 +245,10 @@ pub const ENSEMBLE: &[SettingKey] = &[
         "Runs the server in standalone mode if the configuration lists only one server. If this \
          is `false`, the server forms a one-member ensemble instead"),
     flag("reconfigEnabled").always_printed().decides(Members).file_only().help(
-        "Allows clients to [change the membership](membership-rules.md#reconfiguration-by-clients) with \
-         `reconfig` while the ensemble is running. After each change, the server rewrites its own \
-         configuration file. On a standalone server, `reconfig` fails with `UNIMPLEMENTED`"),
+        "Allows clients to [change the \
+         membership](../guides/manage-members.md#reconfiguration-by-clients) with `reconfig` while \
+         the ensemble is running. After each change, the server rewrites its own configuration \
+         file. On a standalone server, `reconfig` fails with `UNIMPLEMENTED`"),
     text("peerType").default("participant").decides(Members).file_only().help(
         "This server's role: `participant` or `observer`. If the server's `server.N` line \
          specifies a different role, the server uses that role and logs a warning"),
@@ -294,12 +296,12 @@ pub const ENSEMBLE: &[SettingKey] = &[
          at most this fraction of the database size. A value of 0 removes the size limit. A \
          negative value disables catching up from the log. Values above 1 are treated as 0.33"),
     flag("agent.repair").default("true").always_printed().extension().help(
-        "Lets a member [repair itself](../concepts/automatic-repair.md) if its files are damaged or its data \
-         differs from the leader's. The member keeps its old files and fetches a new copy of the \
-         data from the leader. A repair also starts if `dataLogDir` is empty, as it is \
-         after you replace its disk. A member repairs itself at most once in 24 \
-         hours. Neither this limit nor the setting stops a running member from replacing data \
-         that the leader was already replacing"),
+        "Lets a member [repair itself](../concepts/storage.md#automatic-repair) if its files are \
+         damaged or its data differs from the leader's. The member keeps its old files and fetches \
+         a new copy of the data from the leader. A repair also starts if `dataLogDir` is empty, as \
+         it is after you replace its disk. A member repairs itself at most once in 24 hours. \
+         Neither this limit nor the setting stops a running member from replacing data that the \
+         leader was already replacing"),
     flag("agent.create2InMulti").always_printed().extension().help(
         "Applies only when a zk-agent server leads an ensemble that includes ZooKeeper servers. A \
          client can create a znode in a `multi` request and ask for the new znode's metadata (the \

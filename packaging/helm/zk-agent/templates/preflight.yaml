@@ -10,7 +10,7 @@ because envsubst or a post-renderer replaces them before Kubernetes sees them.
 {{- range $other, $metadata := $ensembles -}}
 {{- $isKept := eq (dig "annotations" "helm.sh/resource-policy" "" $metadata) "keep" -}}
 {{- if not (or (hasKey $ensembles $name) (hasKey $.Release (print "zk-agent/" $other)) $isKept) -}}
-{{- fail (printf "the running ensemble %s would be deleted, and %s would start empty; set ensembleName=%s for the dependency that keeps its data, or see \"As a dependency\" in docs/guides/use-the-helm-chart-from-other-tools.md" $other $name $other) -}}
+{{- fail (printf "the running ensemble %s would be deleted, and %s would start empty; set ensembleName=%s for the dependency that keeps its data, or see \"As a dependency\" in docs/guides/run-on-kubernetes.md" $other $name $other) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -47,7 +47,7 @@ because envsubst or a post-renderer replaces them before Kubernetes sees them.
 {{- $wanted := get $.Values $volume -}}
 {{- $size := include "zk-agent.quantity" $wanted.size -}}
 {{- if and $size (ne $size (include "zk-agent.quantity" $claim.resources.requests.storage)) -}}
-{{- fail (printf "an upgrade cannot resize volumes; expand them as described in docs/guides/grow-a-kubernetes-volume.md, or keep %s.size=%v" $volume $claim.resources.requests.storage) -}}
+{{- fail (printf "an upgrade cannot resize volumes; expand them as described in docs/guides/run-on-kubernetes.md#grow-a-kubernetes-volume, or keep %s.size=%v" $volume $claim.resources.requests.storage) -}}
 {{- end -}}
 {{- /* An admission webhook may fill in a missing class, so that is refused only if the membership would change. */ -}}
 {{- $class := $claim.storageClassName | default "" -}}

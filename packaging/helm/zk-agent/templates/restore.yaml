@@ -13,7 +13,7 @@ Helm deletes what has the name of a hook. So the claims are rendered only when t
 {{- end }}
 {{- end }}
 {{- if not $found }}
-{{- fail (printf "restore.claim=%s: no such claim is found; create it, and use helm install, which can ask the cluster; for helm template, see Argo CD in docs/guides/use-the-helm-chart-from-other-tools.md" .Values.restore.claim) }}
+{{- fail (printf "restore.claim=%s: no such claim is found; create it, and use helm install, which can ask the cluster; for helm template, see Argo CD in docs/guides/run-on-kubernetes.md" .Values.restore.claim) }}
 {{- end }}
 {{- range $name := ternary (list "data" "log") (list "data") .Values.log.enabled }}
 apiVersion: v1
