@@ -97,6 +97,11 @@ impl ShellVariables {
         self.find(name).unwrap_or(self.unset_value)
     }
 
+    /// Returns whether a variable has been assigned, rather than inherited.
+    pub fn is_assigned(&self, name: &str) -> bool {
+        self.assigned.contains_key(name)
+    }
+
     /// Returns the location of the first assignment whose value contains `text`.
     pub fn location_of(&self, text: &str) -> Option<&str> {
         let (location, _) = self.history.iter().find(|(_, value)| value.contains(text))?;

@@ -72,7 +72,7 @@ impl ConfigWithJavaOptions {
         self.is_protection(key, value) && self.value(key).is_none()
     }
 
-    /// Returns the lines of `previous` whose members or security features are missing or turned
+    /// Returns the lines of `previous` whose members, users or security features are missing or turned
     /// off here. The values of secrets are left out.
     pub fn dropped_lines(&self, previous: &ConfigWithJavaOptions) -> Vec<String> {
         let members = self.peer_addresses();
@@ -97,6 +97,11 @@ impl ConfigWithJavaOptions {
             {
                 lines.push(format!("{key}={}", if is_secret(key) { "..." } else { value }));
             }
+        }
+        let user_files = [names::JAAS_FILE, names::SASL_USERS];
+        if user_files.iter().all(|key| self.value(key).is_none()) {
+            let line = |key| Some(format!("{key}={}", previous.value(key)?));
+            lines.extend(user_files.into_iter().filter_map(line));
         }
         lines
     }

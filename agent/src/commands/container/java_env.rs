@@ -31,6 +31,18 @@ pub fn apply(variables: &mut EnvVariables) -> Result<Option<String>, String> {
     let mut options = Vec::new();
     for directory in directories {
         let found = read_options(directory, variables)?;
+        let is_bypassed =
+            directory != script_dir(variables) && script_dir(variables) != conf_dir(variables);
+        if is_bypassed
+            && !server_options(&[(SERVER_FLAGS.to_owned(), found.clone())].into()).is_empty()
+        {
+            return Err(format!(
+                "a script such as java.env in {} sets ZooKeeper options, but $ZOOCFGDIR selects \
+                 another directory; move the options that you need to the environment variable \
+                 {SERVER_FLAGS}, and remove the script",
+                directory.display()
+            ));
+        }
         if !found.is_empty() {
             sources.push(directory.display().to_string());
             options.push(found);
@@ -73,9 +85,11 @@ fn read_options(directory: &Path, variables: &EnvVariables) -> Result<String, St
     let mut shell = ShellVariables::new(inherited, "");
     let selection = |shell: &ShellVariables| {
         let names = ["ZOOCFGDIR", "ZOOCFG"];
-        selected_path(&names.map(|name| (name.to_owned(), shell.get(name).to_owned())).into())
+        let values = names.map(|name| (name.to_owned(), shell.get(name).to_owned())).into();
+        (script_dir(&values).to_owned(), selected_path(&values))
     };
-    let unchanged = [selection(&shell), selected_path(variables)];
+    let unchanged =
+        [selection(&shell), (script_dir(variables).to_owned(), selected_path(variables))];
 
     for script in SCRIPTS.map(|name| directory.join(name)) {
         let name = script.display().to_string();
@@ -83,15 +97,27 @@ fn read_options(directory: &Path, variables: &EnvVariables) -> Result<String, St
         let selected = selection(&shell);
         if !unchanged.contains(&selected) {
             return Err(format!(
-                "{name} selects another configuration file; set ZOOCFG={} in the container's \
-                 environment",
-                selected.display()
+                "{name} selects another configuration; set ZOOCFGDIR={} and ZOOCFG={} in the \
+                 container's environment",
+                selected.0.display(),
+                selected.1.display()
             ));
         }
     }
     let names = keys::OPTION_VARIABLES.map(|(name, _)| name);
     shell.check_java_options(&names).map_err(refuse)?;
-    Ok(shell.java_options(&names).join(" "))
+    let options = shell.java_options(&names);
+    // The path may depend on a variable that only zkEnv.sh defines.
+    let is_missing =
+        |word: &&&str| keys::option_file(word).is_some_and(|file| !Path::new(file).is_file());
+    if let Some(word) = options.iter().find(is_missing) {
+        return Err(format!(
+            "{}: this line names a file of Java options that does not exist; write its absolute \
+             path without variables",
+            shell.location_of(word).unwrap_or_default()
+        ));
+    }
+    Ok(options.join(" "))
 }
 
 /// Returns the last value that the Java options in `variables` give to each key.

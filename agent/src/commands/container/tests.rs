@@ -602,6 +602,45 @@ fn a_script_cannot_select_another_file_unnoticed() {
 }
 
 #[test]
+fn a_script_cannot_select_other_scripts_unnoticed() {
+    let volume = TestVolume::new();
+    volume.write("c/zookeeper-env.sh", &volume.expand("ZOOCFGDIR=~/e"));
+    volume.write("e/java.env", "JVMFLAGS=-DmaxCnxns=1");
+    volume.write("e/zoo.cfg", "dataDir=~/d\nclientPort=2181\n");
+    assert!(
+        volume
+            .prepare_from("ZOOCFG=~/e/zoo.cfg")
+            .unwrap_err()
+            .contains(&volume.expand("ZOOCFGDIR=~/e"))
+    );
+    let given = "ZOOCFGDIR=~/e|ZOOCFG=~/e/zoo.cfg";
+    assert_eq!(applied_with_scripts(&volume, given).value("maxCnxns"), Some("1"));
+
+    volume.write("c/java.env", "JVMFLAGS=-Dzookeeper.skipACL=yes");
+    assert!(volume.prepare_from(given).unwrap_err().contains("selects another directory"));
+}
+
+#[test]
+fn a_missing_option_file_in_a_script_stops_the_start() {
+    for option in ["@$ZOOKEEPER_PREFIX/jvm.options", "-XX:VMOptionsFile=jvm.options"] {
+        let volume = TestVolume::new();
+        volume.write("c/java.env", &format!("\nSERVER_JVMFLAGS={option}"));
+        assert!(
+            volume.prepare_from("").unwrap_err().contains("java.env:2: this line names a file")
+        );
+    }
+}
+
+#[test]
+fn a_selected_file_cannot_drop_the_users() {
+    let config =
+        |text: &str| ConfigWithJavaOptions::of(text.as_bytes(), &EnvVariables::new()).unwrap();
+    let previous = config("java.security.auth.login.config=/jaas");
+    assert_eq!(config("").dropped_lines(&previous), ["java.security.auth.login.config=/jaas"]);
+    assert_eq!(config("sasl.users=/users").dropped_lines(&previous), [""; 0]);
+}
+
+#[test]
 fn option_files_in_kafka_opts_are_applied_or_reported_once() {
     let volume = TestVolume::new();
     let file = volume.0.path().join("jvm.options");

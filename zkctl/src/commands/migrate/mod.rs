@@ -213,7 +213,7 @@ fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Res
 /// Returns zk-agent's current settings, which ZooKeeper must match after the rollback.
 ///
 /// The settings may have changed since the migration. A difference is an error unless there is a
-/// custom start command, which may add the missing options.
+/// custom start command or an unreadable script, which may add the missing options.
 fn required_for_rollback(
     zookeeper: &ServerInstallation,
     common: &CommonMigrateArgs,
@@ -251,14 +251,15 @@ fn required_for_rollback(
         ..required.clone()
     };
     if let Some(pairs) = changed.describe_access_differences(ServerProgram::ZooKeeper, &actual) {
-        for problem in &zookeeper.settings.scripts.problems {
-            eprintln!("zkctl: {problem}");
-        }
         let message = format!(
             "ZooKeeper would not admit the same clients as zk-agent: ZooKeeper's files have \
              {pairs}; correct these settings, or add --options-taken"
         );
         match common.start {
+            None if !zookeeper.settings.scripts.problems.is_empty() => eprintln!(
+                "zkctl: ZooKeeper's unit or start scripts cannot be read completely, so its \
+                 settings are compared after it has started; the readable part has {pairs}"
+            ),
             None => return Err(unchanged(CommandFailure::new(exit::CHECK_FAILED, message))),
             Some(_) => eprintln!("zkctl: unless --start sets these options, {message}"),
         }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use zk_config::shell::{SCRIPTS, ShellVariables, UNKNOWN};
 use zk_config::text;
 
-use super::systemd_units::{COMMAND_VARIABLE, SystemdUnit};
+use super::systemd_units::{COMMAND_VARIABLE, SCRIPT_DIR_VARIABLE, SystemdUnit};
 
 /// The variables that contain JVM options, in order of increasing precedence.
 ///
@@ -44,11 +44,12 @@ pub struct StartScripts {
 }
 
 impl StartScripts {
-    /// Reads the unit, and then the scripts that belong to the configuration directory.
+    /// Reads the unit, and then the scripts that `zkEnv.sh` would run.
     pub fn read(conf_dir: &Path, unit: Option<&SystemdUnit>) -> StartScripts {
         // `JVMFLAGS="$JVMFLAGS ..."` is common even when the variable is unset.
         let empty = OPTION_VARIABLES.map(|name| (name.to_owned(), String::new()));
-        let known = empty.into_iter().chain([("ZOOCFGDIR".into(), conf_dir.display().to_string())]);
+        let known =
+            empty.into_iter().chain([(SCRIPT_DIR_VARIABLE.into(), conf_dir.display().to_string())]);
         let mut variables = ShellVariables::new(known.collect(), UNKNOWN);
         let mut problems = Vec::new();
         if let Some(Err(problem)) = unit.map(|unit| unit.apply_to(&mut variables)) {
@@ -56,9 +57,16 @@ impl StartScripts {
         }
 
         let debian = conf_dir.starts_with("/etc/zookeeper").then(|| PathBuf::from(DEBIAN_DEFAULTS));
-        let scripts = SCRIPTS.map(|name| conf_dir.join(name));
-        for file in [conf_dir.join("environment")].into_iter().chain(debian).chain(scripts) {
-            let name = file.display().to_string();
+        let files = [conf_dir.join("environment")].into_iter().chain(debian);
+        for file in files.chain(SCRIPTS.map(PathBuf::from)) {
+            // Each script may change the directory in which the next one is found.
+            let is_script = SCRIPTS.iter().any(|name| file == Path::new(name));
+            let file = if is_script {
+                Path::new(variables.get(SCRIPT_DIR_VARIABLE)).join(file)
+            } else {
+                file
+            };
+            let name = file.display().to_string().replace(UNKNOWN, "?");
             let problem = match text::read_lossy(&file) {
                 Ok(text) => variables.read(&name, &text).err().map(|error| error.to_string()),
                 Err(error) if error.kind() == ErrorKind::NotFound => None,
@@ -86,5 +94,44 @@ impl StartScripts {
             "{location}: this option depends on an option file, or on a variable, specifier or \
              escape that zkctl cannot resolve; {REMEDY}"
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the options of a unit with these lines, and the number of problems. `@` stands for a
+    /// directory that has `java.env` files in `own`, `zk/conf` and `other`.
+    fn options(lines: &str) -> (String, usize) {
+        let top = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(top.path().join("zk/bin")).unwrap();
+        for dir in ["own", "zk/conf", "other"] {
+            std::fs::create_dir(top.path().join(dir)).unwrap();
+            std::fs::write(top.path().join(dir).join("java.env"), format!("JVMFLAGS=-Dfrom={dir}"))
+                .unwrap();
+        }
+        let unit = SystemdUnit::with_service(&lines.replace('@', top.path().to_str().unwrap()));
+        let scripts = StartScripts::read(&top.path().join("own"), Some(&unit));
+        (scripts.options().join(" "), scripts.problems.len())
+    }
+
+    #[test]
+    fn the_scripts_come_from_the_directory_that_zk_server_uses() {
+        for (lines, dir) in [
+            ("ExecStart=@/zk/bin/zkServer.sh start @/own/zoo.cfg", "zk/conf"),
+            ("ExecStart=-/bin/bash @/zk/bin/zkServer.sh start @/own/zoo.cfg", "zk/conf"),
+            ("ExecStart=@/zk/bin/zkServer.sh --config @/other start", "other"),
+            ("Environment=ZOOCFGDIR=@/other\nExecStart=@/zk/bin/zkServer.sh start", "other"),
+            ("ExecStart=@/missing/bin/zkServer.sh start", "own"),
+        ] {
+            assert_eq!(options(lines), (format!("-Dfrom={dir}"), 0), "{lines}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_environment_keeps_the_options_of_the_command() {
+        let lines = "ExecStart=/bin/java -Da=1 Main\nUnsetEnvironment=A";
+        assert_eq!(options(lines), ("-Dfrom=own -Da=1".to_owned(), 1));
     }
 }

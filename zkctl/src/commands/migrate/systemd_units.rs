@@ -17,6 +17,9 @@ use super::process::{agent_options, parse_agent_args};
 /// The name under which the Java options on a unit's command line are stored as a variable.
 pub const COMMAND_VARIABLE: &str = "ExecStart";
 
+/// The variable for the directory whose scripts `zkEnv.sh` runs.
+pub const SCRIPT_DIR_VARIABLE: &str = "ZOOCFGDIR";
+
 /// The directories that contain units, in order of decreasing precedence. Any directories in
 /// `SYSTEMD_UNIT_PATH` are searched first.
 const UNIT_DIRS: [&str; 5] = [
@@ -65,6 +68,13 @@ impl SystemdUnit {
             let files = files_by_name(unit_dirs.iter().cloned(), ".service");
             files.keys().map(|name| SystemdUnit::read(&unit_dirs, &files, name)).find(starts)
         })
+    }
+
+    /// Returns a unit whose `[Service]` section has these lines.
+    #[cfg(test)]
+    pub fn with_service(lines: &str) -> SystemdUnit {
+        let settings = service_settings("unit", &format!("[Service]\n{lines}"));
+        SystemdUnit { name: "zookeeper.service".to_owned(), settings, read_error: None }
     }
 
     fn read(unit_dirs: &[PathBuf], files: &BTreeMap<String, PathBuf>, name: &str) -> SystemdUnit {
@@ -195,9 +205,13 @@ impl SystemdUnit {
 
     /// Adds the unit's environment to `variables`, and its Java options as [`COMMAND_VARIABLE`].
     pub fn apply_to(&self, variables: &mut ShellVariables) -> Result<(), String> {
-        self.read_environment(variables)?;
-        let Some(command) = self.values("ExecStart").last() else { return Ok(()) };
+        // The command's own options are still needed if the operator accepts an unknown environment.
+        let environment = self.read_environment(variables);
+        let Some(command) = self.values("ExecStart").last() else { return environment };
         let mut arguments = self.arguments(command, variables)?;
+        if let Some(dir) = script_dir(&self.words(command)?, &arguments, variables) {
+            variables.set(&command.location, SCRIPT_DIR_VARIABLE, &dir);
+        }
         let may_be_option = |word: &&str| {
             word.starts_with(UNKNOWN) || word.contains("-D") || option_file(word).is_some()
         };
@@ -210,7 +224,7 @@ impl SystemdUnit {
             let problem = "an argument contains spaces, and may be a shell command";
             return Err(format!("{}: {problem}", command.location));
         }
-        Ok(())
+        environment
     }
 
     /// Returns the options that this unit passes to zk-agent.
@@ -231,6 +245,22 @@ impl SystemdUnit {
         }
         Ok(options)
     }
+}
+
+/// Returns the directory that `zkServer.sh` chooses for its scripts, if `words` run that program.
+/// A configuration file among its arguments does not change this directory.
+fn script_dir(
+    words: &[String],
+    arguments: &[String],
+    variables: &ShellVariables,
+) -> Option<String> {
+    let program = words.iter().find(|word| word.ends_with("/zkServer.sh"))?;
+    if let Some(pair) = arguments.windows(2).find(|pair| pair[0] == "--config") {
+        return Some(pair[1].clone());
+    }
+    let default = Path::new(&program[program.find('/')?..]).with_file_name("../conf");
+    let applies = !variables.is_assigned(SCRIPT_DIR_VARIABLE) && default.is_dir();
+    applies.then(|| default.display().to_string())
 }
 
 fn unit_dirs() -> Vec<PathBuf> {
