@@ -6,13 +6,10 @@ use zk_wire::duration::parse_millis;
 
 use crate::sys::date;
 
-/// The default formats of systemd, of Java and date(1), of Git, and of HTTP and email headers.
-const TIME_FORMATS: [&str; 4] = [
-    "%a %Y-%m-%d %H:%M:%S%.f %z",
-    "%a %b %d %H:%M:%S %z %Y",
-    "%a %b %d %H:%M:%S %Y %z",
-    "%a, %d %b %Y %H:%M:%S %z",
-];
+/// The default formats of Java and date(1), of Git, and of HTTP headers, without their weekday.
+const TIME_FORMATS: [&str; 3] =
+    ["%b %d %H:%M:%S %z %Y", "%b %d %H:%M:%S %Y %z", "%d %b %Y %H:%M:%S %z"];
+const WEEKDAYS: [&str; 7] = ["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"];
 const DAY_MS: i64 = 86_400_000;
 /// The earliest time, in 2001, for which a bare number is accepted as a Unix timestamp.
 const UNIX_TIME_MS_MIN: i64 = 1_000_000_000_000;
@@ -78,12 +75,25 @@ fn parse_unix_time(text: &str, now_ms: i64) -> Option<i64> {
     [number, number.checked_mul(1000)?].into_iter().find(|ms| plausible.contains(ms))
 }
 
-/// Parses a time with a zone, in ISO 8601 or one of the [`TIME_FORMATS`].
+/// Parses a time with a zone, in ISO 8601 or one of the [`TIME_FORMATS`]. A weekday may precede it,
+/// as in systemd's format.
 fn parse_time(text: &str) -> Option<i64> {
     let text = text.to_ascii_uppercase().replace("UTC", "+0000").replace("GMT", "+0000");
+    let is_weekday = |word: &&str| WEEKDAYS.contains(&word.trim_end_matches(','));
+    // Some zones are abbreviated as `+08`, but `%z` needs four digits.
+    let with_minutes = |word: &str| {
+        if word.len() == 3 && word.starts_with(['+', '-']) {
+            format!("{word}00")
+        } else {
+            word.to_owned()
+        }
+    };
+    let text =
+        Vec::from_iter(text.split_whitespace().skip_while(is_weekday).map(with_minutes)).join(" ");
     let iso = text.replace(" +", "+").replace(" -", "-").replace(" Z", "Z");
     let named = || TIME_FORMATS.iter().find_map(|format| Timestamp::strptime(format, &text).ok());
-    iso.parse().ok().or_else(named).map(Timestamp::as_millisecond)
+    // `%Y` would take a year of two digits for one in antiquity.
+    iso.parse().ok().or_else(named).map(Timestamp::as_millisecond).filter(|ms| *ms >= 0)
 }
 
 impl std::fmt::Display for HistoryMoment {
@@ -144,6 +154,10 @@ mod tests {
             "2026-03-02 09:14 UTC",
             "20260302T091400Z",
             "Mon 2026-03-02 09:14:00 UTC",
+            "Mon 2026-03-02 17:14:00 +08",
+            "Mon 2026-03-02 10:14 +01:00",
+            "Mon Mar  2 06:14:00 -03 2026",
+            "02 Mar 2026 09:14:00 GMT",
             "Mon Mar  2 09:14:00 UTC 2026",
             "Mon, 02 Mar 2026 09:14:00 GMT",
             "Mon Mar 2 05:44:00 2026 -0330",
@@ -163,6 +177,7 @@ mod tests {
             "2026-03-02 09:14 UTC+1",
             "2026-03-02T09:14.5Z",
             "03/02/2026 09:14 UTC",
+            "Mon, 02 Mar 26 09:14:07 GMT",
             "4294967297",
             "20260302",
             "1 month ago",

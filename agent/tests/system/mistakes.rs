@@ -89,7 +89,7 @@ fn dynamic_files_repeat_no_server() {
     );
     fs::write(place.path().join("myid"), b"\xff\xfe2\0").unwrap();
     fs::write(place.path().join("list"), "server.1=a:1:2\nserver.2=b:1:2\n").unwrap();
-    assert_eq!(place.load(&main).unwrap_err(), "myid: myid: is UTF-16; save it as UTF-8");
+    assert_eq!(place.load(&main).unwrap().core.ensemble.unwrap().me, 2);
 }
 
 /// Goal: an obviously mistyped path is refused, unless it holds data.

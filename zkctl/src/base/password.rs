@@ -39,9 +39,9 @@ impl PasswordArgs {
 
 fn read_line() -> Result<String> {
     interrupt::run_blocking(|| stdin().lock().split(b'\n').next().transpose())?
-        .and_then(|line| {
-            PasswordFile::new(line.unwrap_or_default()).text(PasswordFilePart::FirstLine)
-        })
+        // The line was split off as bytes, which could cut a character of UTF-16 in half.
+        .and_then(|line| String::from_utf8(line.unwrap_or_default()).map_err(std::io::Error::other))
+        .and_then(|line| PasswordFile::new(line.into_bytes()).text(PasswordFilePart::FirstLine))
         .map_err(|error| CommandFailure::usage(format!("standard input: {error}")))
 }
 

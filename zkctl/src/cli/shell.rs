@@ -56,7 +56,9 @@ pub fn shell(ctx: &mut CommandContext<'_>, context: Option<String>) -> Result<()
     }
 
     for line in std::io::stdin().lock().lines() {
-        if !shell.run_line(ctx, &line?)? {
+        let line =
+            line.map_err(|error| CommandFailure::usage(format!("standard input: {error}")))?;
+        if !shell.run_line(ctx, line.trim_start_matches('\u{feff}'))? {
             break;
         }
     }

@@ -23,7 +23,7 @@ pub fn check(server: &TestServer) {
     assert_eq!(lines[8..11], ["/s/mine", "[\"a\",\"mine\"]", "/"]);
     assert!(out.contains("\n14 - history\n"), "{out}");
     assert!(out.ends_with("/\nprintwatches is on\n"), "redo 2 is pwd: {out}");
-    let out = good_fed(server, &["shell"], "close\nls /\nconnect\npwd\n");
+    let out = good_fed(server, &["shell"], "\u{feff}close\nls /\nconnect\npwd\n");
     assert_eq!(out, "zookeeper\n/\n");
 
     // Failed lines are reported and the others still run; the exit code is the first failure's.

@@ -279,7 +279,7 @@ fn shared_files(model: &ManagedMember) -> Result<BTreeMap<String, Vec<u8>>> {
     let mut files = BTreeMap::new();
     for path in paths {
         let bytes = model.remote().run(&command_line(&["cat", "--", &path]), b"")?;
-        if String::from_utf8_lossy(&bytes).contains("Krb5LoginModule") {
+        if zk_config::text::decode_unchecked(&bytes).0.contains("Krb5LoginModule") {
             return refuse(format!(
                 "with Kerberos, each host needs its own keytab; {MANUAL_REMEDY}"
             ));
