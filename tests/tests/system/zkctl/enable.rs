@@ -236,6 +236,13 @@ fn an_ensemble_gets_tls_and_nobody_notices() {
     println!("{}", ran.out);
     let (ran, restarted) = hosts.enable(&[], |_| unreachable!("all is done"));
     assert!(ran.exit == 0 && restarted.is_empty(), "{ran:?}");
+    // A member that lacks only its TLS client port takes part in the first round alone.
+    let file = hosts.ensemble.servers[0].home().join("zoo.cfg");
+    let complete = hosts.settings(0);
+    std::fs::write(&file, complete.replace("secureClientPort=", "#secureClientPort=")).unwrap();
+    let (shown, _) = hosts.enable(&["--dry-run"], |_| unreachable!("it changes nothing"));
+    assert_eq!(shown.out.matches("restart\n").count(), 1, "{shown:?}");
+    std::fs::write(&file, complete).unwrap();
 
     client.exists("/", false).expect("the session goes on");
     assert_eq!(client.identity().id, session);

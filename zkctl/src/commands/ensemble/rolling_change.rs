@@ -131,17 +131,18 @@ pub trait RollingChange {
 
         job.ctx.check_interrupt()?;
         job.report(&remote.name, "restore the previous configuration, restart")?;
-        let reverted = conf.write(&previous).and_then(|()| {
-            self.wait_until_safe(job, member)?;
-            self.restart_server(job, member)?;
-            remote.execute(&remove_backup)
-        });
-        refuse(match reverted {
-            Ok(()) => {
-                format!("{failure}; {} is running with its previous configuration", remote.name)
-            }
-            Err(second) => format!("{failure}; reverting to {backup} also failed: {second}"),
-        })
+        if let Err(second) = conf.write(&previous) {
+            return refuse(format!("{failure}; reverting to {backup} also failed: {second}"));
+        }
+        let restarted =
+            self.wait_until_safe(job, member).and_then(|()| self.restart_server(job, member));
+        let outcome = match restarted.and_then(|()| remote.execute(&remove_backup)) {
+            Ok(()) => "is running with its previous configuration".to_owned(),
+            Err(second) => format!(
+                "has its previous configuration again, but its restart also failed: {second}"
+            ),
+        };
+        refuse(format!("{failure}; {} {outcome}", remote.name))
     }
 }
 

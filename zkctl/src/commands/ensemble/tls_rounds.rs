@@ -6,7 +6,7 @@
 use zk_wire::properties::PropertiesDocument;
 
 use super::job::EnsembleJob;
-use super::rolling_change::{RollingChange, members_to_advance};
+use super::rolling_change::{ConfiguredServer, RollingChange, members_to_advance, was_interrupted};
 use crate::base::failure::Result;
 use crate::commands::tls::config_state::{PORT_UNIFICATION, QuorumTlsStep, SSL_QUORUM};
 
@@ -32,15 +32,26 @@ pub fn run<R: RollingChange>(
     after_first_round: impl Fn(&mut EnsembleJob<'_, '_>) -> Result<bool>,
 ) -> Result<()> {
     let mut must_all_restart = false;
+    let mut previous_step = None;
     for (step, description) in ROUNDS {
-        let edit = |member: &_, settings: &_| edit(member, settings, step);
-        let outdated = if must_all_restart {
-            Vec::from_iter(members)
-        } else {
-            members_to_advance(members, &edit)?
-        };
-        restart.apply(job, outdated, description, &edit)?;
+        let edit_now = |member: &_, settings: &_| edit(member, settings, step);
+        let mut outdated = Vec::new();
+        for member in members_to_advance(members, &edit_now)? {
+            // An earlier round has already made the changes that do not belong to this step.
+            let settings = &member.conf().document;
+            let is_done = previous_step.is_some_and(|previous| {
+                edit(member, settings, previous) == edit_now(member, settings)
+            });
+            if !is_done || was_interrupted(member.conf())? {
+                outdated.push(member);
+            }
+        }
+        if must_all_restart {
+            outdated = Vec::from_iter(members);
+        }
+        restart.apply(job, outdated, description, &edit_now)?;
         must_all_restart = step == QuorumTlsStep::AcceptsTls && after_first_round(job)?;
+        previous_step = Some(step);
     }
     Ok(())
 }
