@@ -78,7 +78,7 @@ fn run_job(
     job: &DataDirCommand,
 ) -> ExitCode {
     match load_offline(config, overrides, matches!(job, DataDirCommand::Backup { .. })) {
-        Ok(settings) => match offline::run(job, &settings, &mut logging::print_message) {
+        Ok(settings) => match offline::run(job, &settings) {
             Ok(text) => print(&text),
             Err(failure) => fail(&failure),
         },

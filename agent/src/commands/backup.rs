@@ -20,6 +20,7 @@ use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::IoErrorContext;
 use crate::disk::log::committed::CommittedLog;
 use crate::history::HistoryMoment;
+use crate::service::logging::print_message;
 use crate::settings::offline::OfflineToolSettings;
 use crate::sys::clock;
 
@@ -32,7 +33,6 @@ pub fn run(
     to: &Path,
     keep: Option<usize>,
     before: Option<HistoryMoment>,
-    print_notice: &mut dyn FnMut(&str),
 ) -> Result<String, ToolError> {
     let to_stdout = to == Path::new("-");
     if to_stdout && (keep.is_some() || stdout().is_terminal()) {
@@ -72,7 +72,7 @@ pub fn run(
 
     if is_newest {
         match staleness_warning(settings, committed, member_id, zxid) {
-            Some(warning) => print_notice(&format!("warning: {warning}")),
+            Some(warning) => print_message(&format!("warning: {warning}")),
             None if committed.is_some() => report_backup(settings),
             None => {}
         }
@@ -80,7 +80,7 @@ pub fn run(
 
     let mut text = format!("backup={} zxid={zxid} znodes={znodes}\n", path.display());
     if to_stdout {
-        print_notice(text.trim_end());
+        print_message(text.trim_end());
         text.clear();
     }
     for path in removed {

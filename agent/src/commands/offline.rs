@@ -12,6 +12,7 @@ use crate::disk::directory::relocation::move_data;
 use crate::disk::directory::set_aside::set_aside;
 use crate::disk::snapshots::volumes::StorageVolumes;
 use crate::history::HistoryMoment;
+use crate::service::logging::print_message;
 use crate::settings::offline::OfflineToolSettings;
 use crate::sys::clock;
 
@@ -32,21 +33,15 @@ pub enum DataDirCommand {
     },
 }
 
-/// Runs `job` and returns the text to print. Warnings are passed to `print_notice`.
-pub fn run(
-    job: &DataDirCommand,
-    settings: &OfflineToolSettings,
-    print_notice: &mut dyn FnMut(&str),
-) -> Result<String, ToolError> {
+/// Runs `job` and returns the text to print.
+pub fn run(job: &DataDirCommand, settings: &OfflineToolSettings) -> Result<String, ToolError> {
     let OfflineToolSettings { data_dir, log_dir, core, .. } = settings;
     let paths = DataPaths::new(data_dir, Some(log_dir));
     let data = data_dir.display();
     let log = log_dir.display();
     Ok(match job {
-        DataDirCommand::Backup { to, keep, before } => {
-            backup::run(settings, to, *keep, *before, print_notice)?
-        }
-        DataDirCommand::Recover(options) => recover::run(&paths, core, options, print_notice)?,
+        DataDirCommand::Backup { to, keep, before } => backup::run(settings, to, *keep, *before)?,
+        DataDirCommand::Recover(options) => recover::run(&paths, core, options)?,
         DataDirCommand::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)?
         {
             Some(aside) => {
@@ -56,7 +51,7 @@ pub fn run(
                 let snapshot_bytes = file.map_or(0, |file| file.len());
                 let volumes = StorageVolumes::measure(&paths);
                 if let Some(warning) = volumes.set_aside_warning(snapshot_bytes) {
-                    print_notice(&format!("warning: {warning}"));
+                    print_message(&format!("warning: {warning}"));
                 }
                 format!("{ASIDE_DIRECTORY}{}\n", aside.display())
             }

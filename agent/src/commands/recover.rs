@@ -31,6 +31,7 @@ use crate::disk::recovery::restore;
 use crate::disk::snapshots::volumes::StorageVolumes;
 use crate::disk::source::MappedFile;
 use crate::json::{Json, object};
+use crate::service::logging::print_message;
 use crate::sys::clock;
 
 /// The default epoch increase, which allows for elections that the lost members may have held
@@ -80,17 +81,12 @@ pub struct RecoverOptions {
     pub json: bool,
 }
 
-/// Recovers the data and returns the text to print. Warnings are passed to `print_notice`.
+/// Recovers the data and returns the text to print.
 ///
 /// # Errors
 /// Fails if a server is using the directory, the source cannot be loaded, or the requested epoch is
 /// out of range.
-pub fn run(
-    configured: &DataPaths,
-    config: &Config,
-    options: &RecoverOptions,
-    print_notice: &mut dyn FnMut(&str),
-) -> Result<String> {
+pub fn run(configured: &DataPaths, config: &Config, options: &RecoverOptions) -> Result<String> {
     let mut _locks = Vec::new();
     let mut finished_view = None;
     if options.dry_run {
@@ -116,7 +112,7 @@ pub fn run(
             .extend(StorageVolumes::measure_without_spares(configured).set_aside_warning(bytes));
     }
     for warning in &warnings {
-        print_notice(&format!("warning: {warning}"));
+        print_message(&format!("warning: {warning}"));
     }
     let (members, old_cluster) = membership(paths);
     let all_znodes = recovered.tree.len();

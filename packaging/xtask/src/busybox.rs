@@ -65,18 +65,18 @@ pub fn add_to_image(
     let system = DebianPackages::new(toolchain.architecture()?, target);
     let mut components = Vec::new();
     for [package, file, destination, license] in PROGRAMS {
-        host::install(&find(&system, package, file)?, &image.join(destination))?;
+        host::copy(&find(&system, package, file)?, &image.join(destination))?;
         components.push(system_component::register_package(image, &system, package, license)?);
     }
     for [package, file, license] in LIBRARIES {
-        host::install(&find(&system, package, file)?, &image.join("usr/lib").join(file))?;
+        host::copy(&find(&system, package, file)?, &image.join("usr/lib").join(file))?;
         components.push(system_component::register_package(image, &system, package, license)?);
     }
     system.copy_source(&system.record("busybox")?, &image.join("usr/share/doc/busybox/source"))?;
 
     for script in SCRIPTS.map(|path| image.join(path)) {
         let name = script.file_name().expect("every script has a name");
-        host::install(&root.join("packaging/oci/busybox").join(name), &script)?;
+        host::copy(&root.join("packaging/oci/busybox").join(name), &script)?;
         host::set_mode(&script, 0o755)?;
     }
     let programs = image.join("usr/bin");
@@ -86,7 +86,6 @@ pub fn add_to_image(
         }
     }
     for (link, target) in LINKS {
-        create_parent(&image.join(link))?;
         host::symlink(image, target, link)?;
     }
     host::create_dir_all(&image.join("tmp"))?;
@@ -120,8 +119,4 @@ fn find(system: &DebianPackages, package: &str, file: &str) -> Result<PathBuf, S
     let entries = host::entries_below(&system.unpack(package)?)?;
     let found = entries.into_iter().find(|path| path.ends_with(file));
     found.ok_or_else(|| format!("the package {package} has no {file}"))
-}
-
-fn create_parent(path: &Path) -> Result<(), String> {
-    host::create_dir_all(path.parent().expect("the path is inside the image"))
 }

@@ -71,7 +71,7 @@ impl Changelog {
     }
 }
 
-fn date(time: &str, format: &str) -> Result<String, String> {
+pub fn date(time: &str, format: &str) -> Result<String, String> {
     let output =
         host::output(Command::new("date").args(["-u", "-d", time, format]).env("LC_ALL", "C"))?;
     Ok(output.trim().to_owned())

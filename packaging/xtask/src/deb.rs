@@ -41,7 +41,6 @@ pub fn make(
 fn prepare(builder: &WorkspaceBuilder, changelog: &Changelog, source: &Path) -> Result<(), String> {
     let root = &builder.root;
     let debian = source.join("debian");
-    host::create_dir_all(&debian.join("source"))?;
     for file in stage::files(&root.join("packaging/deb"))? {
         let to = debian.join(file.file_name().unwrap_or_default());
         host::copy(&file, &to)?;

@@ -119,7 +119,7 @@ impl DebianPackages {
         download.args(["source", "--download-only", "--only-source", &selection]);
         host::output(download.current_dir(&cached))?;
         for file in host::entries_below(&cached)? {
-            host::install(&file, &directory.join(file.file_name().unwrap_or_default()))?;
+            host::copy(&file, &directory.join(file.file_name().unwrap_or_default()))?;
         }
         Ok(())
     }

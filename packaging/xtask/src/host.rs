@@ -30,24 +30,27 @@ pub fn read(path: &Path) -> Result<String, String> {
     std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))
 }
 
+fn create_parent(path: &Path) -> Result<(), String> {
+    create_dir_all(path.parent().expect("a file has a directory"))
+}
+
+/// Writes a file, after creating its directory.
 pub fn write(path: &Path, contents: &(impl AsRef<[u8]> + ?Sized)) -> Result<(), String> {
+    create_parent(path)?;
     std::fs::write(path, contents).map_err(|error| format!("{}: {error}", path.display()))
 }
 
+/// Copies a file, after creating the directory of the copy.
 pub fn copy(from: &Path, to: &Path) -> Result<(), String> {
+    create_parent(to)?;
     let copied = std::fs::copy(from, to);
     copied.map(|_| ()).map_err(|error| format!("{} to {}: {error}", from.display(), to.display()))
-}
-
-/// Copies a file, after creating the directory of the copy.
-pub fn install(from: &Path, to: &Path) -> Result<(), String> {
-    create_dir_all(to.parent().expect("a file has a directory"))?;
-    copy(from, to)
 }
 
 /// Creates or replaces a symbolic link.
 pub fn symlink(folder: &Path, to: &str, name: &str) -> Result<(), String> {
     let link = folder.join(name);
+    create_parent(&link)?;
     // The link may not exist yet.
     let _ = std::fs::remove_file(&link);
     std::os::unix::fs::symlink(to, &link).map_err(|error| format!("{}: {error}", link.display()))

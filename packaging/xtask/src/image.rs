@@ -130,15 +130,9 @@ impl SourceCommit {
             Ok(seconds) => seconds,
             Err(_) => git(&["log", "-1", "--format=%ct"])?,
         };
-        let date = format!("@{seconds}");
-        let created = host::output(Command::new("date").args([
-            "--utc",
-            "--date",
-            &date,
-            "+%Y-%m-%dT%H:%M:%SZ",
-        ]))?;
+        let created = crate::changelog::date(&format!("@{seconds}"), "+%Y-%m-%dT%H:%M:%SZ")?;
         let revision = git(&["rev-parse", "HEAD"])?;
-        Ok(SourceCommit { seconds, created: created.trim().to_owned(), revision })
+        Ok(SourceCommit { seconds, created, revision })
     }
 
     /// Returns a command that appends the entries given as further arguments to an archive. They
@@ -170,7 +164,7 @@ fn lay_out(tree: &Path, binaries: &Path, builder: &WorkspaceBuilder) -> Result<(
 /// Copies a program or library to a path inside the tree, and returns the copy.
 fn install(file: &Path, tree: &Path, path: &str) -> Result<PathBuf, String> {
     let copy = tree.join(path.trim_start_matches('/'));
-    host::install(file, &copy)?;
+    host::copy(file, &copy)?;
     host::set_mode(&copy, 0o755)?;
     Ok(copy)
 }

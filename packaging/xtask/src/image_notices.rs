@@ -22,7 +22,7 @@ pub fn add_to_image(
     let linked = crates::linked_into_programs(builder)?;
     for program in PROGRAMS {
         let directory = tree.join("usr/share/licenses").join(program);
-        host::install(&builder.root.join("LICENSE"), &directory.join("LICENSE"))?;
+        host::copy(&builder.root.join("LICENSE"), &directory.join("LICENSE"))?;
         let notice = licences::third_party_notice(&linked, program, false)?;
         host::write(&directory.join("THIRD-PARTIES"), &notice)?;
     }
@@ -36,7 +36,6 @@ pub fn add_to_image(
         .replace("@VERSION@", env!("CARGO_PKG_VERSION"))
         .replace("@COMPONENTS@", &list);
     let directory = tree.join("usr/share/doc/zk-agent");
-    host::create_dir_all(&directory)?;
     host::write(&directory.join("README"), &readme)?;
 
     let expression = license_expression(&linked, components);

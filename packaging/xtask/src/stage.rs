@@ -108,16 +108,12 @@ struct StagingTree<'a> {
 impl StagingTree<'_> {
     /// Copies a file into a directory of the staging tree, preserving its mode.
     fn install(&self, from: &Path, folder: &str) -> Result<(), String> {
-        let folder = self.out.join(folder);
-        host::create_dir_all(&folder)?;
         let name = from.file_name().ok_or_else(|| format!("{} is not a file", from.display()))?;
-        host::copy(from, &folder.join(name))
+        host::copy(from, &self.out.join(folder).join(name))
     }
 
     fn write(&self, contents: &(impl AsRef<[u8]> + ?Sized), file: &str) -> Result<(), String> {
-        let file = self.out.join(file);
-        host::create_dir_all(file.parent().unwrap_or(self.out))?;
-        host::write(&file, contents)
+        host::write(&self.out.join(file), contents)
     }
 
     fn drop_in(&self, builder: &WorkspaceBuilder) -> Result<(), String> {
@@ -147,7 +143,6 @@ impl StagingTree<'_> {
                 "conf" => self.install(&file, "usr/lib/zk-agent")?,
                 "generator" => {
                     let folder = self.out.join("usr/lib/systemd/system-generators");
-                    host::create_dir_all(&folder)?;
                     host::copy(&file, &folder.join("zk-agent-generator"))?;
                 }
                 kind if units.contains(&kind) => self.install(&file, unit_directory)?,

@@ -48,9 +48,9 @@ impl SystemComponent {
 /// Adds the license of this machine's C library to an image. `root` is the repository.
 pub fn register_host_glibc(tree: &Path, root: &Path) -> Result<SystemComponent, String> {
     let license = tree.join(COMMON_LICENSES).join("LGPL-2.1");
-    host::install(&root.join("packaging/oci/LGPL-2.1"), &license)?;
+    host::copy(&root.join("packaging/oci/LGPL-2.1"), &license)?;
     if let Some(notice) = HOST_GLIBC_NOTICES.iter().map(Path::new).find(|path| path.is_file()) {
-        host::install(notice, &tree.join("usr/share/doc/glibc/copyright"))?;
+        host::copy(notice, &tree.join("usr/share/doc/glibc/copyright"))?;
     }
     SystemComponent::host_glibc()
 }
@@ -63,20 +63,19 @@ pub fn register_package(
     license: &'static str,
 ) -> Result<SystemComponent, String> {
     let copyright = format!("usr/share/doc/{name}/copyright");
-    host::install(&packages.unpack(name)?.join(&copyright), &tree.join(&copyright))?;
+    host::copy(&packages.unpack(name)?.join(&copyright), &tree.join(&copyright))?;
     let notice = host::read(&tree.join(&copyright))?;
     let base_files = packages.unpack("base-files")?;
     for reference in notice.split(&format!("{COMMON_LICENSES}/")).skip(1) {
         let mut words = reference.split(|c: char| !c.is_alphanumeric() && !"-.".contains(c));
         let file = words.next().unwrap_or_default().trim_end_matches('.');
         let path = Path::new(COMMON_LICENSES).join(file);
-        host::install(&base_files.join(&path), &tree.join(&path))?;
+        host::copy(&base_files.join(&path), &tree.join(&path))?;
     }
 
     // Scanners know this layout from the Distroless images.
     let record = packages.record(name)?;
     let records = tree.join("var/lib/dpkg/status.d");
-    host::create_dir_all(&records)?;
     host::write(&records.join(name), &record.dpkg_status())?;
     host::write(&tree.join("etc/os-release"), OS_RELEASE)?;
     host::copy(&base_files.join("etc/debian_version"), &tree.join("etc/debian_version"))?;

@@ -3,10 +3,13 @@
 //! The data is written back only if the znode has not changed in the meantime. If it cannot be
 //! written, the edited file is kept in a directory that only the user can access.
 
+use std::fs::Permissions;
 use std::io::IsTerminal;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use tempfile::TempDir;
 use zk_wire::Stat;
 
 use crate::base::durable_file::{FileAccess, IfExists, write_file};
@@ -27,39 +30,19 @@ pub struct EditArgs {
     pub path: String,
 }
 
-/// The temporary file that the editor opens. Its directory is removed on drop unless `is_kept` is
-/// set.
-struct DraftFile {
-    dir: PathBuf,
-    file: PathBuf,
-    is_kept: bool,
-}
-
-impl DraftFile {
-    fn create(znode: &str, data: &[u8]) -> Result<DraftFile> {
-        let pattern = std::env::temp_dir().join("zkctl-edit-XXXXXX");
-        let dir = nix::unistd::mkdtemp(&pattern)
-            .map_err(|error| file_failure(&pattern, &error.into()))?;
-        // Keep the end of a long name, because editors detect the file type from the extension.
-        let name = zk_wire::path::name(znode).chars().rev().take(NAME_CHARS_MAX);
-        let sanitize =
-            |c: char| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' };
-        let name: String = name.map(sanitize).collect::<String>().chars().rev().collect();
-        let draft = DraftFile { file: dir.join(format!("znode-{name}")), dir, is_kept: false };
-        write_file(&draft.file, data, FileAccess::PRIVATE, IfExists::Fail)
-            .map_err(|error| file_failure(&draft.file, &error))?;
-        Ok(draft)
-    }
-}
-
-impl Drop for DraftFile {
-    fn drop(&mut self) {
-        if !self.is_kept
-            && let Err(error) = std::fs::remove_dir_all(&self.dir)
-        {
-            print_notice(&file_failure(&self.dir, &error).message);
-        }
-    }
+/// Creates the file that the editor opens, in a private directory that is removed on drop.
+fn create_draft(znode: &str, data: &[u8]) -> Result<(TempDir, PathBuf)> {
+    let private = Permissions::from_mode(0o700);
+    let dir = tempfile::Builder::new().prefix("zkctl-edit-").permissions(private).tempdir();
+    let dir = dir.map_err(|error| file_failure(&std::env::temp_dir(), &error))?;
+    // Keep the end of a long name, because editors detect the file type from the extension.
+    let name = zk_wire::path::name(znode).chars().rev().take(NAME_CHARS_MAX);
+    let sanitize = |c: char| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' };
+    let name: String = name.map(sanitize).collect::<String>().chars().rev().collect();
+    let file = dir.path().join(format!("znode-{name}"));
+    write_file(&file, data, FileAccess::PRIVATE, IfExists::Fail)
+        .map_err(|error| file_failure(&file, &error))?;
+    Ok((dir, file))
 }
 
 pub fn edit(ctx: &mut CommandContext<'_>, args: &EditArgs) -> Result<()> {
@@ -72,14 +55,14 @@ pub fn edit(ctx: &mut CommandContext<'_>, args: &EditArgs) -> Result<()> {
         return Err(CommandFailure::new(exit::FAILED, message));
     }
 
-    let mut draft = DraftFile::create(&path, &data)?;
-    let editor_result = run_editor(&editor, &draft.file);
+    let (mut draft_dir, draft) = create_draft(&path, &data)?;
+    let editor_result = run_editor(&editor, &draft);
     // Ignore any Ctrl-C that was pressed while the editor was running.
     interrupt::clear();
 
-    let edited = std::fs::read(&draft.file).map_err(|error| {
-        draft.is_kept = true;
-        file_failure(&draft.file, &error)
+    let edited = std::fs::read(&draft).map_err(|error| {
+        draft_dir.disable_cleanup(true);
+        file_failure(&draft, &error)
     })?;
     let edited = without_added_newline(&data, &edited);
     if edited == data {
@@ -90,8 +73,8 @@ pub fn edit(ctx: &mut CommandContext<'_>, args: &EditArgs) -> Result<()> {
 
     let stat =
         editor_result.and_then(|()| write_back(ctx, &path, edited, &stat)).map_err(|failure| {
-            draft.is_kept = true;
-            let message = format!("{failure}; your edit is kept in {}", draft.file.display());
+            draft_dir.disable_cleanup(true);
+            let message = format!("{failure}; your edit is kept in {}", draft.display());
             CommandFailure { message, ..failure }
         })?;
     if ctx.printer.is_json() { print_stat(ctx, &stat) } else { Ok(()) }

@@ -103,6 +103,7 @@ impl DumpOptions {
     }
 }
 
+#[cfg(test)]
 impl Default for DumpOptions {
     fn default() -> DumpOptions {
         DumpOptions {

@@ -1,7 +1,7 @@
 //! The input of a diagnosis: what a caller has found out about an ensemble and its members.
 //!
 //! Almost every fact is optional. A caller without SSH knows nothing about the hosts, and ZooKeeper
-//! and ZooKeeper servers report less about themselves.
+//! reports less about itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -74,7 +74,7 @@ pub fn admit(ctx: &mut CommandContext<'_>, args: &AdmitArgs) -> Result<()> {
     let id = match find_member_id(&membership, &server) {
         Some(id) => id,
         None => {
-            let id = free_id(&membership, args.id.or(Some(client.id_max(&report)? + 1)), &[])?;
+            let id = free_id(&membership, args.id.or(Some(report.own_status.id_max + 1)), &[])?;
             membership.servers.insert(id, server);
             client.set_members(&membership, wait_timeout(ctx))?;
             id

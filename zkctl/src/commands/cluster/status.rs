@@ -152,7 +152,7 @@ fn findings(
         let Some(own) = own.filter(|own| own.id == member.id) else {
             return member_facts(name, member);
         };
-        let info = own.own_status.clone().or_else(|| member.info.clone());
+        let info = Some(own.own_status.clone());
         let mut facts = member_facts(name, &ObservedMember { info, ..member.clone() });
         facts.unreachable.clone_from(&own.unreachable);
         facts.warnings.retain(|warning| !own.warnings.contains(warning));

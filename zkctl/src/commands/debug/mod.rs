@@ -60,7 +60,7 @@ pub fn debug(ctx: &mut CommandContext<'_>, command: &DebugCommand) -> Result<()>
 
 /// Asks through the admin socket, which works even if the certificates have expired.
 fn print_own_status(ctx: &mut CommandContext<'_>) -> Result<()> {
-    let status = local_report(ctx)?.and_then(|(_, report)| report.own_status);
+    let status = local_report(ctx)?.map(|(_, report)| report.own_status);
     let status = status.ok_or_else(|| {
         CommandFailure::usage("debug self: this needs the admin socket of a running server")
     })?;

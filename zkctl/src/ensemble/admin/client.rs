@@ -53,6 +53,13 @@ struct RequestHead {
     body_bytes: u64,
 }
 
+impl RequestHead {
+    /// Returns the head of an authenticated request without a body.
+    fn new(method: &'static str, path: &str) -> RequestHead {
+        RequestHead { method, path: path.to_owned(), authenticates: true, body_bytes: 0 }
+    }
+}
+
 /// The identity that a request names in its `Authorization` header.
 #[derive(Clone, Copy)]
 enum Identity<'a> {
@@ -139,29 +146,17 @@ impl AdminClient {
 
     /// Sends a GET request, and returns the response regardless of its status.
     pub fn get(&self, path: &str) -> Result<AdminResponse> {
-        self.send(RequestHead {
-            method: "GET",
-            path: path.to_owned(),
-            authenticates: true,
-            body_bytes: 0,
-        })
+        self.send(RequestHead::new("GET", path))
     }
 
     /// Sends an unauthenticated GET request, and returns the response regardless of its status.
     pub fn probe(&self, path: &str) -> Result<AdminResponse> {
-        self.send(RequestHead {
-            method: "GET",
-            path: path.to_owned(),
-            authenticates: false,
-            body_bytes: 0,
-        })
+        self.send(RequestHead { authenticates: false, ..RequestHead::new("GET", path) })
     }
 
     /// Sends a request and returns the response body. Any status other than 200 is an error.
     pub fn text(&self, method: &'static str, path: &str) -> Result<String> {
-        let request =
-            RequestHead { method, path: path.to_owned(), authenticates: true, body_bytes: 0 };
-        let response = self.send(request)?;
+        let response = self.send(RequestHead::new(method, path))?;
         match response.status {
             200 => Ok(response.body),
             _ => Err(self.status_failure(path, &response)),
@@ -191,8 +186,7 @@ impl AdminClient {
 
     /// Streams the body of a successful response to `writer`, and returns its `last_zxid` header.
     pub fn download(&self, path: &str, writer: &mut dyn Write) -> Result<Option<String>> {
-        let request =
-            RequestHead { method: "GET", path: path.into(), authenticates: true, body_bytes: 0 };
+        let request = RequestHead::new("GET", path);
         let to_failure = |error: io::Error| self.connection_failure(&error);
         let (head, mut reader) = self.open(&request, |stream| stream).map_err(to_failure)?;
         if head.status != 200 {
@@ -214,8 +208,7 @@ impl AdminClient {
 
     /// Posts like [`Self::upload`], but returns the response regardless of its status.
     pub fn post(&self, path: &str, body: impl Read, body_bytes: u64) -> Result<AdminResponse> {
-        let request =
-            RequestHead { method: "POST", path: path.into(), authenticates: true, body_bytes };
+        let request = RequestHead { body_bytes, ..RequestHead::new("POST", path) };
         let response = self.open(&request, |stream| stream).and_then(|(head, mut reader)| {
             if head.status != 100 {
                 return head.read_body(&mut reader);

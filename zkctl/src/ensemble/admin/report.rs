@@ -21,7 +21,7 @@ use crate::ensemble::servers::request_timeout;
 use crate::output::printer::{print_notice, printable};
 use crate::session::client_session::{DEFAULT_SERVERS, addresses};
 use crate::session::context::CommandContext;
-use crate::session::four_letter::{fields, parse_hex};
+use crate::session::four_letter::parse_hex;
 
 const PATH: &str = "/api/ensemble";
 
@@ -51,7 +51,7 @@ pub struct EnsembleReport {
     /// The voters that the server cannot connect to, with the cause.
     pub unreachable: BTreeMap<i64, String>,
     /// The server's response to `self`.
-    pub own_status: Option<MemberStatus>,
+    pub own_status: MemberStatus,
 }
 
 impl EnsembleReport {
@@ -82,7 +82,7 @@ impl EnsembleReport {
                 .filter_map(|peer| Some((peer["id"].as_i64()?, printable(peer["cause"].as_str()?))))
                 .collect(),
             warnings: items("warnings").filter_map(Value::as_str).map(printable).collect(),
-            own_status: json["self"].as_str().and_then(MemberStatus::parse),
+            own_status: MemberStatus::parse(json["self"].as_str()?)?,
         })
     }
 
@@ -180,19 +180,6 @@ impl AdminClient {
             404 => Ok(None),
             _ => Err(self.status_failure(PATH, &response)),
         }
-    }
-
-    /// Returns the highest server ID in the server's configuration or in `report`.
-    pub fn id_max(&self, report: &EnsembleReport) -> Result<i64> {
-        let keys = fields(&self.settings()?).into_keys();
-        let configured = keys.filter_map(|key| key.strip_prefix("server.")?.parse().ok());
-        let listed = report.membership.iter().flat_map(|membership| membership.servers.keys());
-        Ok(listed
-            .chain(report.synced.iter().flatten())
-            .copied()
-            .chain(configured)
-            .max()
-            .unwrap_or(0))
     }
 
     /// Applies a new membership, provided that its version matches the active version.

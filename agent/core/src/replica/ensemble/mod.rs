@@ -281,8 +281,7 @@ impl EnsembleMember {
                  readonlymode.enabled"
             }
             MemberRole::Learning(learner) if learner.serves() && !learner.leader_runs_agent() => {
-                "the leader runs ZooKeeper or an early release; move the leadership to an \
-                 upgraded member"
+                "the leader runs ZooKeeper; move the leadership to a zk-agent member"
             }
             _ => return None,
         };
