@@ -10,7 +10,6 @@ use super::testbed::{NEW_SESSION, TestEnsemble};
 use crate::config::Config;
 use crate::event::Event;
 use crate::ids::ConnId;
-use crate::members::Sid;
 use crate::refusal::RefusalCause;
 
 const CLIENT: ConnId = ConnId(1);
@@ -26,13 +25,6 @@ fn receives_flags(bed: &mut TestEnsemble, conn: ConnId) -> bool {
     bed.results(1, conn) == [(1, Code::OK)]
 }
 
-/// Makes every server look like ZooKeeper. Use this as [`TestEnsemble::edit_sent`].
-fn hide_support(_: Sid, bytes: &mut Vec<u8>) {
-    if let Some(start) = bytes.windows(4).position(|window| window == b"zkag") {
-        bytes[start] = 0;
-    }
-}
-
 #[test]
 fn a_server_without_the_setting_withholds_the_flags_and_logs_that_once() {
     let mut bed = TestEnsemble::of(&[1]);
@@ -46,7 +38,12 @@ fn a_server_without_the_setting_withholds_the_flags_and_logs_that_once() {
 fn a_zookeeper_leader_ends_the_keeper_connections() {
     let mut bed = with_features();
     assert!(receives_flags(&mut bed, CLIENT));
-    bed.edit_sent = hide_support;
+    // Without its marker, every server looks like ZooKeeper.
+    bed.edit_sent = |_, bytes| {
+        if let Some(start) = bytes.windows(4).position(|window| window == b"zkag") {
+            bytes[start] = 0;
+        }
+    };
     bed.crash(3);
     bed.advance_time(500);
     assert!(bed.client(1, CLIENT).closed);
