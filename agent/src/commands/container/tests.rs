@@ -543,7 +543,9 @@ fn the_options_of_java_env_apply() {
         volume.write("jaas", JAAS);
         volume.write("options", &options);
         volume.write(file, &script.replace("LOGIN", &options));
-        let given = format!("JAVA_OPTS={options}|ZOOCFGDIR=~/e|SERVER_JVMFLAGS=-DmaxCnxns=7");
+        let directory = &file[..1];
+        let given =
+            format!("JAVA_OPTS={options}|ZOOCFGDIR=~/{directory}|SERVER_JVMFLAGS=-DmaxCnxns=7");
         let applied = applied_with_scripts(&volume, &given);
         assert!(applied.requires_login(), "{script}");
         assert_eq!(applied.value("maxCnxns"), Some("7"), "{script}");
