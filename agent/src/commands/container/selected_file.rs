@@ -10,7 +10,9 @@ use zk_config::stored_data::{DirectoryRole, SELECTION_RECORD, StoredDataFormat};
 
 use super::applied_settings::ConfigWithJavaOptions;
 use super::variables::{self, conf_dir, selected_path};
-use super::{EnvVariables, directories, mounted_file, path_error, unused_data, write_text};
+use super::{
+    EnvVariables, directories, java_env, mounted_file, path_error, unused_data, write_text,
+};
 use crate::disk::files::create_dirs;
 
 /// The outcome of the search for a mounted configuration file.
@@ -42,6 +44,31 @@ impl ConfigSelection<'_> {
             _ => default.clone(),
         };
         Ok(ConfigSelection { variables, default, selected, file })
+    }
+
+    /// Returns the data and log directories of a server that an earlier release ran on a copy of
+    /// the selected file, unless that file names them. The copy is the [`SELECTION_RECORD`].
+    pub fn recorded_directories(&self) -> Option<[PathBuf; 2]> {
+        let read = |file: &Path| ConfigWithJavaOptions::read(file, self.variables)?.directories();
+        let selected = self.selected.as_ref().filter(|_| self.file == self.selected)?;
+        let [data, _] = read(&self.default_file()?)?;
+        let record = Some(data.join(SELECTION_RECORD)).filter(has_contents)?;
+        let [_, log] = read(&record)?;
+
+        let named = ConfigWithJavaOptions::read(selected, &EnvVariables::new())?.directories();
+        let is_settled = named.is_some_and(|[named_data, named_log]| {
+            if is_same_path(&named_data, &data) {
+                is_same_path(&named_log, &log)
+            } else {
+                has_run_in(&named_data)
+            }
+        });
+        let has_data = has_files(DirectoryRole::Data, &data) && has_files(DirectoryRole::Log, &log);
+        (has_data && !is_settled).then_some([data, log])
+    }
+
+    fn default_file(&self) -> Option<PathBuf> {
+        self.default.clone().or_else(|| directories::generated_file(self.variables))
     }
 
     /// Compares the selection with the server's earlier runs, whose data may be in any of the
@@ -78,14 +105,16 @@ impl ConfigSelection<'_> {
         }
     }
 
-    /// Writes an empty [`SELECTION_RECORD`] in `data` if the server uses a selected file.
+    /// Writes an empty [`SELECTION_RECORD`] in `data` if the server uses a selected file, unless
+    /// the record is still needed to find the data.
     ///
     /// # Errors
     /// Fails if the data directory is not writable.
     pub fn save(&self, config: &ConfigWithJavaOptions, data: &Path) -> Result<(), String> {
         let may_create = config.value("datadir.autocreate").is_none()
             || config.enables_any(&["datadir.autocreate"]);
-        if self.selected.is_none() || self.file != self.selected || !(may_create || data.exists()) {
+        let is_selected = self.selected.is_some() && self.file == self.selected;
+        if !is_selected || !(may_create || data.exists()) || self.recorded_directories().is_some() {
             return Ok(());
         }
         let record = data.join(SELECTION_RECORD);
@@ -100,12 +129,9 @@ impl ConfigSelection<'_> {
         let config = ConfigWithJavaOptions::read(selected, self.variables)?;
         let [data, log] = config.directories()?;
         let has_record = data.join(SELECTION_RECORD).exists();
-        let default = self.default.clone().or_else(|| directories::generated_file(self.variables));
-        // A record with contents is the configuration on which an earlier release ran the server.
-        let has_contents = |record: &PathBuf| record.metadata().is_ok_and(|file| file.len() > 0);
         let copies = records(&data, volumes).into_iter().filter(has_contents);
 
-        for file in copies.chain(default) {
+        for file in copies.chain(self.default_file()) {
             let Some(previous) = ConfigWithJavaOptions::read(&file, self.variables) else {
                 continue;
             };
@@ -116,7 +142,7 @@ impl ConfigSelection<'_> {
             }
             let hides_data = !is_same_path(&old_data, &data);
             // Several containers may share a volume, each with its own file and directory.
-            let has_own_data = hides_data && has_record && has_files(DirectoryRole::Data, &data);
+            let has_own_data = hides_data && has_run_in(&data);
             if has_own_data || !has_files(DirectoryRole::Data, &old_data) {
                 continue;
             }
@@ -143,6 +169,27 @@ impl ConfigSelection<'_> {
     }
 }
 
+/// Adds the Java options of the scripts and the [recorded directories] to `variables`. Returns a
+/// remark for the operator about each.
+///
+/// [recorded directories]: ConfigSelection::recorded_directories
+///
+/// # Errors
+/// Fails if a script or a configuration file cannot be used.
+pub fn add_server_flags(variables: &mut EnvVariables) -> Result<Vec<String>, String> {
+    let mut remarks = Vec::from_iter(java_env::apply(variables)?);
+    if let Some(directories) = ConfigSelection::find(variables)?.recorded_directories() {
+        let [data, log] = directories.map(|directory| directory.display().to_string());
+        *variables.entry(java_env::SERVER_FLAGS.to_owned()).or_default() +=
+            &format!(" -Dzookeeper.dataDir={data} -Dzookeeper.dataLogDir={log}");
+        remarks.push(format!(
+            "the selected file names other directories than the ones with this server's data, \
+             which stay in use; set dataDir={data} and dataLogDir={log} in the file"
+        ));
+    }
+    Ok(remarks)
+}
+
 /// Returns the record in `data`. If that directory is new, also returns those in the `volumes`.
 fn records(data: &Path, volumes: &[PathBuf]) -> Vec<PathBuf> {
     let mut directories = vec![data.to_owned()];
@@ -151,6 +198,16 @@ fn records(data: &Path, volumes: &[PathBuf]) -> Vec<PathBuf> {
     }
     let records = directories.iter().map(|directory| directory.join(SELECTION_RECORD));
     records.filter(|record| record.exists()).collect()
+}
+
+/// Returns whether a record is a copy of the selected file, on which the server has run.
+fn has_contents(record: &impl AsRef<Path>) -> bool {
+    record.as_ref().metadata().is_ok_and(|file| file.len() > 0)
+}
+
+/// Returns whether a server with a selected file has its data in this directory.
+fn has_run_in(data: &Path) -> bool {
+    has_files(DirectoryRole::Data, data) && data.join(SELECTION_RECORD).exists()
 }
 
 fn has_files(role: DirectoryRole, directory: &Path) -> bool {

@@ -100,19 +100,13 @@ fn a_container_needs_the_file_that_it_has_selected() {
         let refusal = files.refusal(&mut container(&files, name, log_dir, "missing.cfg"));
         assert_contains(&refusal, "selected.cfg shows that the server has used such a file");
 
-        let mut command = container(&files, name, log_dir, "custom.cfg");
-        if name == "copy" {
-            let [data, log] = ["data", log_dir].map(|name| files.path(&format!("{home}/{name}")));
-            let lines = [("dataDir", data), ("dataLogDir", log)]
-                .map(|(key, directory)| format!("{key}={}", directory.display()));
-            let refusal = files.refusal(&mut container(&files, name, log_dir, "custom.cfg"));
-            assert_contains(&refusal, &format!("set {} in the file", lines.join(" and ")));
-            let custom = format!("{home}/conf/custom.cfg");
-            files.write(&custom, &format!("{}{}\n", files.read(&custom), lines.join("\n")));
+        // The second start needs the record again.
+        for _ in 0..2 {
+            let mut command = container(&files, name, log_dir, "custom.cfg");
+            let server = files.start_with(&mut command, &home, CONTAINER_PORT);
+            let recorded = znodes::parse(&files.read(&format!("selected.{name}.znodes.jsonl.gz")));
+            assert_same(&recorded, &served_by(&server));
         }
-        let server = files.start_with(&mut command, &home, CONTAINER_PORT);
-        let recorded = znodes::parse(&files.read(&format!("selected.{name}.znodes.jsonl.gz")));
-        assert_same(&recorded, &served_by(&server));
     }
 }
 
