@@ -19,6 +19,7 @@ pub mod raw;
 pub mod certificates;
 pub mod tunnel;
 pub mod record;
+pub mod zookeeper_snapshot;
 pub mod four_letter;
 pub mod server;
 pub mod credentials;

@@ -6,7 +6,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use zk_agent::disk::apache::export::ZooKeeperSnapshotWriter;
 use zk_agent::disk::apache::log::{NextRecord, ZooKeeperLogReader, put_header, put_record};
 use zk_agent::disk::apache::snapshot::read_stream;
 use zk_agent::disk::directory::layout;
@@ -219,16 +218,11 @@ fn znodes() -> Vec<(String, Option<Vec<u8>>)> {
 /// must still not cause a panic.
 pub fn apache_snapshot(input: &[u8]) {
     let sessions = [(5i64, 4000i32), (6, 9000)];
-    let mut writer = ZooKeeperSnapshotWriter::new(Vec::new(), sessions.into_iter())
-        .expect("writing to memory cannot fail");
-    writer.write_acls([].into_iter()).expect("writing to memory cannot fail");
-    for (path, data) in znodes() {
-        let stat = StatPersisted::default();
-        writer
-            .write_znode(&path, data.as_deref(), -1, &stat)
-            .expect("writing to memory cannot fail");
-    }
-    let mut bytes = writer.finish(Zxid(9), Some(1234)).expect("writing to memory cannot fail");
+    let written = znodes();
+    let entries = written
+        .iter()
+        .map(|(path, data)| (path.as_str(), data.as_deref(), StatPersisted::default()));
+    let mut bytes = crate::zookeeper_snapshot::encode(&sessions, entries, Zxid(9), Some(1234));
 
     let original = bytes.clone();
     damage(&mut bytes, input);

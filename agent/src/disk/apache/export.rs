@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use simd_adler32::Adler32;
 use zk_core::StoredEpochs;
-use zk_wire::{StatPersisted, Writer, Zxid};
+use zk_wire::{Writer, Zxid};
 
 use super::log::{put_header, put_record};
 use crate::disk::files::{self, create_dirs, io_error, publish, temporary_path};
@@ -34,23 +34,7 @@ pub struct ZooKeeperSnapshotWriter<W> {
 }
 
 impl<W: Write> ZooKeeperSnapshotWriter<W> {
-    /// Writes the header and the session table, which consists of IDs and timeouts in milliseconds.
-    /// The table must include every session that owns an ephemeral znode.
-    pub fn new(
-        out: W,
-        sessions: impl ExactSizeIterator<Item = (i64, i32)>,
-    ) -> io::Result<ZooKeeperSnapshotWriter<W>> {
-        let mut writer = ZooKeeperSnapshotWriter::begin(out);
-        writer.buffer.put_int(table_length(sessions.len()));
-        for (id, timeout_ms) in sessions {
-            writer.buffer.put_long(id);
-            writer.buffer.put_int(timeout_ms);
-            writer.flush_if_full()?;
-        }
-        Ok(writer)
-    }
-
-    /// Writes only the header. Use [`Self::write_encoded`] to add the sessions, ACLs and znodes.
+    /// Writes the header. Use [`Self::write_encoded`] to add the sessions, ACLs and znodes.
     pub fn begin(out: W) -> ZooKeeperSnapshotWriter<W> {
         let mut buffer = MAGIC.to_vec();
         buffer.put_int(VERSION);
@@ -61,37 +45,6 @@ impl<W: Write> ZooKeeperSnapshotWriter<W> {
     /// Writes bytes that are already encoded in the snapshot format.
     pub fn write_encoded(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.buffer.extend_from_slice(bytes);
-        self.flush_if_full()
-    }
-
-    /// Writes the ACL table. Each entry is a positive ID and a jute `vector<ACL>`. The open ACL
-    /// (`world:anyone` with all permissions) has ID -1 and is not part of the table.
-    pub fn write_acls<'a>(
-        &mut self,
-        lists: impl ExactSizeIterator<Item = (i64, &'a [u8])>,
-    ) -> io::Result<()> {
-        self.buffer.put_int(table_length(lists.len()));
-        for (id, list) in lists {
-            self.buffer.put_long(id);
-            self.buffer.extend_from_slice(list);
-            self.flush_if_full()?;
-        }
-        Ok(())
-    }
-
-    /// Writes a znode. Parents must precede their children, starting with the root, whose path is
-    /// empty.
-    pub fn write_znode(
-        &mut self,
-        path: &str,
-        data: Option<&[u8]>,
-        acl_id: i64,
-        stat: &StatPersisted,
-    ) -> io::Result<()> {
-        self.buffer.put_string(path);
-        self.buffer.put_buffer(data);
-        self.buffer.put_long(acl_id);
-        stat.encode(&mut self.buffer);
         self.flush_if_full()
     }
 
@@ -133,10 +86,6 @@ impl<W: Write> ZooKeeperSnapshotWriter<W> {
         }
         Ok(())
     }
-}
-
-fn table_length(entries: usize) -> i32 {
-    i32::try_from(entries).expect("a table has fewer than 2^31 entries")
 }
 
 /// A directory being exported. If the export is dropped unfinished, its files are removed.
@@ -226,6 +175,57 @@ fn write_if_changed(path: &Path, bytes: &[u8]) -> io::Result<()> {
         return Ok(());
     }
     files::write(path, |file| file.write_all(bytes)).map_err(io_error)
+}
+
+/// Tests build their snapshots from parts, whereas the server gets the encoded state from the core.
+#[cfg(test)]
+impl<W: Write> ZooKeeperSnapshotWriter<W> {
+    /// Writes the header and the session table, which consists of IDs and timeouts in milliseconds.
+    /// The table must include every session that owns an ephemeral znode.
+    pub fn new(
+        out: W,
+        sessions: impl ExactSizeIterator<Item = (i64, i32)>,
+    ) -> io::Result<ZooKeeperSnapshotWriter<W>> {
+        let mut writer = ZooKeeperSnapshotWriter::begin(out);
+        writer.buffer.put_int(sessions.len() as i32);
+        for (id, timeout_ms) in sessions {
+            writer.buffer.put_long(id);
+            writer.buffer.put_int(timeout_ms);
+            writer.flush_if_full()?;
+        }
+        Ok(writer)
+    }
+
+    /// Writes the ACL table. Each entry is a positive ID and a jute `vector<ACL>`. The open ACL
+    /// (`world:anyone` with all permissions) has ID -1 and is not part of the table.
+    pub fn write_acls<'a>(
+        &mut self,
+        lists: impl ExactSizeIterator<Item = (i64, &'a [u8])>,
+    ) -> io::Result<()> {
+        self.buffer.put_int(lists.len() as i32);
+        for (id, list) in lists {
+            self.buffer.put_long(id);
+            self.buffer.extend_from_slice(list);
+            self.flush_if_full()?;
+        }
+        Ok(())
+    }
+
+    /// Writes a znode. Parents must precede their children, starting with the root, whose path is
+    /// empty.
+    pub fn write_znode(
+        &mut self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl_id: i64,
+        stat: &zk_wire::StatPersisted,
+    ) -> io::Result<()> {
+        self.buffer.put_string(path);
+        self.buffer.put_buffer(data);
+        self.buffer.put_long(acl_id);
+        stat.encode(&mut self.buffer);
+        self.flush_if_full()
+    }
 }
 
 #[cfg(test)]

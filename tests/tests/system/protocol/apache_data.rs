@@ -1,6 +1,5 @@
 //! Group O: data directories of other servers, and states that take years to reach.
 
-use zk_agent::disk::apache::export::ZooKeeperSnapshotWriter;
 use zk_tests::fixture::{RawSession, decode_created, decode_stat};
 use zk_tests::program::agent_binary;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
@@ -13,17 +12,13 @@ type Crafted<'a> = (&'a str, StatPersisted);
 
 /// An Apache snapshot at zxid 0x10 that holds these znodes besides the usual ones.
 fn snapshot(znodes: &[Crafted<'_>]) -> Vec<u8> {
-    let mut writer = ZooKeeperSnapshotWriter::new(Vec::new(), [].into_iter()).expect("memory");
-    writer.write_acls([].into_iter()).expect("memory");
     let usual = ["", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"];
-    for path in usual {
-        let stat = StatPersisted::default();
-        writer.write_znode(path, Some(b""), -1, &stat).expect("memory");
-    }
-    for (path, stat) in znodes {
-        writer.write_znode(path, Some(b""), -1, stat).expect("memory");
-    }
-    writer.finish(Zxid(0x10), None).expect("memory")
+    let all = usual
+        .map(|path| (path, StatPersisted::default()))
+        .into_iter()
+        .chain(znodes.iter().cloned());
+    let entries = all.map(|(path, stat)| (path, Some(&b""[..]), stat));
+    zk_tests::zookeeper_snapshot::encode(&[], entries, Zxid(0x10), None)
 }
 
 fn with(options: TestServerOptions, znodes: &[Crafted<'_>]) -> TestServerOptions {
