@@ -128,7 +128,7 @@ class ComposeTests(unittest.TestCase):
         self.refusal("cannot read /conf/java.env.*`chown -R 1000`")
         self.compose("down")
         script.parent.chmod(0o750)
-        self.refusal("cannot read /conf/zoo.cfg.*`chown -R 1000`")
+        self.refusal("cannot read /conf/.*`chown -R 1000`")
         run("chown", "-R", "1000", script.parent)
         self.start()
 

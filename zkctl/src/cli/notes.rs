@@ -136,7 +136,7 @@ Every Java option that configures ZooKeeper must become a key in zoo.cfg. An opt
 names.
 
 zkctl reads the options from the running ZooKeeper process. If that is not possible, zkctl looks \
-in the systemd unit and in the scripts next to zoo.cfg. from-zookeeper writes the keys for you, \
+in the systemd unit and in the start scripts. from-zookeeper writes the keys for you, \
 while in-place prints the lines that you need to add. Leave the original options in place, \
 because ZooKeeper needs them if you roll back.
 

@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::applied_settings::ConfigWithJavaOptions;
-use super::selected_file::{ConfigSelection, add_server_flags};
-use super::{EnvVariables, directories, preserved_variables};
+use super::selected_file::ConfigSelection;
+use super::{EnvVariables, directories, java_env, preserved_variables};
 
 const SOCKET: &str = "health.sock";
 
@@ -22,7 +22,7 @@ pub const RUNTIME_DIRECTORY: &str = "RUNTIME_DIRECTORY";
 pub fn execute_health_check(variables: &EnvVariables) -> Error {
     let mut variables = preserved_variables::restore(variables);
     // A script that cannot be applied has already stopped the server.
-    let target = add_server_flags(&mut variables).ok().and_then(|_| target_options(&variables));
+    let target = java_env::apply(&mut variables).ok().and_then(|_| target_options(&variables));
     let program = match env::current_exe() {
         Ok(program) => program,
         Err(error) => return error,

@@ -26,13 +26,13 @@ pub const SERVER_FLAGS: &str = "SERVER_JVMFLAGS";
 pub fn apply(variables: &mut EnvVariables) -> Result<Option<String>, String> {
     let mut directories =
         vec![Path::new(BITNAMI_CONF_DIR), conf_dir(variables), script_dir(variables)];
-    directories.dedup();
+    directories.dedup_by(|left, right| mounted_file::is_same_path(left, right));
     let mut sources = Vec::new();
     let mut options = Vec::new();
     for directory in directories {
         let found = read_options(directory, variables)?;
-        let is_bypassed =
-            directory != script_dir(variables) && script_dir(variables) != conf_dir(variables);
+        let is_used = |other: &Path| mounted_file::is_same_path(other, script_dir(variables));
+        let is_bypassed = !is_used(directory) && !is_used(conf_dir(variables));
         if is_bypassed
             && !server_options(&[(SERVER_FLAGS.to_owned(), found.clone())].into()).is_empty()
         {

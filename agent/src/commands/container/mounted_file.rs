@@ -52,3 +52,9 @@ fn read_error(path: &Path, error: &io::Error) -> String {
         geteuid()
     )
 }
+
+/// Returns whether two paths are equal once their links are resolved.
+pub fn is_same_path(left: &Path, right: &Path) -> bool {
+    let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    resolve(left) == resolve(right)
+}

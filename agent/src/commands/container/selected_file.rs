@@ -4,16 +4,19 @@
 //! configuration*: the `zoo.cfg` in `ZOO_CONF_DIR`, or else the generated file. A server that has
 //! run that way refuses a selected file that would lose its data, its members or its protections.
 
+use std::fs;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use zk_config::names::{DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE};
 use zk_config::stored_data::{DirectoryRole, SELECTION_RECORD, StoredDataFormat};
+use zk_wire::properties::PropertiesDocument;
 
 use super::applied_settings::ConfigWithJavaOptions;
+use super::mounted_file::is_same_path;
 use super::variables::{self, conf_dir, selected_path};
-use super::{
-    EnvVariables, directories, java_env, mounted_file, path_error, unused_data, write_text,
-};
-use crate::disk::files::create_dirs;
+use super::{EnvVariables, directories, mounted_file, path_error, unused_data, write_text};
+use crate::disk::files::{create_dirs, write_with_mode};
 
 /// The outcome of the search for a mounted configuration file.
 pub struct ConfigSelection<'a> {
@@ -24,6 +27,8 @@ pub struct ConfigSelection<'a> {
     selected: Option<PathBuf>,
     /// The file that the server loads, or `None` if the configuration is generated.
     pub file: Option<PathBuf>,
+    /// The data and log directories, if `file` is the record instead of the selected file.
+    recorded: Option<[PathBuf; 2]>,
 }
 
 impl ConfigSelection<'_> {
@@ -43,19 +48,25 @@ impl ConfigSelection<'_> {
             Some(selected) if mounted_file::exists(selected)? => Some(selected.clone()),
             _ => default.clone(),
         };
-        Ok(ConfigSelection { variables, default, selected, file })
+        let mut selection = ConfigSelection { variables, default, selected, file, recorded: None };
+        selection.recorded = selection.recorded_directories();
+        if let Some([data, _]) = &selection.recorded {
+            selection.file = Some(data.join(SELECTION_RECORD));
+        }
+        Ok(selection)
     }
 
     /// Returns the data and log directories of a server that an earlier release ran on a copy of
     /// the selected file, unless that file names them. The copy is the [`SELECTION_RECORD`].
-    pub fn recorded_directories(&self) -> Option<[PathBuf; 2]> {
+    fn recorded_directories(&self) -> Option<[PathBuf; 2]> {
         let read = |file: &Path| ConfigWithJavaOptions::read(file, self.variables)?.directories();
         let selected = self.selected.as_ref().filter(|_| self.file == self.selected)?;
         let [data, _] = read(&self.default_file()?)?;
         let record = Some(data.join(SELECTION_RECORD)).filter(has_contents)?;
         let [_, log] = read(&record)?;
 
-        let named = ConfigWithJavaOptions::read(selected, &EnvVariables::new())?.directories();
+        let config = ConfigWithJavaOptions::read(selected, self.variables)?;
+        let named = config.directories();
         let is_settled = named.is_some_and(|[named_data, named_log]| {
             if is_same_path(&named_data, &data) {
                 is_same_path(&named_log, &log)
@@ -64,7 +75,10 @@ impl ConfigSelection<'_> {
             }
         });
         let has_data = has_files(DirectoryRole::Data, &data) && has_files(DirectoryRole::Log, &log);
-        (has_data && !is_settled).then_some([data, log])
+        // A reconfig would change only the copy, which the next startup replaces.
+        let is_dynamic =
+            config.has_members() && config.enables_any(&["reconfigEnabled", DYNAMIC_CONFIG_FILE]);
+        (has_data && !is_settled && !is_dynamic).then_some([data, log])
     }
 
     fn default_file(&self) -> Option<PathBuf> {
@@ -72,7 +86,7 @@ impl ConfigSelection<'_> {
     }
 
     /// Compares the selection with the server's earlier runs, whose data may be in any of the
-    /// `volumes`. Returns a warning if the selected file is missing.
+    /// `volumes`. Returns a warning if the selected file is missing, or if the server runs on a copy of it.
     ///
     /// # Errors
     /// Fails if the server has lost its selected file, or if that file does not fit the server.
@@ -81,6 +95,11 @@ impl ConfigSelection<'_> {
         let has_name = variables::get(self.variables, "ZOOCFG").is_some();
         let variable = if has_name { "ZOOCFG" } else { "ZOOCFGDIR" };
         let subject = format!("${variable} selects {}", selected.display());
+        if let Some([data, log]) = &self.recorded {
+            update_copy(selected, data, log).map_err(|error| format!("{subject}: {error}"))?;
+            let remedy = directory_remedy(data, log);
+            return Ok(Some(format!("{subject}, but the server keeps its directories; {remedy}")));
+        }
         if self.file == self.selected {
             let conflict = self.conflict(selected, volumes);
             return conflict.map_or(Ok(None), |conflict| Err(format!("{subject}, {conflict}")));
@@ -105,16 +124,14 @@ impl ConfigSelection<'_> {
         }
     }
 
-    /// Writes an empty [`SELECTION_RECORD`] in `data` if the server uses a selected file, unless
-    /// the record is still needed to find the data.
+    /// Writes an empty [`SELECTION_RECORD`] in `data` if the server uses a selected file.
     ///
     /// # Errors
     /// Fails if the data directory is not writable.
     pub fn save(&self, config: &ConfigWithJavaOptions, data: &Path) -> Result<(), String> {
         let may_create = config.value("datadir.autocreate").is_none()
             || config.enables_any(&["datadir.autocreate"]);
-        let is_selected = self.selected.is_some() && self.file == self.selected;
-        if !is_selected || !(may_create || data.exists()) || self.recorded_directories().is_some() {
+        if self.selected.is_none() || self.file != self.selected || !(may_create || data.exists()) {
             return Ok(());
         }
         let record = data.join(SELECTION_RECORD);
@@ -148,12 +165,8 @@ impl ConfigSelection<'_> {
             }
             let kept_log = if has_files(DirectoryRole::Log, &old_log) { &old_log } else { &log };
             if hides_data || kept_log != &log && !has_files(DirectoryRole::Log, &log) {
-                return Some(format!(
-                    "which would hide this server's data; set dataDir={} and dataLogDir={} in the \
-                     file, or move the data to the directories that the file names",
-                    old_data.display(),
-                    kept_log.display()
-                ));
+                let remedy = directory_remedy(&old_data, kept_log);
+                return Some(format!("which would hide this server's data; {remedy}"));
             }
             let lines = config.dropped_lines(&previous);
             if !has_record && !lines.is_empty() {
@@ -169,25 +182,29 @@ impl ConfigSelection<'_> {
     }
 }
 
-/// Adds the Java options of the scripts and the [recorded directories] to `variables`. Returns a
-/// remark for the operator about each.
-///
-/// [recorded directories]: ConfigSelection::recorded_directories
-///
-/// # Errors
-/// Fails if a script or a configuration file cannot be used.
-pub fn add_server_flags(variables: &mut EnvVariables) -> Result<Vec<String>, String> {
-    let mut remarks = Vec::from_iter(java_env::apply(variables)?);
-    if let Some(directories) = ConfigSelection::find(variables)?.recorded_directories() {
-        let [data, log] = directories.map(|directory| directory.display().to_string());
-        *variables.entry(java_env::SERVER_FLAGS.to_owned()).or_default() +=
-            &format!(" -Dzookeeper.dataDir={data} -Dzookeeper.dataLogDir={log}");
-        remarks.push(format!(
-            "the selected file names other directories than the ones with this server's data, \
-             which stay in use; set dataDir={data} and dataLogDir={log} in the file"
-        ));
+fn directory_remedy(data: &Path, log: &Path) -> String {
+    format!(
+        "set dataDir={} and dataLogDir={} in the file, or move the data to the directories that the \
+         file names",
+        data.display(),
+        log.display()
+    )
+}
+
+/// Stores the `selected` file with these directories as the record, so that its edits apply.
+fn update_copy(selected: &Path, data: &Path, log: &Path) -> Result<(), String> {
+    let mut copy =
+        PropertiesDocument::parse(&fs::read(selected).map_err(|error| error.to_string())?)?;
+    copy.set(DATA_DIR, &data.to_string_lossy());
+    copy.set(DATA_LOG_DIR, &log.to_string_lossy());
+    let record = data.join(SELECTION_RECORD);
+    // A container must be able to restart on a full volume.
+    if fs::read(&record).is_ok_and(|old| old == copy.bytes()) {
+        return Ok(());
     }
-    Ok(remarks)
+    // The file may contain passwords.
+    write_with_mode(&record, 0o600, |file| file.write_all(&copy.bytes()))
+        .map_err(|error| error.to_string())
 }
 
 /// Returns the record in `data`. If that directory is new, also returns those in the `volumes`.
@@ -212,9 +229,4 @@ fn has_run_in(data: &Path) -> bool {
 
 fn has_files(role: DirectoryRole, directory: &Path) -> bool {
     StoredDataFormat::of(role, directory) == StoredDataFormat::ZkAgent
-}
-
-fn is_same_path(left: &Path, right: &Path) -> bool {
-    let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    resolve(left) == resolve(right)
 }

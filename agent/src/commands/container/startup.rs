@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::applied_settings::ConfigWithJavaOptions;
-use super::selected_file::{ConfigSelection, add_server_flags};
+use super::selected_file::ConfigSelection;
 use super::{
     BITNAMI_CONF_DIR, ContainerHost, EnvVariables, PreparedConfig, generate, health,
     ignored_variables, image_variables, java_env, ownership, path_error, preserved_variables,
@@ -28,14 +28,13 @@ pub(super) fn configure(
     host: &ContainerHost,
 ) -> Result<PreparedConfig, String> {
     let mut variables = preserved_variables::restore(variables);
-    let remarks = add_server_flags(&mut variables)?;
-    if remarks.is_empty() {
+    let Some(remark) = java_env::apply(&mut variables)? else {
         return write_and_check(&variables, host);
-    }
-    let mut prepared = write_and_check(&variables, host)
-        .map_err(|refusal| format!("{refusal} ({})", remarks.join("; ")))?;
-    prepared.warnings.extend(remarks);
-    Ok(PreparedConfig { server_flags: variables.remove(java_env::SERVER_FLAGS), ..prepared })
+    };
+    let prepared =
+        write_and_check(&variables, host).map_err(|refusal| format!("{refusal} ({remark})"))?;
+    let server_flags = variables.remove(java_env::SERVER_FLAGS);
+    Ok(PreparedConfig { server_flags, ..prepared.with_warning(remark) })
 }
 
 fn write_and_check(

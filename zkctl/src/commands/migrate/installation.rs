@@ -62,7 +62,7 @@ pub struct ServerInstallation {
 /// Reads a stopped server's settings, including the options in its systemd unit and start scripts.
 fn read_stopped_settings(conf: &Path, file: PropertiesDocument, stop: &str) -> DiscoveredSettings {
     let unit = SystemdUnit::find(conf, stop);
-    let scripts = StartScripts::read(host::parent(conf), unit.as_ref());
+    let scripts = StartScripts::read(host::parent(conf), unit.as_ref(), stop);
     DiscoveredSettings {
         working_dir: unit.and_then(|unit| unit.working_dir()),
         ..DiscoveredSettings::from_scripts(file, scripts)
@@ -396,14 +396,14 @@ impl ServerInstallation {
         remarks.push(match self.pid {
             Some(pid) => format!("the Java options are taken from the running process {pid}"),
             None if self.settings.scripts.options().is_empty() => {
-                "the server is stopped, and no Java options were found in a systemd unit or in the \
-                 scripts next to zoo.cfg. If the server gets options from another source, for \
+                "the server is stopped, and no Java options were found in a systemd unit or in its \
+                 start scripts. If the server gets options from another source, for \
                  example to require a login, start the server before you migrate"
                     .to_owned()
             }
-            None => "the Java options are taken from the systemd unit and the scripts next to \
-                     zoo.cfg"
-                .to_owned(),
+            None => {
+                "the Java options are taken from the systemd unit and the start scripts".to_owned()
+            }
         });
         if let Some(path) = &self.dynamic {
             remarks.push(format!("the membership is read from {}", path.display()));

@@ -213,7 +213,7 @@ fn from_zookeeper(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Res
 /// Returns zk-agent's current settings, which ZooKeeper must match after the rollback.
 ///
 /// The settings may have changed since the migration. A difference is an error unless there is a
-/// custom start command or an unreadable script, which may add the missing options.
+/// custom start command, which may add the missing options.
 fn required_for_rollback(
     zookeeper: &ServerInstallation,
     common: &CommonMigrateArgs,
@@ -235,14 +235,16 @@ fn required_for_rollback(
     };
 
     let actual = zookeeper.settings.effective_settings(ServerProgram::ZooKeeper);
-    // A custom start command probably still passes the options that ZooKeeper had before.
-    let former =
-        if common.start.is_some() { steps::former_options(&common.to) } else { Vec::new() };
+    // A custom start command or an unreadable script probably still passes the options that
+    // ZooKeeper had before.
+    let is_opaque = common.start.is_some() || !zookeeper.settings.scripts.problems.is_empty();
+    let former = if is_opaque { steps::former_options(&common.to) } else { Vec::new() };
     let expected_options: Vec<_> =
         former.into_iter().filter(|key| !actual.contains_key(key)).collect();
     if !expected_options.is_empty() {
         eprintln!(
-            "zkctl: --start must set these as Java options again: {}",
+            "zkctl: {} must set these as Java options again: {}",
+            if common.start.is_some() { "--start" } else { "ZooKeeper's unit or start scripts" },
             expected_options.join(", ")
         );
     }
@@ -253,13 +255,10 @@ fn required_for_rollback(
     if let Some(pairs) = changed.describe_access_differences(ServerProgram::ZooKeeper, &actual) {
         let message = format!(
             "ZooKeeper would not admit the same clients as zk-agent: ZooKeeper's files have \
-             {pairs}; correct these settings, or add --options-taken"
+             {pairs}, as far as zkctl can read them; correct these settings in zoo.cfg, or add \
+             --options-taken"
         );
         match common.start {
-            None if !zookeeper.settings.scripts.problems.is_empty() => eprintln!(
-                "zkctl: ZooKeeper's unit or start scripts cannot be read completely, so its \
-                 settings are compared after it has started; the readable part has {pairs}"
-            ),
             None => return Err(unchanged(CommandFailure::new(exit::CHECK_FAILED, message))),
             Some(_) => eprintln!("zkctl: unless --start sets these options, {message}"),
         }

@@ -402,7 +402,7 @@ mod tests {
     fn stopped(config: &str, text: &str) -> DiscoveredSettings {
         let conf_dir = tempfile::tempdir().unwrap();
         std::fs::write(conf_dir.path().join("java.env"), text).unwrap();
-        let scripts = StartScripts::read(conf_dir.path(), None);
+        let scripts = StartScripts::read(conf_dir.path(), None, "");
         DiscoveredSettings::from_scripts(
             PropertiesDocument::parse(config.as_bytes()).unwrap(),
             scripts,

@@ -7,10 +7,11 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use zk_config::keys::split_arguments;
 use zk_config::shell::{SCRIPTS, ShellVariables, UNKNOWN};
 use zk_config::text;
 
-use super::systemd_units::{COMMAND_VARIABLE, SCRIPT_DIR_VARIABLE, SystemdUnit};
+use super::systemd_units::{COMMAND_VARIABLE, SCRIPT_DIR_VARIABLE, SystemdUnit, select_script_dir};
 
 /// The variables that contain JVM options, in order of increasing precedence.
 ///
@@ -44,37 +45,40 @@ pub struct StartScripts {
 }
 
 impl StartScripts {
-    /// Reads the unit, and then the scripts that `zkEnv.sh` would run.
-    pub fn read(conf_dir: &Path, unit: Option<&SystemdUnit>) -> StartScripts {
+    /// Reads the unit, and then the scripts that `zkEnv.sh` would run. Without a unit, the `stop` command may show where those are.
+    pub fn read(conf_dir: &Path, unit: Option<&SystemdUnit>, stop: &str) -> StartScripts {
         // `JVMFLAGS="$JVMFLAGS ..."` is common even when the variable is unset.
         let empty = OPTION_VARIABLES.map(|name| (name.to_owned(), String::new()));
         let known =
             empty.into_iter().chain([(SCRIPT_DIR_VARIABLE.into(), conf_dir.display().to_string())]);
         let mut variables = ShellVariables::new(known.collect(), UNKNOWN);
         let mut problems = Vec::new();
-        if let Some(Err(problem)) = unit.map(|unit| unit.apply_to(&mut variables)) {
-            problems.push(format!("{problem}, so the unit's options are unknown; {REMEDY}"));
+        match unit.map(|unit| unit.apply_to(&mut variables)) {
+            Some(Err(problem)) => {
+                problems.push(format!("{problem}, so the unit's options are unknown; {REMEDY}"))
+            }
+            Some(Ok(())) => {}
+            None => select_script_dir(&split_arguments(stop, false), "--stop", &mut variables),
         }
 
         let debian = conf_dir.starts_with("/etc/zookeeper").then(|| PathBuf::from(DEBIAN_DEFAULTS));
-        let files = [conf_dir.join("environment")].into_iter().chain(debian);
-        for file in files.chain(SCRIPTS.map(PathBuf::from)) {
+        for file in [conf_dir.join("environment")].into_iter().chain(debian) {
+            problems.extend(read_script(&file, &mut variables));
+        }
+        let working_dir = unit.map(|unit| unit.working_dir().unwrap_or_else(|| "/".into()));
+        for name in SCRIPTS {
             // Each script may change the directory in which the next one is found.
-            let is_script = SCRIPTS.iter().any(|name| file == Path::new(name));
-            let file = if is_script {
-                Path::new(variables.get(SCRIPT_DIR_VARIABLE)).join(file)
-            } else {
-                file
-            };
-            let name = file.display().to_string().replace(UNKNOWN, "?");
-            let problem = match text::read_lossy(&file) {
-                Ok(text) => variables.read(&name, &text).err().map(|error| error.to_string()),
-                Err(error) if error.kind() == ErrorKind::NotFound => None,
-                Err(error) => Some(format!("{name}: {error}")),
-            };
-            problems.extend(problem.map(|problem| {
-                format!("{problem}; the options in the rest of this file are unknown, so {REMEDY}")
-            }));
+            let dir =
+                working_dir.clone().unwrap_or_default().join(variables.get(SCRIPT_DIR_VARIABLE));
+            problems.extend(read_script(&dir.join(name), &mut variables));
+            let beside = conf_dir.join(name);
+            if beside.exists() && beside.canonicalize().ok() != dir.join(name).canonicalize().ok() {
+                problems.push(format!(
+                    "{}: ZooKeeper seems to take its scripts from another directory, so it is \
+                     unknown whether this one applies; {REMEDY}",
+                    beside.display()
+                ));
+            }
         }
         if let Err(error) = variables.check_java_options(&OPTION_VARIABLES) {
             problems.push(format!("{error}; move it to SERVER_JVMFLAGS, {REMEDY}"));
@@ -97,6 +101,17 @@ impl StartScripts {
     }
 }
 
+/// Applies a script, if it exists. Returns the problem at which reading stopped.
+fn read_script(file: &Path, variables: &mut ShellVariables) -> Option<String> {
+    let name = file.display().to_string().replace(UNKNOWN, "?");
+    let problem = match text::read_lossy(file) {
+        Ok(text) => variables.read(&name, &text).err()?.to_string(),
+        Err(error) if error.kind() == ErrorKind::NotFound => return None,
+        Err(error) => format!("{name}: {error}"),
+    };
+    Some(format!("{problem}; the options in the rest of this file are unknown, so {REMEDY}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -112,7 +127,7 @@ mod tests {
                 .unwrap();
         }
         let unit = SystemdUnit::with_service(&lines.replace('@', top.path().to_str().unwrap()));
-        let scripts = StartScripts::read(&top.path().join("own"), Some(&unit));
+        let scripts = StartScripts::read(&top.path().join("own"), Some(&unit), "");
         (scripts.options().join(" "), scripts.problems.len())
     }
 
@@ -123,9 +138,13 @@ mod tests {
             ("ExecStart=-/bin/bash @/zk/bin/zkServer.sh start @/own/zoo.cfg", "zk/conf"),
             ("ExecStart=@/zk/bin/zkServer.sh --config @/other start", "other"),
             ("Environment=ZOOCFGDIR=@/other\nExecStart=@/zk/bin/zkServer.sh start", "other"),
+            ("WorkingDirectory=@\nExecStart=@/zk/bin/zkServer.sh --config other start", "other"),
+            ("Environment=ZK=@/zk\nExecStart=/bin/bash ${ZK}/bin/zkServer.sh start", "zk/conf"),
             ("ExecStart=@/missing/bin/zkServer.sh start", "own"),
         ] {
-            assert_eq!(options(lines), (format!("-Dfrom={dir}"), 0), "{lines}");
+            // The script next to zoo.cfg is reported if it is not the one that runs.
+            let problems = usize::from(dir != "own");
+            assert_eq!(options(lines), (format!("-Dfrom={dir}"), problems), "{lines}");
         }
     }
 

@@ -209,9 +209,12 @@ impl SystemdUnit {
         let environment = self.read_environment(variables);
         let Some(command) = self.values("ExecStart").last() else { return environment };
         let mut arguments = self.arguments(command, variables)?;
-        if let Some(dir) = script_dir(&self.words(command)?, &arguments, variables) {
-            variables.set(&command.location, SCRIPT_DIR_VARIABLE, &dir);
-        }
+        let program = self.words(command)?.into_iter().take(1);
+        select_script_dir(
+            &Vec::from_iter(program.chain(arguments.clone())),
+            &command.location,
+            variables,
+        );
         let may_be_option = |word: &&str| {
             word.starts_with(UNKNOWN) || word.contains("-D") || option_file(word).is_some()
         };
@@ -247,20 +250,17 @@ impl SystemdUnit {
     }
 }
 
-/// Returns the directory that `zkServer.sh` chooses for its scripts, if `words` run that program.
-/// A configuration file among its arguments does not change this directory.
-fn script_dir(
-    words: &[String],
-    arguments: &[String],
-    variables: &ShellVariables,
-) -> Option<String> {
-    let program = words.iter().find(|word| word.ends_with("/zkServer.sh"))?;
-    if let Some(pair) = arguments.windows(2).find(|pair| pair[0] == "--config") {
-        return Some(pair[1].clone());
+/// Sets the directory from which `zkServer.sh` takes its scripts, if `words` run that program. A
+/// configuration file among its arguments does not change this directory.
+pub fn select_script_dir(words: &[String], location: &str, variables: &mut ShellVariables) {
+    let Some(program) = words.iter().find(|word| word.ends_with("/zkServer.sh")) else { return };
+    let default =
+        Path::new(program.trim_start_matches(['-', '@', ':', '+', '!'])).with_file_name("../conf");
+    if let Some(pair) = words.windows(2).find(|pair| pair[0] == "--config") {
+        variables.set(location, SCRIPT_DIR_VARIABLE, &pair[1]);
+    } else if !variables.is_assigned(SCRIPT_DIR_VARIABLE) && default.is_dir() {
+        variables.set(location, SCRIPT_DIR_VARIABLE, &default.to_string_lossy());
     }
-    let default = Path::new(&program[program.find('/')?..]).with_file_name("../conf");
-    let applies = !variables.is_assigned(SCRIPT_DIR_VARIABLE) && default.is_dir();
-    applies.then(|| default.display().to_string())
 }
 
 fn unit_dirs() -> Vec<PathBuf> {
