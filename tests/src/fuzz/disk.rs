@@ -67,7 +67,7 @@ pub fn log_scan(input: &[u8]) {
 
     let mut txns_read = 0;
     let parts = [SegmentView { path: Path::new("segment"), header, source: &bytes }];
-    let outcome = scan_log(&parts, Some(Zxid::ZERO), &mut |_, _, zxid, bytes: &[u8]| {
+    let outcome = scan_log(&parts, Some(Zxid::ZERO), None, &mut |_, _, zxid, bytes: &[u8]| {
         txns_read += 1;
         assert_eq!(
             (zxid, bytes),

@@ -33,6 +33,11 @@ pub fn file_failure(path: &Path, error: &std::io::Error) -> CommandFailure {
     CommandFailure::new(code, format!("{}: {error}{remedy}", path.display()))
 }
 
+/// Returns the error for a file whose contents cannot be used.
+pub fn invalid_file(path: &Path, reason: impl std::fmt::Display) -> CommandFailure {
+    CommandFailure::new(exit::FAILED, format!("{}: {reason}", path.display()))
+}
+
 pub fn read(path: &Path) -> Result<String> {
     std::fs::read_to_string(path).map_err(|error| file_failure(path, &error))
 }

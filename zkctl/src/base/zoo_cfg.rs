@@ -1,6 +1,5 @@
 //! Reads `zoo.cfg` and the membership in it, following the same rules as the server.
 
-use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use zk_config::client::ClientEndpoints;
@@ -17,15 +16,12 @@ use zk_wire::properties::PropertiesDocument;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
+use crate::base::host::invalid_file;
 
 impl From<SettingError> for CommandFailure {
     fn from(refusal: SettingError) -> CommandFailure {
         CommandFailure::new(exit::FAILED, refusal.to_string())
     }
-}
-
-fn invalid_file(path: &Path, reason: impl Display) -> CommandFailure {
-    CommandFailure::new(exit::FAILED, format!("{}: {reason}", path.display()))
 }
 
 /// Reads a configuration file without interpreting its settings.

@@ -330,7 +330,7 @@ fn expired_certificate_warning(members: &[ObservedMember]) -> Option<String> {
 
 /// Decides whether a member is safe to stop by querying the client ports. If `id` is `None`, the
 /// member is the first of `servers`.
-fn verdict_from_client_ports(
+pub fn verdict_from_client_ports(
     ctx: &CommandContext<'_>,
     id: Option<i64>,
     servers: &[String],
@@ -469,23 +469,6 @@ pub fn verdict_for_member(
         member_faults,
         warning: None,
     }
-}
-
-/// Returns whether member `id` is safe to stop, along with the reason. The member must be the first
-/// of `servers`. If it is not serving, the other servers are queried instead.
-pub fn is_member_safe(
-    ctx: &CommandContext<'_>,
-    id: i64,
-    servers: &[String],
-) -> Result<(bool, String)> {
-    let verdict = verdict_from_client_ports(ctx, Some(id), servers)?;
-    Ok((verdict.safe, verdict.reason()))
-}
-
-/// Returns whether the server at `address` is safe to stop, along with the reason.
-pub fn is_server_safe(ctx: &CommandContext<'_>, address: &str) -> Result<(bool, String)> {
-    let verdict = verdict_from_client_ports(ctx, None, &[address.to_owned()])?;
-    Ok((verdict.safe, verdict.reason()))
 }
 
 pub fn safe_to_stop(ctx: &mut CommandContext<'_>, args: &SafeToStopArgs) -> Result<()> {

@@ -108,9 +108,7 @@ impl UserFiles {
             conf.with_extension("users")
         };
         let path = settings.path(SASL_USERS).map_or(default_path, PathBuf::from);
-        let refused = |reason: String| {
-            Err(CommandFailure::new(exit::FAILED, format!("{}: {reason}", conf.display())))
-        };
+        let refused = |reason: String| Err(host::invalid_file(&conf, reason));
         if path.is_relative() {
             return refused(format!(
                 "{SASL_USERS} depends on the server's working directory; use an absolute \

@@ -150,8 +150,7 @@ fn load<T, E: std::fmt::Display>(
     path: &Path,
     parse: impl FnOnce(&[u8]) -> std::result::Result<T, E>,
 ) -> Result<T> {
-    let failure =
-        |reason| CommandFailure::new(exit::FAILED, format!("{}: {reason}", path.display()));
+    let failure = |reason: String| host::invalid_file(path, reason);
     if path.starts_with(CREDENTIALS_ROOT) {
         return Err(failure("systemd replaces this credential at the next start".to_owned()));
     }

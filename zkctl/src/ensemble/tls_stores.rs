@@ -11,20 +11,17 @@ use zk_config::tls_stores::{
 use zk_secure::store;
 use zkclient::Tls;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::Result;
+use crate::base::host::invalid_file;
 use crate::output::printer::print_notice;
-
-fn unreadable(path: &Path, error: std::io::Error) -> CommandFailure {
-    CommandFailure::new(exit::FAILED, format!("{}: {error}", path.display()))
-}
 
 /// Reads a store password from a file.
 pub fn password(path: &Path) -> Result<String> {
-    let file = PasswordFile::read(path).map_err(|error| unreadable(path, error))?;
+    let file = PasswordFile::read(path).map_err(|error| invalid_file(path, error))?;
     if let Some(warning) = file.warning(PasswordFilePart::AllLines) {
         print_notice(&format!("{}: {warning}", path.display()));
     }
-    file.text(PasswordFilePart::AllLines).map_err(|error| unreadable(path, error))
+    file.text(PasswordFilePart::AllLines).map_err(|error| invalid_file(path, error))
 }
 
 /// Returns the names of the key store and the trust store that `family` uses for `direction`.
@@ -57,7 +54,7 @@ pub fn configured(
         StorePassword::Text(text) => text,
         StorePassword::File(file) => PasswordFile::read(&file)
             .and_then(|contents| contents.store_password(opens))
-            .map_err(|error| unreadable(&file, error))?,
+            .map_err(|error| invalid_file(&file, error))?,
     };
     Ok(Some((path, password)))
 }

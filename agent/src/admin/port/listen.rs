@@ -349,10 +349,10 @@ impl AdminEndpoint {
             routes: self.routes,
             origin,
             certificates: self.certificates.clone(),
+            refusals: Arc::clone(&self.refusals),
         };
         let tls = connection.current_tls();
-        let refusals = Arc::clone(&self.refusals);
-        if let Err(error) = spawn("zk-admin-conn", move || connection.run(kind, tls, &refusals)) {
+        if let Err(error) = spawn("zk-admin-conn", move || connection.run(kind, tls)) {
             lock(&self.refusals).warn(
                 "admin: refused",
                 address,
@@ -369,9 +369,15 @@ struct AdminConnection {
     routes: RouteSet,
     origin: CallerOrigin,
     certificates: Option<Arc<Mutex<CertificateWatcher>>>,
+    refusals: Arc<Mutex<RepeatedLogLimiter>>,
 }
 
 impl AdminConnection {
+    fn log_refusal(&self, reason: impl std::fmt::Display) {
+        let now_ms = clock::now().mono_ms;
+        lock(&self.refusals).warn("admin: refused", self.origin.address, reason, now_ms);
+    }
+
     /// Returns the port's TLS endpoint with its latest certificates and revocation lists.
     fn current_tls(&self) -> Option<TlsServer> {
         Some(lock(self.certificates.as_ref()?).in_use().server.clone())
@@ -388,11 +394,7 @@ impl AdminConnection {
 
     /// Returns whether this port or the client port now considers the caller's certificate revoked,
     /// and logs it. The two ports may have different revocation lists.
-    fn is_revoked(
-        &self,
-        client_port: Option<&TlsServer>,
-        refusals: &Mutex<RepeatedLogLimiter>,
-    ) -> bool {
+    fn is_revoked(&self, client_port: Option<&TlsServer>) -> bool {
         let chain = self.http.stream.chain();
         if chain.is_empty() {
             return false;
@@ -402,16 +404,11 @@ impl AdminConnection {
         let Some(reason) = endpoints.find_map(|tls| tls.check_revocation(chain).err()) else {
             return false;
         };
-        lock(refusals).warn("admin: refused", self.origin.address, reason, clock::now().mono_ms);
+        self.log_refusal(reason);
         true
     }
 
-    fn run(
-        mut self,
-        kind: PortTlsMode,
-        tls: Option<TlsServer>,
-        refusals: &Mutex<RepeatedLogLimiter>,
-    ) {
+    fn run(mut self, kind: PortTlsMode, tls: Option<TlsServer>) {
         let Ok(has_tls) = self.http.begins_with_tls() else { return };
         let refusal = match (has_tls, tls) {
             (true, Some(tls)) => match self.handshake(&tls) {
@@ -438,13 +435,8 @@ impl AdminConnection {
         };
 
         match refusal {
-            Some(reason) => lock(refusals).warn(
-                "admin: refused",
-                self.origin.address,
-                reason,
-                clock::now().mono_ms,
-            ),
-            None => while self.serve_request(refusals) {},
+            Some(reason) => self.log_refusal(reason),
+            None => while self.serve_request() {},
         }
         self.http.close();
     }
@@ -467,14 +459,14 @@ impl AdminConnection {
     }
 
     /// Reads and answers one request. Returns whether the connection can be reused.
-    fn serve_request(&mut self, refusals: &Mutex<RepeatedLogLimiter>) -> bool {
+    fn serve_request(&mut self) -> bool {
         let (name, mut response, has_body, keep_alive) = match self.http.read_request() {
             Ok(None) => return false,
             Err((status, reason)) => ("other", HttpResponse::error(status, reason), true, false),
             Ok(Some(request)) => {
                 let answer = self.client_port_tls();
                 let client_port = answer.as_ref().ok().and_then(Option::as_ref);
-                if self.is_revoked(client_port, refusals) {
+                if self.is_revoked(client_port) {
                     return false;
                 }
                 // While the server is loading or stalled, the certificate cannot be checked.
@@ -526,7 +518,7 @@ impl AdminConnection {
             let reason = format!("{name} requires {requirement}");
             let now_ms = clock::now().mono_ms;
             let peer = self.origin.address;
-            let level = lock(refusals).level(peer.ip(), &reason, now_ms);
+            let level = lock(&self.refusals).level(peer.ip(), &reason, now_ms);
             log::log!(level, "admin: refused peer={peer} reason=\"{reason}\"");
         }
 

@@ -64,20 +64,13 @@ pub struct ScanOutcome {
 /// `base` is the snapshot's zxid. Transactions up to `base` are checked but not visited, and the
 /// next transaction must directly follow it. If `base` is `None`, all transactions are visited.
 ///
+/// If the log is being truncated after `through`, later records are to be wiped, so only damage
+/// before that point is an error.
+///
 /// # Errors
 /// Returns [`DiskError::Corrupt`] if durable data is damaged, and [`DiskError::Replay`] if `visit`
 /// fails.
 pub fn scan_log<'p>(
-    segments: &[SegmentView<'p>],
-    base: Option<Zxid>,
-    visit: &mut ScanVisitor<'_>,
-) -> Result<ScanOutcome> {
-    scan_through(segments, base, None, visit)
-}
-
-/// Like [`scan_log`], for a log that is being truncated after `through`. Later records are to be
-/// wiped, so only damage before that point is an error.
-pub fn scan_through<'p>(
     segments: &[SegmentView<'p>],
     base: Option<Zxid>,
     through: Option<Zxid>,
@@ -279,7 +272,7 @@ mod tests {
             .map(|(header, source)| SegmentView { path: Path::new("log"), header: *header, source })
             .collect();
         let mut seen = Vec::new();
-        let outcome = scan_log(&parts, Some(Zxid(base)), &mut |_, _, zxid, _| {
+        let outcome = scan_log(&parts, Some(Zxid(base)), None, &mut |_, _, zxid, _| {
             seen.push(zxid.0);
             Ok(())
         })?;

@@ -27,7 +27,7 @@ use crate::disk::files::{exists, remove};
 use crate::disk::log::allocator::SegmentDir;
 use crate::disk::log::cursor::SegmentFile;
 use crate::disk::log::discarded_tail;
-use crate::disk::log::scan::{LogEnd, ScanOutcome, scan_through};
+use crate::disk::log::scan::{LogEnd, ScanOutcome, scan_log};
 use crate::disk::log::segment::RECORDS_START;
 use crate::disk::log::segment_set::{ListedSegment, LogGap, SegmentSet};
 use crate::disk::log::writer::RecoveredLogState;
@@ -414,7 +414,7 @@ fn replay_log(
     let mut visit = |_: &Path, _: u64, zxid: Zxid, bytes: &[u8]| {
         replay.txn(zxid, bytes).map_err(|error| error.to_string())
     };
-    let mut outcome = scan_through(&views, Some(base), cut, &mut visit)?;
+    let mut outcome = scan_log(&views, Some(base), cut, &mut visit)?;
     if let Some((index, offset)) = outcome.skipped {
         let path = views[index].path.display();
         notes.push(format!("{path} is damaged at offset {offset}; {ONLY_HISTORY_LOST}"));

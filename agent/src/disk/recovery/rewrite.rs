@@ -358,7 +358,7 @@ mod tests {
     fn offset_of(segment: &Path, wanted: Zxid) -> u64 {
         let segment = SegmentFile::open(segment).unwrap().unwrap();
         let mut found = None;
-        scan_log(&[segment.view()], None, &mut |_, offset, zxid, _| {
+        scan_log(&[segment.view()], None, None, &mut |_, offset, zxid, _| {
             found = found.or((zxid == wanted).then_some(offset));
             Ok(())
         })
@@ -437,7 +437,7 @@ mod tests {
             if step == 0 {
                 let tail =
                     SegmentFile::open(&dir.logs().join("tail-0000000200000001")).unwrap().unwrap();
-                let saved = scan_log(&[tail.view()], None, &mut |_, _, _, _| Ok(()));
+                let saved = scan_log(&[tail.view()], None, None, &mut |_, _, _, _| Ok(()));
                 assert_eq!(saved.unwrap().txns, 400);
             }
             assert_txns(&state, 1..=8, 5_000);

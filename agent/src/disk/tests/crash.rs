@@ -98,7 +98,7 @@ fn scan(image: &Vec<u8>) -> Result<(TxnList, ScanOutcome), String> {
     let header = SegmentHeader::read(image).unwrap().map_err(|error| error.to_string())?;
     let part = SegmentView { path: Path::new("log"), header, source: image };
     let mut recovered = Vec::new();
-    let outcome = scan_log(&[part], Some(Zxid::ZERO), &mut |_, _, zxid, bytes| {
+    let outcome = scan_log(&[part], Some(Zxid::ZERO), None, &mut |_, _, zxid, bytes| {
         recovered.push((zxid.0, bytes.to_vec()));
         Ok(())
     });

@@ -369,10 +369,12 @@ fn an_idle_log_gets_a_mark() {
     loop {
         let mut bytes = fs::read(path).unwrap();
         bytes[4096 + 50] ^= 1;
-        let scanned =
-            scan_log(&[SegmentView { path, header, source: &bytes }], None, &mut |_, _, _, _| {
-                Ok(())
-            });
+        let scanned = scan_log(
+            &[SegmentView { path, header, source: &bytes }],
+            None,
+            None,
+            &mut |_, _, _, _| Ok(()),
+        );
         if scanned.is_err()
             && crate::disk::directory::completeness::stored_zxid(dir.paths()).unwrap() == Zxid(1)
         {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use zk_agent::disk::log::cursor::SegmentView;
 use zk_agent::disk::log::record::{self, RecordKind};
-use zk_agent::disk::log::scan::scan_through;
+use zk_agent::disk::log::scan::scan_log;
 use zk_agent::disk::log::segment::{RECORDS_START, SegmentHeader};
 
 use zk_wire::Zxid;
@@ -52,7 +52,7 @@ impl SimDisk {
         let mut count = 0;
         // The segment is the tail of a longer log, so the scan needs the preceding zxid.
         let base = from.checked_sub(1).map(|index| self.log[index].zxid);
-        let outcome = scan_through(&[part], base, cut, &mut |_, _, zxid, txn| {
+        let outcome = scan_log(&[part], base, cut, &mut |_, _, zxid, txn| {
             let expected = self.log.get(from + count);
             count += 1;
             match expected {

@@ -18,9 +18,8 @@ use super::checks;
 use super::job::EnsembleJob;
 use super::members::ManagedMember;
 use crate::base::failure::Result;
-use crate::commands::tls::authority::{
-    self, CertificateAuthority, CertificateSubject, file_failure,
-};
+use crate::base::host::invalid_file;
+use crate::commands::tls::authority::{self, CertificateAuthority, CertificateSubject};
 use crate::commands::tls::serials::{self, CertificateSerial};
 use crate::commands::tls::validate_name;
 use crate::ensemble::remote_config::RemoteConfig;
@@ -112,7 +111,7 @@ impl IssuedRecord {
     /// Adds the certificates that a copy of the CA's directory has issued.
     pub fn add_directory(&mut self, dir: &Path) -> Result<()> {
         let history =
-            serials::all(dir).map_err(|error| file_failure(&serials::path(dir), error))?;
+            serials::all(dir).map_err(|error| invalid_file(&serials::path(dir), error))?;
         for (serial, name) in history.into_iter().filter(|(_, name)| validate_name(name).is_ok()) {
             let issuer = self.issuer.clone();
             self.insert(IssuedCertificate {
@@ -124,8 +123,8 @@ impl IssuedRecord {
                 issuer,
             });
         }
-        for entry in std::fs::read_dir(dir).map_err(|error| file_failure(dir, error))? {
-            let path = entry.map_err(|error| file_failure(dir, error))?.path();
+        for entry in std::fs::read_dir(dir).map_err(|error| invalid_file(dir, error))? {
+            let path = entry.map_err(|error| invalid_file(dir, error))?.path();
             if path.extension().is_some_and(|extension| extension == "pem")
                 && let Ok(info) = authority::read(&path)
             {

@@ -22,9 +22,8 @@ use super::stores::{self, KEY_STORE, TRUST_STORE, decode_certificates, encode_pe
 use crate::base::durable_file::create_dirs;
 use crate::base::failure::{Result, refuse};
 use crate::base::host;
-use crate::commands::tls::authority::{
-    self, CertificateAuthority, CertificateSubject, file_failure,
-};
+use crate::base::host::invalid_file;
+use crate::commands::tls::authority::{self, CertificateAuthority, CertificateSubject};
 use crate::commands::tls::crl::CrlFile;
 use crate::commands::tls::validate_name;
 
@@ -177,7 +176,7 @@ fn fetch_lost_ca(job: &mut EnsembleJob<'_, '_>, dir: &Path, member: &ManagedMemb
         &dir.display().to_string(),
         &format!("copy the old CA's certificate from {}", member.name()),
         |_| {
-            create_dirs(dir, 0o750).map_err(|error| file_failure(dir, error))?;
+            create_dirs(dir, 0o750).map_err(|error| invalid_file(dir, error))?;
             host::write(&dir.join("ca.pem"), &encode_pem("CERTIFICATE", &[ca]))
         },
     )
@@ -267,7 +266,7 @@ fn finish(
 
 /// Moves the new CA's files to `dir`. The source stays complete until all files have been copied.
 fn promote(next_dir: &Path, dir: &Path) -> Result<()> {
-    for entry in fs::read_dir(next_dir).map_err(|error| file_failure(next_dir, error))? {
+    for entry in fs::read_dir(next_dir).map_err(|error| invalid_file(next_dir, error))? {
         let entry = entry?;
         let source = entry.path();
         let target = dir.join(entry.file_name());
@@ -280,11 +279,11 @@ fn promote(next_dir: &Path, dir: &Path) -> Result<()> {
             )
         })?;
     }
-    let discarded = tempfile::tempdir_in(dir).map_err(|error| file_failure(dir, error))?;
-    fs::rename(next_dir, discarded.path()).map_err(|error| file_failure(next_dir, error))
+    let discarded = tempfile::tempdir_in(dir).map_err(|error| invalid_file(dir, error))?;
+    fs::rename(next_dir, discarded.path()).map_err(|error| invalid_file(next_dir, error))
 }
 
 fn first_certificate(path: &Path) -> Result<Vec<u8>> {
     let first = decode_certificates(host::read(path)?.as_bytes()).into_iter().next();
-    first.ok_or_else(|| file_failure(path, "the file contains no certificate"))
+    first.ok_or_else(|| invalid_file(path, "the file contains no certificate"))
 }

@@ -13,7 +13,8 @@ use zk_secure::store;
 use super::members::{ManagedMember, command_line};
 use crate::base::failure::{Result, refuse};
 use crate::base::host;
-use crate::commands::tls::authority::{CertificateSubject, file_failure};
+use crate::base::host::invalid_file;
+use crate::commands::tls::authority::CertificateSubject;
 use crate::commands::tls::crl::CrlFile;
 use crate::commands::tls::validate_name;
 use crate::ensemble::remote::RemoteHost;
@@ -134,7 +135,7 @@ pub fn merge_revocations(
         return Ok(Vec::new());
     }
     let installed = store::load_crls(&bytes)
-        .map_err(|error| file_failure(Path::new(path), error).with_context(&remote.name))?;
+        .map_err(|error| invalid_file(Path::new(path), error).with_context(&remote.name))?;
     let mut foreign = Vec::new();
     for encoded in installed {
         if !list.merge(&encoded) {

@@ -36,6 +36,7 @@ use zk_wire::properties::is_secret;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, find_agent};
+use crate::commands::safe_to_stop::verdict_from_client_ports;
 use crate::session::context::CommandContext;
 use access_check::{AccessBaseline, RequiredSettings};
 use args::{BackToZookeeperArgs, CommonMigrateArgs, FromZookeeperArgs};
@@ -126,10 +127,11 @@ fn confirm_stop(
         return Ok(());
     }
     let address = &source.address;
-    let (safe, reason) = crate::commands::safe_to_stop::is_server_safe(ctx, address)?;
-    if safe {
+    let verdict = verdict_from_client_ports(ctx, None, std::slice::from_ref(address))?;
+    if verdict.safe {
         return Ok(());
     }
+    let reason = verdict.reason();
     let message =
         format!("migrate: it is not safe to stop {address} now: {reason}; wait, or add --force");
     Err(CommandFailure::new(exit::CHECK_FAILED, message))

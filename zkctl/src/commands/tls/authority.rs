@@ -21,6 +21,7 @@ use zk_secure::store;
 use super::serials;
 use crate::base::durable_file::{FileAccess, IfExists, create_dirs, write_file};
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::invalid_file;
 use crate::base::host::is_local_host;
 use crate::base::quoting::sh_path;
 use crate::output::printer::print_notice;
@@ -95,7 +96,7 @@ impl CertificateAuthority {
             ));
         }
 
-        create_dirs(dir, 0o750).map_err(|error| file_failure(dir, error))?;
+        create_dirs(dir, 0o750).map_err(|error| invalid_file(dir, error))?;
         let key = new_key()?;
         // The suffix distinguishes CAs that were created on the same day.
         let suffix = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}"));
@@ -105,7 +106,7 @@ impl CertificateAuthority {
             suffix.collect::<String>()
         );
         let params = ca_params(&name);
-        let signed = params.self_signed(&key).map_err(|error| file_failure(dir, error))?;
+        let signed = params.self_signed(&key).map_err(|error| invalid_file(dir, error))?;
         write(&dir.join("ca.key"), &key.serialize_pem(), KEY_MODE, false)?;
         write(&dir.join("ca.pem"), &signed.pem(), PUBLIC_MODE, false)?;
         CertificateAuthority::open(dir)
@@ -121,12 +122,12 @@ impl CertificateAuthority {
         let path = dir.join("ca.pem");
         let key = dir.join("ca.key");
         let info = read(&path)?;
-        let text = fs::read_to_string(&key).map_err(|error| file_failure(&key, error))?;
-        let key_pair = KeyPair::from_pem(&text).map_err(|error| file_failure(&key, error))?;
+        let text = fs::read_to_string(&key).map_err(|error| invalid_file(&key, error))?;
+        let key_pair = KeyPair::from_pem(&text).map_err(|error| invalid_file(&key, error))?;
         if key_pair.subject_public_key_info() != info.key {
             let reason = "this key does not belong to the first certificate in ca.pem; restore \
                           both files from the same copy of the directory";
-            return Err(file_failure(&key, reason));
+            return Err(invalid_file(&key, reason));
         }
 
         let name = info.subject.strip_prefix("CN=").unwrap_or_default().to_owned();
@@ -137,9 +138,9 @@ impl CertificateAuthority {
         // differently.
         let trial = authority
             .certificate(&CertificateSubject { name, hosts: Vec::new(), is_server: false }, 1)?;
-        let trial = certificate::read(trial.0.der()).map_err(|error| file_failure(&path, error))?;
+        let trial = certificate::read(trial.0.der()).map_err(|error| invalid_file(&path, error))?;
         if !authority.has_issued(&trial) {
-            return Err(file_failure(
+            return Err(invalid_file(
                 &path,
                 "this CA was not created by zkctl tls init; use the tool that created it",
             ));
@@ -196,7 +197,7 @@ impl CertificateAuthority {
                 Err(_) => SanType::DnsName(
                     host.as_str()
                         .try_into()
-                        .map_err(|error| file_failure(Path::new(host), error))?,
+                        .map_err(|error| invalid_file(Path::new(host), error))?,
                 ),
             });
         }
@@ -212,7 +213,7 @@ impl CertificateAuthority {
 
         let key = new_key()?;
         let signed =
-            params.signed_by(&key, &self.issuer).map_err(|error| file_failure(&self.dir, error))?;
+            params.signed_by(&key, &self.issuer).map_err(|error| invalid_file(&self.dir, error))?;
         Ok((signed, key))
     }
 
@@ -229,7 +230,7 @@ impl CertificateAuthority {
         }
 
         let (signed, key) = self.certificate(subject, days)?;
-        let info = certificate::read(signed.der()).map_err(|error| file_failure(&path, error))?;
+        let info = certificate::read(signed.der()).map_err(|error| invalid_file(&path, error))?;
         // Record the certificate first, so that an interruption cannot leave it untracked.
         self.record(subject, &info)?;
         let text = signed.pem() + &key.serialize_pem();
@@ -243,7 +244,7 @@ impl CertificateAuthority {
 
     fn record(&self, subject: &CertificateSubject, certificate: &CertificateInfo) -> Result<()> {
         serials::record(&self.dir, &subject.name, certificate)
-            .map_err(|error| file_failure(&serials::path(&self.dir), error))
+            .map_err(|error| invalid_file(&serials::path(&self.dir), error))
     }
 }
 
@@ -280,8 +281,8 @@ fn already_issued(path: &Path, subject: &CertificateSubject) -> CommandFailure {
 pub fn issued(dir: &Path) -> Result<Vec<(CertificateSubject, i64)>> {
     let ca = read(&dir.join("ca.pem"))?;
     let mut issued = Vec::new();
-    for entry in fs::read_dir(dir).map_err(|error| file_failure(dir, error))? {
-        let path = entry.map_err(|error| file_failure(dir, error))?.path();
+    for entry in fs::read_dir(dir).map_err(|error| invalid_file(dir, error))? {
+        let path = entry.map_err(|error| invalid_file(dir, error))?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let Some(name) = name.strip_suffix(".pem").filter(|name| *name != "ca") else {
             continue;
@@ -307,13 +308,13 @@ pub fn is_for_host(certificate: &CertificateInfo) -> bool {
 
 /// Reads the first certificate in a file.
 pub fn read(path: &Path) -> Result<CertificateInfo> {
-    let bytes = fs::read(path).map_err(|error| file_failure(path, error))?;
-    let loaded = store::load_trusted(&bytes, "").map_err(|error| file_failure(path, error))?;
+    let bytes = fs::read(path).map_err(|error| invalid_file(path, error))?;
+    let loaded = store::load_trusted(&bytes, "").map_err(|error| invalid_file(path, error))?;
     let first = loaded
         .value
         .first()
-        .ok_or_else(|| file_failure(path, "the file contains no certificate"))?;
-    certificate::read(first).map_err(|error| file_failure(path, error))
+        .ok_or_else(|| invalid_file(path, "the file contains no certificate"))?;
+    certificate::read(first).map_err(|error| invalid_file(path, error))
 }
 
 fn params(name: &str, days: u32) -> CertificateParams {
@@ -346,7 +347,7 @@ fn new_key() -> Result<KeyPair> {
 pub fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
     let if_exists = if replace { IfExists::Replace } else { IfExists::Fail };
     write_file(path, text.as_bytes(), FileAccess::Mode(mode), if_exists)
-        .map_err(|error| file_failure(path, error))
+        .map_err(|error| invalid_file(path, error))
 }
 
 /// Replaces a file atomically, keeping its owner and mode. A new file gets `mode`.
@@ -354,7 +355,7 @@ pub fn update(path: &Path, text: &str, mode: u32) -> Result<()> {
     keep_access(path, |previous| {
         let access = previous.map_or(FileAccess::Mode(mode), FileAccess::Like);
         write_file(path, text.as_bytes(), access, IfExists::Replace)
-            .map_err(|error| file_failure(path, error))
+            .map_err(|error| invalid_file(path, error))
     })
 }
 
@@ -377,11 +378,6 @@ pub fn keep_access(path: &Path, write: impl Fn(Option<&Metadata>) -> Result<()>)
         ));
     }
     Ok(())
-}
-
-/// Builds an error that is prefixed with a file's path.
-pub fn file_failure(path: &Path, error: impl std::fmt::Display) -> CommandFailure {
-    CommandFailure::new(exit::FAILED, format!("{}: {error}", path.display()))
 }
 
 /// Returns the current Unix time in seconds.

@@ -14,11 +14,10 @@ use zk_secure::certificate::{self, CertificateInfo, CrlFields, MalformedField};
 use zk_secure::store;
 use zk_secure::trust::SignedData;
 
-use super::authority::{
-    self, CertificateAuthority, CertificateSubject, DAY, PUBLIC_MODE, file_failure, now_s,
-};
+use super::authority::{self, CertificateAuthority, CertificateSubject, DAY, PUBLIC_MODE, now_s};
 use super::serials::CertificateSerial;
 use crate::base::failure::Result;
+use crate::base::host::invalid_file;
 
 /// The certificates that one CA has revoked.
 pub struct CrlFile {
@@ -44,7 +43,7 @@ impl CrlFile {
             }
             Some(_) => {
                 let reason = "this CRL belongs to another CA; move it out of the directory";
-                Err(file_failure(&path(authority.dir()), reason))
+                Err(invalid_file(&path(authority.dir()), reason))
             }
         }
     }
@@ -110,7 +109,7 @@ impl CrlFile {
         let signed = params.signed_by(authority.issuer()).and_then(|list| list.pem());
         authority::update(
             &path,
-            &signed.map_err(|error| file_failure(&path, error))?,
+            &signed.map_err(|error| invalid_file(&path, error))?,
             PUBLIC_MODE,
         )?;
         Ok(path)
@@ -121,17 +120,17 @@ impl CrlFile {
         let path = path(dir);
         let bytes = match std::fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            result => result.map_err(|error| file_failure(&path, error))?,
+            result => result.map_err(|error| invalid_file(&path, error))?,
         };
         let damaged = |cause: &dyn Display| {
-            file_failure(
+            invalid_file(
                 &path,
                 format!("the CRL is damaged ({cause}); restore it from a server's copy"),
             )
         };
         let lists = store::load_crls(&bytes).map_err(|error| damaged(&error))?;
         let [list] = lists.as_slice() else {
-            return Err(file_failure(
+            return Err(invalid_file(
                 &path,
                 "the file contains several CRLs; keep only this CA's CRL",
             ));
@@ -183,8 +182,8 @@ pub fn revoking_file(dir: &Path, certificate: &CertificateInfo) -> Result<Option
 /// Any key in `ca.pem` is accepted, because the list may predate a rotation of the CA's key.
 fn check_signature(signed: &SignedData, authority: &CertificateAuthority) -> Result<()> {
     let ca_path = authority.path();
-    let bytes = std::fs::read(&ca_path).map_err(|error| file_failure(&ca_path, error))?;
-    let trusted = store::load_trusted(&bytes, "").map_err(|error| file_failure(&ca_path, error))?;
+    let bytes = std::fs::read(&ca_path).map_err(|error| invalid_file(&ca_path, error))?;
+    let trusted = store::load_trusted(&bytes, "").map_err(|error| invalid_file(&ca_path, error))?;
     for encoded in &trusted.value {
         if certificate::read(encoded).is_ok_and(|ca| signed.is_signed_by(&ca.key)) {
             return Ok(());
@@ -192,7 +191,7 @@ fn check_signature(signed: &SignedData, authority: &CertificateAuthority) -> Res
     }
     let reason = "the CRL is damaged or was signed by a key that is not in ca.pem; restore it \
                   from a server's copy, or move it out of the directory if that key is retired";
-    Err(file_failure(&path(authority.dir()), reason))
+    Err(invalid_file(&path(authority.dir()), reason))
 }
 
 fn path(dir: &Path) -> PathBuf {

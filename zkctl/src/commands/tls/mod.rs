@@ -23,6 +23,7 @@ use serde_json::json;
 use zk_secure::certificate;
 
 use crate::base::failure::{CommandFailure, Result};
+use crate::base::host::invalid_file;
 use crate::output::printer::print_notice;
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
@@ -160,7 +161,7 @@ fn replace_host(
     let is_client = previous.dns_names.is_empty() && previous.addresses.is_empty();
     if is_client || !authority.has_issued(&previous) {
         let reason = "this is not a host certificate of this CA; move it out of the directory";
-        return Err(authority::file_failure(&file, reason));
+        return Err(invalid_file(&file, reason));
     }
     authority.issue(subject, days, true)?;
     let current = authority::read(&file)?;

@@ -9,8 +9,9 @@ use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store;
 use zk_secure::tls::{TlsClient, TlsConfig};
 
-use super::authority::{file_failure, now_s};
+use super::authority::now_s;
 use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::invalid_file;
 use crate::ensemble::client_addresses::join_host_port;
 use crate::session::four_letter::connect;
 
@@ -33,8 +34,8 @@ pub fn read<T, E: Display>(
     path: &Path,
     parse: impl FnOnce(&[u8]) -> std::result::Result<T, E>,
 ) -> Result<T> {
-    let bytes = std::fs::read(path).map_err(|error| file_failure(path, error))?;
-    parse(&bytes).map_err(|error| file_failure(path, error))
+    let bytes = std::fs::read(path).map_err(|error| invalid_file(path, error))?;
+    parse(&bytes).map_err(|error| invalid_file(path, error))
 }
 
 /// Opens a trust store and a key store in any supported format.

@@ -8,10 +8,11 @@ use std::path::Path;
 use serde_json::json;
 
 use super::args::RevokeArgs;
-use super::authority::{self, CertificateAuthority, file_failure};
+use super::authority::{self, CertificateAuthority};
 use super::crl::CrlFile;
 use super::serials::{self, CertificateSerial};
 use crate::base::failure::{CommandFailure, Result};
+use crate::base::host::invalid_file;
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
 
@@ -57,7 +58,7 @@ pub fn find_serials(
     let dir = authority.dir();
     let recorded = serials::issued_to(dir, target);
     let mut serial_numbers =
-        BTreeSet::from_iter(recorded.map_err(|error| file_failure(&serials::path(dir), error))?);
+        BTreeSet::from_iter(recorded.map_err(|error| invalid_file(&serials::path(dir), error))?);
     let current = authority.file_of(target);
     if !target.contains('/') && current.exists() {
         serial_numbers.insert(serial_in_file(authority, &current)?);
@@ -84,8 +85,8 @@ fn serials_with_common_name(
     let dir = authority.dir();
     let subject = format!("CN={name}");
     let mut serial_numbers = Vec::new();
-    for entry in std::fs::read_dir(dir).map_err(|error| file_failure(dir, error))? {
-        let path = entry.map_err(|error| file_failure(dir, error))?.path();
+    for entry in std::fs::read_dir(dir).map_err(|error| invalid_file(dir, error))? {
+        let path = entry.map_err(|error| invalid_file(dir, error))?.path();
         if path.is_file()
             && let Ok(certificate) = authority::read(&path)
             && certificate.subject == subject
@@ -100,10 +101,10 @@ fn serials_with_common_name(
 fn serial_in_file(authority: &CertificateAuthority, path: &Path) -> Result<CertificateSerial> {
     let certificate = authority::read(path)?;
     if certificate.subject_der == authority.info().subject_der {
-        return Err(file_failure(path, "a CA cannot revoke itself; rotate the CA instead"));
+        return Err(invalid_file(path, "a CA cannot revoke itself; rotate the CA instead"));
     }
     if !authority.has_issued(&certificate) {
-        return Err(file_failure(
+        return Err(invalid_file(
             path,
             "another CA issued this certificate; select that CA with --dir",
         ));

@@ -16,7 +16,7 @@ use super::rolling_change::{RollingChange, members_to_advance};
 use super::tls_rounds;
 use crate::base::failure::{CommandFailure, Result, refuse};
 use crate::base::host;
-use crate::commands::safe_to_stop::{is_member_safe, up_to_date_members};
+use crate::commands::safe_to_stop::{up_to_date_members, verdict_from_client_ports};
 use crate::commands::tls::config_state::{CLIENT_PORT_KEY_STORE, QuorumTlsStep, secure_port};
 use crate::commands::tls::{TlsEnableArgs, check};
 use crate::ensemble::client_addresses::join_host_port;
@@ -163,9 +163,9 @@ impl RollingChange for TlsRollout<'_> {
         let mut servers = Vec::from_iter(self.members.iter().map(|other| other.address.clone()));
         servers.sort_by_key(|address| *address != member.address);
         let name = &member.conf.remote.name;
-        job.retry(name, |job| match is_member_safe(job.ctx, member.id, &servers)? {
-            (true, _) => Ok(()),
-            (false, reason) => refuse(reason),
+        job.retry(name, |job| {
+            let verdict = verdict_from_client_ports(job.ctx, Some(member.id), &servers)?;
+            if verdict.safe { Ok(()) } else { refuse(verdict.reason()) }
         })
         .or_else(|failure| refuse(format!("restarting {name} could break the quorum: {failure}")))
     }
