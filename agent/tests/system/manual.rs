@@ -18,8 +18,6 @@ const STORE_FAMILY: &str = "The TLS settings from `ssl.keyStore.location` throug
     The `client.keyStore` and `server.trustStore` settings also exist under `ssl.quorum.`";
 
 const UNUSED_HEAD: &str = "
-<a id=\"keys-without-an-effect\"></a>
-
 ### Settings that have no effect
 
 zk-agent accepts the following ZooKeeper settings but ignores them. It logs a warning for each one
