@@ -55,6 +55,8 @@ pub struct Config {
     pub sasl: Option<SaslConfig>,
     /// Whether to skip all permission checks (`skipACL`).
     pub skip_acl: bool,
+    /// Whether top-level znodes protect their subtrees (`agent.privateSubtrees`).
+    pub private_subtrees: bool,
     /// Whether hard quotas are enforced (`enforceQuota`).
     pub enforce_quota: bool,
     /// Whether `reconfig` is enabled. If so, a standalone server answers it with `UNIMPLEMENTED`.
@@ -179,6 +181,7 @@ impl Default for Config {
             x509_super: None,
             sasl: None,
             skip_acl: false,
+            private_subtrees: false,
             enforce_quota: false,
             reconfig_enabled: false,
             standalone_enabled: true,

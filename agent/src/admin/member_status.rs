@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::LazyLock;
 
+use zk_config::names::PRIVATE_SUBTREES;
 use zk_core::{Config, LocalSessionMode};
 use zk_wire::ensemble::hosts_checksum;
 use zk_wire::status::{MemberDiagnostics, MemberStatus, PlaintextPortExposure, Platform};
@@ -96,7 +97,7 @@ fn diagnostics(view: &ServerView<'_>) -> MemberDiagnostics {
 fn shared_settings(config: &Config) -> BTreeMap<String, String> {
     let Some(ensemble) = &config.ensemble else { return BTreeMap::new() };
     let has_local_sessions = config.local_sessions != LocalSessionMode::Off;
-    let settings: [(&str, &dyn ToString); 12] = [
+    let settings: [(&str, &dyn ToString); 13] = [
         ("tickTime", &config.tick_ms),
         ("initLimit", &ensemble.init_ticks),
         ("syncLimit", &ensemble.sync_ticks),
@@ -109,6 +110,7 @@ fn shared_settings(config: &Config) -> BTreeMap<String, String> {
         ("localSessionsEnabled", &has_local_sessions),
         ("agent.keeperFeatures", &config.keeper_features),
         ("agent.linearizableReads", &config.linearizable_reads),
+        (PRIVATE_SUBTREES, &config.private_subtrees),
     ];
     settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_string())).collect()
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use zk_config::ServerConfig;
 use zk_config::membership::DynamicFileLookup;
+use zk_config::names::PRIVATE_SUBTREES;
 use zk_config::shared_options::skip_unusable;
 use zk_config::zookeeper::enables_purging;
 use zk_core::{Config, LocalSessionMode};
@@ -516,6 +517,7 @@ fn access(values: &SettingValues, credentials: Option<&Path>) -> Result<Config, 
 
     Ok(Config {
         skip_acl,
+        private_subtrees: values.flag(PRIVATE_SUBTREES),
         password_digest: enabled.then_some(digest),
         super_digest: credential.or(super_digest),
         ensemble_names: ensemble_names(values),

@@ -18,6 +18,7 @@ pub const ENFORCE_AUTH: &str = declared("enforce.auth.enabled");
 pub const FIPS_MODE: &str = declared("fips-mode");
 pub const JAAS_FILE: &str = declared("java.security.auth.login.config");
 pub const KRB5_CONF: &str = declared("java.security.krb5.conf");
+pub const PRIVATE_SUBTREES: &str = declared("agent.privateSubtrees");
 pub const QUORUM_MEMBERS: &str = declared("ssl.quorum.members");
 pub const SASL_USERS: &str = declared("sasl.users");
 

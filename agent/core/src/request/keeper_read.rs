@@ -7,7 +7,7 @@
 use zk_wire::jute::Reader;
 use zk_wire::keeper::{self, KeeperRead, filter};
 use zk_wire::multi::{SubRequest, SubRequests, encode_end, encode_header};
-use zk_wire::{Code, Op, Stat, Writer, perms};
+use zk_wire::{Code, Op, Stat, Writer};
 
 use super::read::{
     ReadHandler, ReadRefusal, ReadResult, check_multi_read_ops, multi_reply_bytes_max,
@@ -146,7 +146,7 @@ impl ReadHandler<'_> {
         for child in tree.children(parent) {
             if list.inspects_children() {
                 // Even leaving a child out reveals whether it is ephemeral.
-                self.check_permission(child, perms::READ)?;
+                self.check_child_readable(child)?;
             }
             let is_ephemeral = || matches!(tree.kind(child), ZnodeKind::Ephemeral(_));
             if list.filter == filter::ALL || is_ephemeral() == (list.filter == filter::EPHEMERAL) {

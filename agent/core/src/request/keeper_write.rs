@@ -24,7 +24,7 @@ impl TxnPreparer<'_> {
         match write {
             KeeperWrite::CheckNotExists(check) => {
                 if let Some(view) = existing {
-                    self.check_permission(&view, perms::READ)?;
+                    self.check_permission(path, &view, perms::READ)?;
                     if check_version(view.stat.version, check.version).is_ok() {
                         return Err(Code::NODE_EXISTS);
                     }

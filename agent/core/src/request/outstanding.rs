@@ -3,10 +3,10 @@
 //! A write is validated against the tree plus these changes, so pipelined writes see each other. A
 //! change is dropped when its transaction is applied or its multi fails.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
 
-use zk_wire::{StatPersisted, Zxid};
+use zk_wire::{StatPersisted, Zxid, path};
 
 use crate::tree::DataTree;
 
@@ -73,6 +73,9 @@ pub struct OutstandingChanges {
     /// stale entries. It is updated only when a session closes, so it adds no cost to other writes.
     owners: BTreeSet<(i64, u32)>,
     owners_through: Zxid,
+    /// The length of each path whose ACL a pending transaction replaces, with the last such zxid.
+    /// For all other lengths, a znode in the tree has its future ACL. It may contain stale entries.
+    replaced_acls: BTreeMap<usize, Zxid>,
 }
 
 impl OutstandingChanges {
@@ -118,6 +121,33 @@ impl OutstandingChanges {
         })
     }
 
+    /// Iterates over the ACLs that a znode's ancestors will have after all pending changes, from the
+    /// parent up to the top-level znode. The znode must exist then.
+    ///
+    /// From the first ancestor that is in the tree, this follows links instead of hashing paths.
+    pub fn ancestor_acls<'a>(
+        &'a self,
+        tree: &'a DataTree,
+        mut path: &'a str,
+    ) -> impl Iterator<Item = u32> + 'a {
+        let mut stored = None;
+        std::iter::from_fn(move || {
+            path = path::parent(path).filter(|parent| parent.len() > 1)?;
+            let number = stored.or_else(|| tree.find(path));
+            let node = number.map(|number| tree.node(number));
+            stored = node.map(|node| node.parent);
+            Some(match node {
+                Some(node) if !self.replaced_acls.contains_key(&path.len()) => node.acl,
+                _ => self.view(tree, path).expect("a znode has a parent").acl,
+            })
+        })
+    }
+
+    /// Notes that the transaction `zxid` sets a znode's ACL. [`Self::put`] must follow.
+    pub fn note_replaced_acl(&mut self, path: &str, zxid: Zxid) {
+        self.replaced_acls.insert(path.len(), zxid);
+    }
+
     /// Records the state that a znode will have after the transaction `zxid`.
     pub fn put(&mut self, tree: &DataTree, path: &str, zxid: Zxid, view: PendingZnodeState) {
         let path = if path == "/" { "" } else { path };
@@ -128,6 +158,10 @@ impl OutstandingChanges {
                 let before = (record.zxid, record.view);
                 record.zxid = zxid;
                 record.view = view;
+                // The znode may have been deleted, and created again with another ACL.
+                if before.1.acl != view.acl {
+                    self.note_replaced_acl(path, zxid);
+                }
                 (index, Some(before))
             }
             None => (self.insert_record(path, hash, zxid, view), None),
@@ -195,6 +229,9 @@ impl OutstandingChanges {
             }
         }
 
+        if !self.replaced_acls.is_empty() {
+            self.replaced_acls.retain(|_, last| *last > zxid);
+        }
         if self.queue.is_empty() {
             self.digest = None;
             if self.records.len() > RECORDS_KEPT_MAX {

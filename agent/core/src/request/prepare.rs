@@ -89,10 +89,18 @@ pub(super) fn check_version(current: i32, expected: i32) -> PrepareResult {
 /// Returns whether a childless znode should be deleted automatically.
 ///
 /// A container is deleted if it once had children or has been unused for the configured time. A TTL
-/// znode is deleted if it has not been modified within its TTL.
-pub fn is_due_for_deletion(kind: ZnodeKind, cversion: i32, age_ms: i64, config: &Config) -> bool {
+/// znode is deleted if it has not been modified within its TTL. With private subtrees, a top-level
+/// container stays, because its ACL protects the subtree and its application cannot recreate it.
+pub fn is_due_for_deletion(
+    kind: ZnodeKind,
+    is_top_level: bool,
+    cversion: i32,
+    age_ms: i64,
+    config: &Config,
+) -> bool {
     let never_used_ms = config.container_never_used_ms;
     match kind {
+        ZnodeKind::Container if is_top_level && config.private_subtrees => false,
         ZnodeKind::Container if cversion > 0 => true,
         ZnodeKind::Container => never_used_ms != 0 && age_ms > never_used_ms,
         ZnodeKind::Ttl(ttl_ms) => has_expired(age_ms, ttl_ms),
@@ -108,10 +116,13 @@ impl TxnPreparer<'_> {
     #[inline(always)]
     pub(super) fn check_permission(
         &mut self,
+        path: &str,
         view: &PendingZnodeState,
         required: i32,
     ) -> PrepareResult {
-        if self.permissions.check(self.config, &self.tree.acls, view.acl, required, self.ids) {
+        let acls = &self.tree.acls;
+        let ancestors = self.outstanding.ancestor_acls(self.tree, path);
+        if self.permissions.check(self.config, acls, view.acl, ancestors, required, self.ids) {
             Ok(())
         } else {
             Err(Code::NO_AUTH)
@@ -182,7 +193,15 @@ impl TxnPreparer<'_> {
         let acl = self.intern_acl(&request.acl, out)?;
         let parent_path = path::parent(requested).expect("the path contains a slash");
         let parent = self.view(parent_path).ok_or(Code::NO_NODE)?;
-        self.check_permission(&parent, perms::CREATE)?;
+        if let Err(refusal) = self.check_permission(parent_path, &parent, perms::CREATE) {
+            // Many applications create their top-level znode at every start.
+            let reveals_znode = self.config.private_subtrees
+                && parent_path.is_empty()
+                && !is_sequential(request.flags)
+                && self.check_permission(parent_path, &parent, perms::READ).is_ok()
+                && self.view(requested).is_some();
+            return Err(if reveals_znode { Code::NODE_EXISTS } else { refusal });
+        }
 
         let numbered;
         let path: &str = if is_sequential(request.flags) {
@@ -319,7 +338,7 @@ impl TxnPreparer<'_> {
         }
         let parent_path = path::parent(path).expect("the path contains a slash");
         let parent = self.view(parent_path).ok_or(Code::NO_NODE)?;
-        self.check_permission(&parent, perms::DELETE)?;
+        self.check_permission(parent_path, &parent, perms::DELETE)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
         check_version(view.stat.version, request.version)?;
         if view.children > 0 {
@@ -352,7 +371,9 @@ impl TxnPreparer<'_> {
         // A pending transaction may have changed the znode since the scan.
         let stat = &view.stat;
         let age_ms = self.time_ms - view.stat.mtime_ms;
-        if !is_due_for_deletion(self.kind(path, &view), stat.cversion, age_ms, self.config) {
+        let kind = self.kind(path, &view);
+        let is_top_level = path::parent(path) == Some("");
+        if !is_due_for_deletion(kind, is_top_level, stat.cversion, age_ms, self.config) {
             return Err(Code::BAD_VERSION);
         }
 
@@ -365,7 +386,7 @@ impl TxnPreparer<'_> {
         let path = request.path.as_deref().unwrap_or("");
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
-        self.check_permission(&view, perms::WRITE)?;
+        self.check_permission(path, &view, perms::WRITE)?;
         self.check_quota_text(path, request.data)?;
         let data_bytes = request.data.map_or(0, <[u8]>::len);
         self.check_quota(path, 0, data_bytes as i64 - view.data_bytes as i64)?;
@@ -395,7 +416,7 @@ impl TxnPreparer<'_> {
         out: &mut Vec<u8>,
     ) -> Result<EnsembleMembership, Code> {
         let view = self.view(CONFIG_PATH).ok_or(Code::NO_NODE)?;
-        self.check_permission(&view, perms::WRITE)?;
+        self.check_permission(CONFIG_PATH, &view, perms::WRITE)?;
 
         next.version = self.zxid.0;
         let members = EnsembleMembership::from_ensemble(&next);
@@ -419,7 +440,7 @@ impl TxnPreparer<'_> {
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
         let acl = self.intern_acl(&request.acl, out)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
-        self.check_permission(&view, perms::ADMIN)?;
+        self.check_permission(path, &view, perms::ADMIN)?;
         check_version(view.stat.aversion, request.version)?;
         self.check_size(out, path.len() + self.tree.acls.bytes(acl).len())?;
         self.reserve_memory(self.tree.acls.added_weight(acl))?;
@@ -431,6 +452,7 @@ impl TxnPreparer<'_> {
         out.put_string(path);
         out.extend_from_slice(self.tree.acls.bytes(acl));
         out.put_int(after.stat.aversion);
+        self.outstanding.note_replaced_acl(path, self.zxid);
         self.put(path, Some(&view), after);
         Ok(())
     }
@@ -444,7 +466,7 @@ impl TxnPreparer<'_> {
         let path = request.path.as_deref().unwrap_or("");
         path::check(path).map_err(|_| Code::BAD_ARGUMENTS)?;
         let view = self.view(path).ok_or(Code::NO_NODE)?;
-        self.check_permission(&view, perms::READ)?;
+        self.check_permission(path, &view, perms::READ)?;
         check_version(view.stat.version, request.version)?;
         out.put_string(path);
         out.put_int(next_version(view.stat.version));

@@ -142,12 +142,29 @@ impl ReadHandler<'_> {
     }
 
     #[inline]
-    pub(super) fn check_permission(&mut self, number: u32, required: i32) -> ReadResult {
+    fn check_permission(&mut self, number: u32, required: i32) -> ReadResult {
+        let tree = self.tree;
+        let node = tree.node(number);
+        self.check_acl(node.acl, tree.acls_upward(node.parent), required)
+    }
+
+    /// Checks that the client may read the child of a znode that it is known to be able to read.
+    #[inline]
+    pub(super) fn check_child_readable(&mut self, child: u32) -> ReadResult {
+        self.check_acl(self.tree.node(child).acl, [], perms::READ)
+    }
+
+    #[inline]
+    fn check_acl(
+        &mut self,
+        acl: u32,
+        ancestors: impl IntoIterator<Item = u32>,
+        required: i32,
+    ) -> ReadResult {
         let acls = &self.tree.acls;
-        let acl = self.tree.node(number).acl;
         let is_permitted = match &mut self.permissions {
-            Some(permissions) => permissions.check(self.config, acls, acl, required, self.ids),
-            None => permitted(self.config, acls, acl, required, self.ids),
+            Some(cache) => cache.check(self.config, acls, acl, ancestors, required, self.ids),
+            None => permitted(self.config, acls, acl, ancestors, required, self.ids),
         };
         if is_permitted { Ok(()) } else { Err(ReadRefusal::new(Code::NO_AUTH)) }
     }
@@ -412,8 +429,16 @@ impl ReadHandler<'_> {
     /// Returns whether the client may receive a missed event. A deleted znode has no ACL to check.
     fn may_notify(&self, path: &str, permissions: &mut PermissionCache) -> bool {
         self.tree.find(path).is_none_or(|number| {
-            let acl = self.tree.node(number).acl;
-            permissions.check(self.config, &self.tree.acls, acl, perms::READ, self.ids)
+            let node = self.tree.node(number);
+            let ancestors = self.tree.acls_upward(node.parent);
+            permissions.check(
+                self.config,
+                &self.tree.acls,
+                node.acl,
+                ancestors,
+                perms::READ,
+                self.ids,
+            )
         })
     }
 

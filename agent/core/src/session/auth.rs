@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_wire::{Acl, Code, Id, jute, perms};
+use zk_wire::{Acl, Code, Id, jute};
 
 use super::x500;
 use crate::config::Config;
@@ -93,13 +93,55 @@ pub fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && pairs.fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
 }
 
-/// Returns whether an ACL grants the identities at least one of the `wanted` permissions.
+/// Returns whether the identities have at least one of the `wanted` permissions on a znode.
+///
+/// `acl` is the znode's ACL. `ancestors` yields the ACLs of its ancestors, from the parent up to the
+/// top-level znode, and is consumed only with `agent.privateSubtrees`. It may be empty if the
+/// identities are known to have all of `wanted` on the parent.
 #[inline]
-pub fn permitted(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &[Id]) -> bool {
-    if acl == OPEN && wanted & perms::ALL != 0 {
-        return true;
+pub fn permitted(
+    config: &Config,
+    acls: &AclTable,
+    acl: u32,
+    ancestors: impl IntoIterator<Item = u32>,
+    wanted: i32,
+    ids: &[Id],
+) -> bool {
+    decide(config, acls, acl, ancestors, wanted, |acl, wanted| {
+        permitted_by_name(config, acls, acl, wanted, ids)
+    })
+}
+
+/// Makes every permission decision. `by_name` answers as [`permitted_by_name`] does.
+///
+/// With private subtrees, a `world:anyone` entry below the top level grants a permission only if
+/// the client also has that permission on the parent, by this same rule.
+#[inline(always)]
+fn decide(
+    config: &Config,
+    acls: &AclTable,
+    mut acl: u32,
+    ancestors: impl IntoIterator<Item = u32>,
+    mut wanted: i32,
+    mut by_name: impl FnMut(u32, i32) -> bool,
+) -> bool {
+    let mut ancestors = ancestors.into_iter();
+    loop {
+        if acl != OPEN {
+            if by_name(acl, wanted) {
+                return true;
+            }
+            wanted &= acls.granted_to_anyone(acl);
+            if wanted == 0 {
+                return false;
+            }
+        }
+        if !config.private_subtrees {
+            return true;
+        }
+        let Some(parent) = ancestors.next() else { return true };
+        acl = parent;
     }
-    permitted_by(config, acls, acl, wanted, ids)
 }
 
 /// A per-request cache of permission checks. It avoids repeating the check for each operation when
@@ -108,21 +150,26 @@ pub fn permitted(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &
 pub struct PermissionCache(Option<BTreeMap<(u32, i32), bool>>);
 
 impl PermissionCache {
-    /// Checks a permission, using a cached result if possible. Every call must pass the same
-    /// identities.
+    /// Answers as [`permitted`] does, using cached results if possible. Every call must pass the
+    /// same identities.
     #[inline(always)]
     pub fn check(
         &mut self,
         config: &Config,
         acls: &AclTable,
         acl: u32,
+        ancestors: impl IntoIterator<Item = u32>,
         wanted: i32,
         ids: &[Id],
     ) -> bool {
-        if acl == OPEN || ids.len() <= UNINDEXED_ENTRIES_MAX {
-            return permitted(config, acls, acl, wanted, ids);
-        }
-        self.remembered((acl, wanted), &|| permitted(config, acls, acl, wanted, ids))
+        decide(config, acls, acl, ancestors, wanted, |acl, wanted| {
+            let check = || permitted_by_name(config, acls, acl, wanted, ids);
+            if ids.len() <= UNINDEXED_ENTRIES_MAX {
+                check()
+            } else {
+                self.remembered((acl, wanted), &check)
+            }
+        })
     }
 
     #[cold]
@@ -131,12 +178,14 @@ impl PermissionCache {
     }
 }
 
+/// Returns whether the identities have one of the `wanted` permissions without the help of a
+/// `world:anyone` entry.
 #[inline(never)]
-fn permitted_by(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &[Id]) -> bool {
-    let list = acls.list(acl);
-    if config.skip_acl || list.is_empty() || ids.iter().any(|id| id.scheme() == "super") {
+fn permitted_by_name(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &[Id]) -> bool {
+    if config.skip_acl || ids.iter().any(|id| id.scheme() == "super") {
         return true;
     }
+    let list = acls.list(acl);
     match acls.grants(acl) {
         Some(grants) => granted(config, list, grants, ids) & wanted != 0,
         None => permitted_by_pairs(config, list, wanted, ids),
@@ -158,14 +207,11 @@ fn granted(config: &Config, list: &[Acl], grants: &PermissionIndex, ids: &[Id]) 
         }
         _ => 0,
     });
-    per_identity.fold(named("world", "anyone"), |all, perms| all | perms)
+    per_identity.fold(0, |all, perms| all | perms)
 }
 
 fn permitted_by_pairs(config: &Config, list: &[Acl], wanted: i32, ids: &[Id]) -> bool {
     list.iter().filter(|acl| acl.perms & wanted != 0).any(|acl| {
-        if acl.id.scheme() == "world" && acl.id.id() == "anyone" {
-            return true;
-        }
         ids.iter().filter(|id| id.scheme() == acl.id.scheme()).any(|id| match id.scheme() {
             "ip" => ip::matches(id.id(), acl.id.id()),
             "digest" | "x509" if is_scheme_enabled(config, id.scheme()) => id.id() == acl.id.id(),
@@ -400,7 +446,7 @@ mod tests {
                 granted_count += usize::from(walked);
             }
         }
-        assert!((1000..10_000).contains(&granted_count), "{granted_count}");
+        assert!((500..10_000).contains(&granted_count), "{granted_count}");
     }
 
     #[test]

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use zk_wire::Acl;
 use zk_wire::jute::Reader;
+use zk_wire::{Acl, perms};
 
 use super::permission_index::PermissionIndex;
 
@@ -20,6 +20,7 @@ struct InternedAcl {
     bytes: Box<[u8]>,
     list: Vec<Acl>,
     grants: Option<Box<PermissionIndex>>,
+    granted_to_anyone: i32,
     /// The number of znodes that use this ACL.
     uses: u64,
 }
@@ -76,7 +77,12 @@ impl AclTable {
         let list = list.unwrap_or_default();
         let grants =
             (list.len() > UNINDEXED_ENTRIES_MAX).then(|| Box::new(PermissionIndex::new(&list)));
-        let entry = InternedAcl { bytes: bytes.into(), list, grants, uses: 0 };
+        let for_anyone =
+            list.iter().filter(|acl| acl.id.scheme() == "world" && acl.id.id() == "anyone");
+        // As in ZooKeeper, an empty ACL is open.
+        let initial = if list.is_empty() { perms::ALL } else { 0 };
+        let granted_to_anyone = for_anyone.fold(initial, |all, acl| all | acl.perms);
+        let entry = InternedAcl { bytes: bytes.into(), list, grants, granted_to_anyone, uses: 0 };
         let number = match self.free.pop() {
             Some(number) => {
                 self.entries[number as usize] = Some(entry);
@@ -103,6 +109,11 @@ impl AclTable {
     /// Returns the permission index of an ACL, or `None` if the ACL is too short to need one.
     pub fn grants(&self, number: u32) -> Option<&PermissionIndex> {
         self.entry(number).grants.as_deref()
+    }
+
+    /// Returns the permissions of an ACL's `world:anyone` entries.
+    pub fn granted_to_anyone(&self, number: u32) -> i32 {
+        self.entry(number).granted_to_anyone
     }
 
     /// Returns the jute encoding of an ACL.

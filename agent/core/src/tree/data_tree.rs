@@ -165,6 +165,20 @@ impl DataTree {
         })
     }
 
+    /// Iterates over the ACLs of a znode and its ancestors, excluding the root. These are the ACLs
+    /// that can restrict the znode's children. The root's parent, `NIL`, has none.
+    #[inline]
+    pub fn acls_upward(&self, mut number: u32) -> impl Iterator<Item = u32> + '_ {
+        std::iter::from_fn(move || {
+            if number == ROOT || number == NIL {
+                return None;
+            }
+            let node = self.nodes.get(number);
+            number = node.parent;
+            Some(node.acl)
+        })
+    }
+
     /// Builds the full path of a znode. The root's path is `/`.
     pub fn path(&self, number: u32) -> String {
         if number == ROOT {

@@ -94,7 +94,15 @@ impl AccessRights {
     }
 
     pub fn permits(&self, tree: &DataTree, number: u32, permission: i32) -> bool {
-        permitted(&self.shared().config, &tree.acls, tree.node(number).acl, permission, self.ids())
+        let node = tree.node(number);
+        let ancestors = tree.acls_upward(node.parent);
+        permitted(&self.shared().config, &tree.acls, node.acl, ancestors, permission, self.ids())
+    }
+
+    /// Returns whether the caller may read a znode, provided that it may read the znode's parent.
+    pub fn may_read_child(&self, tree: &DataTree, number: u32) -> bool {
+        let acl = tree.node(number).acl;
+        permitted(&self.shared().config, &tree.acls, acl, [], perms::READ, self.ids())
     }
 
     /// Returns whether the caller may list this znode and all of its ancestors.
@@ -102,7 +110,7 @@ impl AccessRights {
         let mut ancestors = std::iter::successors(Some(number), |node| {
             (*node != ROOT).then(|| tree.node(*node).parent)
         });
-        !self.0.lacks_required_login && ancestors.all(|node| self.permits(tree, node, perms::READ))
+        !self.0.lacks_required_login && ancestors.all(|node| self.may_read_child(tree, node))
     }
 
     /// Returns whether `path` may be revealed to the caller. The znode does not have to exist.

@@ -222,7 +222,7 @@ fn children_from(
         let name = tree.name(number);
         let info = (node.children, node.data_bytes(), is_ephemeral);
         let fits = name.len() <= UNRESERVED_NAME_BYTES_MAX || rights.reserve(1, name.len());
-        fits.then(|| (name.to_owned(), rights.permits(tree, number, perms::READ).then_some(info)))
+        fits.then(|| (name.to_owned(), rights.may_read_child(tree, number).then_some(info)))
     };
     let name_bytes = tree.children(parent).map(|number| tree.name_bytes(number).len());
     if first == 0

@@ -8,6 +8,12 @@ use super::unused::JVM;
 pub const ACCESS: &[SettingKey] = &[
     text("skipACL").default("no").always_printed().decides(Access).permissive().help(
         "Turns off all ACL checks if the value is exactly `yes`"),
+    guard("agent.privateSubtrees").decides(Access).binds_connections(false).extension().help(
+        "Makes each top-level znode protect its subtree. Below the top level, a `world:anyone` \
+         entry then grants only the permissions that the client also has on the parent. A \
+         top-level container is never deleted for being empty, and creating an existing top-level \
+         znode fails with `NODEEXISTS` for any client that may list the root. Set this on all \
+         members"),
     guard("enforce.auth.enabled").decides(Access).strict().help(
         "Requires every client to authenticate with one of the schemes in `enforce.auth.schemes`"),
     text("enforce.auth.schemes").decides(Access).strict().help(

@@ -128,6 +128,20 @@ fn the_console_changes_znodes_only_when_switched_on_and_with_the_callers_rights(
 }
 
 #[test]
+fn the_console_cannot_change_an_open_znode_in_a_private_subtree() {
+    let (_server, admin, mut conn) =
+        standalone(&["admin.console.writes=true", "agent.privateSubtrees=true"]);
+    conn.create("/a", 0);
+    conn.create("/a/open", 0);
+    give_to_alice(&mut conn, "/a", perms::ALL);
+    for (headers, status) in [(&[BY_SCRIPT][..], 403), (&[BY_SCRIPT, AS_ALICE], 200)] {
+        for request in ["GET /api/znode?path=/a/open", "POST /api/set?path=/a/open&version=0"] {
+            assert_eq!(admin.call(request, headers, b"").status, status, "{request} {headers:?}");
+        }
+    }
+}
+
+#[test]
 fn the_hottest_path_and_client_come_first() {
     let (server, admin, mut quiet) = standalone(&[]);
     let mut busy = RawSession::open(server.address());

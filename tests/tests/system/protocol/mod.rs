@@ -19,6 +19,7 @@ mod set_watches;
 mod audit_log;
 mod auth;
 mod permissions;
+mod private_subtrees;
 mod sasl;
 mod quota;
 mod four_letter;

@@ -5,6 +5,7 @@ use zk_wire::watch::event;
 use zk_wire::{Zxid, path, perms};
 
 use super::ClientManager;
+use crate::config::Config;
 use crate::conn::ConnPhase;
 use crate::effect::Effect;
 use crate::replica::context::StepContext;
@@ -12,7 +13,9 @@ use crate::replica::pipeline::{TreeListener, ZnodeChange};
 use crate::request::read::put_event;
 use crate::session::auth::permitted;
 use crate::tree::DataTree;
+use crate::tree::acl_table::OPEN;
 use crate::tree::watch_table::mark;
+use crate::tree::znode::ROOT;
 
 /// The watch types that are triggered by a change to the znode itself.
 const ZNODE_WATCHES: u32 = mark::DATA | mark::PERSISTENT | mark::RECURSIVE;
@@ -92,10 +95,12 @@ impl ClientManager {
         cx.metrics.watchers[(notification.kind - event::CREATED) as usize]
             .add(watchers.len() as i64);
         cx.metrics.counts.watch_bytes += (frames.len() * watchers.len()) as u64;
+        let restrictions = ancestor_restrictions(cx.config, tree, notification.path);
         for id in watchers {
             let Some(conn) = self.conns.get_mut(*id) else { continue };
-            let may_read =
-                permitted(cx.config, &tree.acls, notification.acl, perms::READ, &conn.ids);
+            let acl = notification.acl;
+            let ancestors = restrictions.iter().copied();
+            let may_read = permitted(cx.config, &tree.acls, acl, ancestors, perms::READ, &conn.ids);
             if may_read && conn.phase != ConnPhase::Closing {
                 conn.stats.sent += 1;
                 self.stats.sent += 1;
@@ -103,4 +108,14 @@ impl ClientManager {
             }
         }
     }
+}
+
+/// Returns the ACLs above `path` that can restrict it, so that all watchers share one walk. The
+/// znode itself may have just been deleted.
+fn ancestor_restrictions(config: &Config, tree: &DataTree, path: &str) -> Vec<u32> {
+    if !config.private_subtrees {
+        return Vec::new();
+    }
+    let parent = path::parent(path).and_then(|parent| tree.find(parent));
+    tree.acls_upward(parent.unwrap_or(ROOT)).filter(|acl| *acl != OPEN).collect()
 }

@@ -11,6 +11,7 @@ use crate::replica::context::StepContext;
 use crate::request::prepare::is_due_for_deletion;
 use crate::time::Now;
 use crate::tree::ZnodeKind;
+use crate::tree::znode::ROOT;
 
 #[derive(Debug, Default)]
 pub(super) struct ZnodeReaper {
@@ -66,7 +67,8 @@ impl CommitPipeline {
     fn is_reapable(&self, cx: &StepContext, number: u32) -> bool {
         let node = self.tree.node(number);
         let age_ms = cx.now.wall_ms - node.stat.mtime_ms;
+        let kind = self.tree.kind(number);
         node.children == 0
-            && is_due_for_deletion(self.tree.kind(number), node.stat.cversion, age_ms, cx.config)
+            && is_due_for_deletion(kind, node.parent == ROOT, node.stat.cversion, age_ms, cx.config)
     }
 }

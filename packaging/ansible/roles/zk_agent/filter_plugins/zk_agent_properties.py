@@ -16,10 +16,10 @@ ENTRY = re.compile(r"((?:\\.|[^\\ \t\f=:])*)[ \t\f]*[=:]?(.*)")
 ROLE_HEADER = "# Made by ansible."
 # Begins the comment that records the inventory's protections, so that the next run can tell them from those of a job.
 RECORD_PREFIX = "# Protections in the inventory:"
-# The settings that turn on TLS, revocation or a required login.
+# The settings that turn on TLS, revocation, a required login or private subtrees.
 PROTECTION = re.compile(
     r"secureClientPort|sslQuorum|ssl[.](?:quorum[.])?crlFile|enforce[.]auth[.]enabled|sessionRequireClientSASLAuth"
-    r"|quorum[.]auth[.]serverRequireSasl|admin[.](?:forceHttps|needClientAuth|authRequired)"
+    r"|agent[.]privateSubtrees|quorum[.]auth[.]serverRequireSasl|admin[.](?:forceHttps|needClientAuth|authRequired)"
 )
 # The settings whose default is their strictest value.
 STRICT_DEFAULTS = {"ssl.clientAuth": "need", "portUnification": "false"}
