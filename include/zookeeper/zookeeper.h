@@ -281,7 +281,8 @@ ZOOAPI zhandle_t *zookeeper_init2(const char *host, watcher_fn fn, int recv_time
  *
  * cert is a comma-separated list of PEM files. Use "ca" alone, "ca,certificate,key" to present a
  * client certificate, or "ca,certificate,key,password" if the key is encrypted. The server's
- * certificate must be issued by that CA. As in ZooKeeper's library, its hostname is not verified.
+ * certificate must be issued by that CA. Unlike in ZooKeeper's library, it must also contain the
+ * server's host name, unless the environment variable ZKC_VERIFY_HOSTNAME is false.
  * Returns NULL and sets errno to EINVAL if a file cannot be used.
  */
 ZOOAPI zhandle_t *zookeeper_init_ssl(const char *host, const char *cert, watcher_fn fn,

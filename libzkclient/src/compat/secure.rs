@@ -21,6 +21,10 @@ const SASL_OK: c_int = 0;
 const SASL_FAIL: c_int = -1;
 const SASL_BADPARAM: c_int = -7;
 
+/// The environment variable that turns hostname verification off. A program that was built for
+/// ZooKeeper's client has no other way to do that.
+const VERIFY_HOSTNAME: &str = "ZKC_VERIFY_HOSTNAME";
+
 /// The maximum number of callbacks to read, in case the array has no terminator.
 const CALLBACKS_MAX: usize = 64;
 /// The maximum size of a password or password file, which matches ZooKeeper's C client.
@@ -86,19 +90,28 @@ const _: () = {
 /// Parses the file list of `zookeeper_init_ssl`, which has the form
 /// `ca[,certificate,key[,password]]`.
 ///
-/// As in ZooKeeper's C client, the server's hostname is not verified, and a certificate without a
-/// key is ignored.
+/// As in ZooKeeper's C client, a certificate without a key is ignored. Unlike that client, this
+/// one verifies the server's hostname, unless the environment turns that off.
 pub fn tls(text: &[u8]) -> Result<Tls, String> {
     let text = std::str::from_utf8(text).map_err(|_| "the TLS file names are not valid UTF-8")?;
     let mut parts = text.split(',').filter(|part| !part.is_empty());
     let ca = parts.next().ok_or("the TLS file list does not include a CA certificate")?;
-    let mut tls = Tls { checks_names: false, ..Tls::new(ca) };
+    let mut tls = Tls { checks_names: verifies_hostname()?, ..Tls::new(ca) };
     if let (Some(certificate), Some(key)) = (parts.next(), parts.next()) {
         tls.certificate = Some(certificate.into());
         tls.key = Some(key.into());
         tls.password = parts.next().unwrap_or_default().to_owned();
     }
     Ok(tls)
+}
+
+fn verifies_hostname() -> Result<bool, String> {
+    let value = std::env::var_os(VERIFY_HOSTNAME).unwrap_or_default();
+    match value.as_bytes() {
+        b"" | b"true" => Ok(true),
+        b"false" => Ok(false),
+        _ => Err(format!("{VERIFY_HOSTNAME} is {value:?}; set it to true or false")),
+    }
 }
 
 /// Converts the parameters of `zookeeper_init_sasl`, using the first supported mechanism.

@@ -59,6 +59,9 @@ impl ApiFrontend for CompatFrontend {
     type Done = CompletionActions;
     type Watcher = WatcherCallback;
 
+    const NAME_MISMATCH_REMEDY: &'static str = "; connect with one of the certificate's names, \
+        or set the environment variable ZKC_VERIFY_HOSTNAME=false";
+
     fn deliver(
         &self,
         bytes: &[u8],

@@ -9,6 +9,7 @@ use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use zk_tests::certificates::CertificateSpec;
 use zk_tests::credentials::TestCredentials;
 use zk_tests::ensemble::{TestEnsemble, TestMember};
 use zk_tests::fixture::{self, RawSession};
@@ -425,6 +426,45 @@ fn symbols_are_apaches_and_those_of_its_full_build() {
     }
 }
 
+fn compile_secure_client(scratch: &ScratchDir) -> PathBuf {
+    let program = scratch.path().join("secure");
+    let mut cc = Command::new("cc");
+    cc.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-g", "-DTHREADED", "-I"]);
+    cc.arg(root().join("include/zookeeper")).arg("-I");
+    cc.arg(root().join("tests/clients/c/dropin/stand-ins")).arg("-o").arg(&program);
+    cc.arg(root().join("tests/clients/c/dropin/secure.c")).arg(ours().join(Threads::Mt.name()));
+    run(cc.arg("-lpthread"), "secure");
+    program
+}
+
+/// Goal: a server with another host's certificate is refused, unless the environment allows it.
+#[test]
+fn the_server_name_is_verified() {
+    let mut files = TestCredentials::new();
+    let hosts = vec!["other.example".to_owned()];
+    let spec = CertificateSpec { name: "other".to_owned(), hosts, ..CertificateSpec::default() };
+    files.server = files.authority.issue(spec);
+    let (options, sealed) = files.enable_tls(TestServerOptions::new(ServerKind::Ours));
+    let _server = TestServer::start(options.line("ssl.clientAuth=none"));
+    let scratch = ScratchDir::new("dropin");
+    let program = compile_secure_client(&scratch);
+
+    for (setting, expected) in [
+        ("", "ZKC_VERIFY_HOSTNAME=false"),
+        ("true", "does not match"),
+        ("false", "result 0"),
+        ("0", "no handle: Invalid argument"),
+    ] {
+        let mut command = Command::new(&program);
+        command.args(["ssl", &sealed.to_string()]).arg(&files.ca).env("LD_LIBRARY_PATH", ours());
+        if !setting.is_empty() {
+            command.env("ZKC_VERIFY_HOSTNAME", setting);
+        }
+        let log = scratch.path().join(format!("log-{setting}"));
+        TestProcess::spawn(&mut command, &log).wait_line(expected);
+    }
+}
+
 /// `zookeeper_init_ssl` and `zookeeper_init_sasl`, with an Apache server. Debian's library has
 /// neither, so that there is nothing to compare with.
 #[test]
@@ -435,13 +475,7 @@ fn tls_and_sasl_are_there() {
         files.enable_sasl(TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current)));
     let (options, sealed) = files.enable_tls(options);
     let server = TestServer::start(options);
-    let program = scratch.path().join("secure");
-    let mut cc = Command::new("cc");
-    cc.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-g", "-DTHREADED", "-I"]);
-    cc.arg(root().join("include/zookeeper")).arg("-I");
-    cc.arg(root().join("tests/clients/c/dropin/stand-ins")).arg("-o").arg(&program);
-    cc.arg(root().join("tests/clients/c/dropin/secure.c")).arg(ours().join(Threads::Mt.name()));
-    run(cc.arg("-lpthread"), "secure");
+    let program = compile_secure_client(&scratch);
     let printed = |words: &[&str]| {
         let output = Command::new(&program).args(words).env("LD_LIBRARY_PATH", ours()).output();
         String::from_utf8(output.expect("what was compiled runs").stdout).expect("text")

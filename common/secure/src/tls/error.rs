@@ -28,6 +28,11 @@ impl Error {
         self.outcome == Outcome::PlainText
     }
 
+    /// Returns whether the peer's certificate does not have the expected host name.
+    pub fn is_name_mismatch(&self) -> bool {
+        self.outcome == Outcome::Name
+    }
+
     /// Returns whether this side closed a healthy connection because its keys reached their usage
     /// limit.
     pub fn has_used_up_keys(&self) -> bool {

@@ -44,7 +44,12 @@ impl<K: ApiFrontend> HandleState<K> {
     /// Handles a connection that broke or could not be established.
     pub(super) fn fail(&mut self, turn: &TaskContext<'_>, error: &io::Error) {
         match error.get_ref() {
-            Some(reason) => self.record_failure(format!("{}: {reason}", self.host)),
+            Some(reason) => {
+                let tls_error = reason.downcast_ref::<zk_secure::tls::Error>();
+                let is_mismatch = tls_error.is_some_and(zk_secure::tls::Error::is_name_mismatch);
+                let remedy = if is_mismatch { K::NAME_MISMATCH_REMEDY } else { "" };
+                self.record_failure(format!("{}: {reason}{remedy}", self.host));
+            }
             None => log::debug!("session: the connection has failed: {error}"),
         }
         self.hang_up(turn);

@@ -36,6 +36,9 @@ pub trait ApiFrontend: Send + Sync + Sized + 'static {
     /// The receiver of watch events.
     type Watcher: Clone + Eq + Hash + Send;
 
+    /// The text that follows the error for a server whose certificate has another host name.
+    const NAME_MISMATCH_REMEDY: &'static str = "";
+
     /// Delivers outcomes in order. Their ranges refer to `bytes`.
     ///
     /// This is called on the reactor's thread with no lock held, and never concurrently for the
