@@ -14,6 +14,7 @@
 mod tls_state;
 pub mod state;
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -65,6 +66,8 @@ pub struct AdoptedConnections {
     pub head: Vec<u8>,
     /// The settings under which the TLS connections were admitted. They have not been checked yet.
     pub tls_admission: AdmissionFingerprint,
+    /// The SASL users of the previous process. The connections' logins have not been checked yet.
+    pub users: BTreeSet<u64>,
     pub conns: Vec<(SavedConnection, OwnedFd)>,
 }
 
@@ -140,8 +143,8 @@ impl InheritedConnections {
             if sockets.iter().any(|(label, _)| *label != state.socket_label()) {
                 return Err(HandoverAdoptError::ForeignSockets);
             }
-            let sockets = sockets.into_iter().map(|(_, socket)| socket).collect();
-            let conns = take_valid_connections(&mut state, sockets, admission);
+            let sockets = sockets.into_iter().map(|(_, socket)| socket);
+            let conns = std::mem::take(&mut state.conns).into_iter().zip(sockets).collect();
             InheritedConnections::start_expiry_thread(state, conns)
                 .map_err(HandoverAdoptError::SpawnThread)
         });
@@ -197,24 +200,10 @@ impl InheritedConnections {
             log_not_adopted(self.count - conns.len(), TOO_LATE);
         }
         let tls_admission = self.state.tls.map(|tls| tls.admission).unwrap_or_default();
-        let adopted = AdoptedConnections { head: self.state.head, tls_admission, conns };
+        let users = self.state.admission.users;
+        let adopted = AdoptedConnections { head: self.state.head, tls_admission, users, conns };
         (!adopted.conns.is_empty()).then_some(adopted)
     }
-}
-
-/// Pairs each connection with its socket, and closes any connection with an invalid login.
-fn take_valid_connections(
-    state: &mut HandoverState,
-    sockets: Vec<OwnedFd>,
-    admission: &AdmissionFingerprint,
-) -> Vec<(SavedConnection, OwnedFd)> {
-    let conns = std::mem::take(&mut state.conns).into_iter().zip(sockets);
-    let (valid, invalid): (Vec<_>, Vec<_>) =
-        conns.partition(|(conn, _)| state.admission.are_logins_valid(&conn.logins, admission));
-    if !invalid.is_empty() {
-        log_not_adopted(invalid.len(), "a SASL user was removed or has a different password");
-    }
-    valid
 }
 
 fn read_state(mut files: Vec<(String, OwnedFd)>) -> Result<HandoverState, HandoverAdoptError> {

@@ -35,6 +35,8 @@ pub struct ClientFrontend {
     pub(super) wide: WideConnections,
     /// The certificate watcher, or `None` if no client port accepts TLS.
     certificates: Option<CertificateWatcher>,
+    /// Whether the certificates have been replaced since the open connections were last checked.
+    has_new_certificates: bool,
     /// The settings under which this process admits TLS connections.
     pub(super) tls_admission: AdmissionFingerprint,
     throttle: ConnectionThrottle,
@@ -61,6 +63,7 @@ impl ClientFrontend {
             sasl: SaslAuthenticator::new(settings.sasl.clone(), wake),
             wide: WideConnections::default(),
             certificates,
+            has_new_certificates: false,
             throttle: ConnectionThrottle::new(settings.throttle.clone(), now.mono_ms),
             rng_state: now.wall_ms as u64 | 1,
             batches: Vec::new(),
@@ -129,12 +132,19 @@ impl ClientFrontend {
         self.table.admit(accepted, registry, now, FIRST_CLIENT_TOKEN)
     }
 
-    /// Advances the pending TLS handshakes, after reloading the certificates if they have changed.
-    pub(super) fn advance_handshakes(&mut self, now_ms: i64) {
+    /// Reloads the certificates if their files have changed.
+    #[inline]
+    pub(super) fn check_certificate_files(&mut self, now_ms: i64) {
         if let Some(new) = self.certificates.as_mut().and_then(|files| files.check_files(now_ms)) {
             self.table.set_certificates(new);
+            self.has_new_certificates = true;
         }
-        self.table.advance_handshakes(now_ms);
+    }
+
+    /// Returns whether the certificates or the users have been replaced since the last call.
+    #[inline]
+    pub(super) fn take_new_credentials(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_certificates) | std::mem::take(&mut self.sasl.is_replaced)
     }
 
     /// Parses a client's next item, which is converted in `buffer` if the client has wide xids.
@@ -214,6 +224,7 @@ impl ClientFrontend {
                 changes.push(error.to_string());
             }
             self.table.set_certificates(certificates.in_use());
+            self.has_new_certificates = true;
         }
     }
 

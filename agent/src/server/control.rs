@@ -86,13 +86,20 @@ impl RunningServer {
         }
     }
 
+    /// Applies the settings, users and certificates that worker threads have read. A reload is
+    /// reported only after the connections with withdrawn identities have been closed.
     #[inline]
     pub(super) fn take_reloaded(&mut self) {
-        if let Some(reloaded) = self.reloader.next(&mut self.clients.sasl, self.now.mono_ms) {
-            let outcome = match reloaded {
-                Ok(new) => Ok(self.apply_settings(*new)),
-                Err(error) => Err(error.to_string()),
-            };
+        self.clients.check_certificate_files(self.now.mono_ms);
+        let outcome = match self.reloader.next(&mut self.clients.sasl, self.now.mono_ms) {
+            Some(Ok(new)) => Some(Ok(self.apply_settings(*new))),
+            Some(Err(error)) => Some(Err(error.to_string())),
+            None => None,
+        };
+        if self.clients.take_new_credentials() {
+            self.close_withdrawn_clients();
+        }
+        if let Some(outcome) = outcome {
             self.end_reload(&outcome);
         }
     }

@@ -154,7 +154,7 @@ impl RunningServer {
 
     /// Notifies the core of the clients that have completed their TLS handshake.
     pub(super) fn open_clients(&mut self) {
-        self.clients.advance_handshakes(self.now.mono_ms);
+        self.clients.table.advance_handshakes(self.now.mono_ms);
         while let Some(opened) = self.clients.table.next_opened() {
             let conn = ConnId(opened.slot);
             let certificate = opened.certificate.as_deref();

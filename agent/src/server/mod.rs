@@ -12,6 +12,7 @@
 mod core;
 mod sasl;
 mod clients;
+mod credentials;
 mod membership;
 mod peers;
 mod lifecycle;
@@ -21,6 +22,7 @@ mod effects;
 mod events;
 mod requests;
 mod snapshots;
+mod withdrawal;
 mod control;
 mod restart;
 
@@ -94,6 +96,7 @@ pub struct RunningServer {
     lifecycle: ServiceLifecycle,
     reloader: SettingsReloader,
     admin: AdminFrontend,
+    withdrawals: withdrawal::WithdrawalState,
     now: Now,
     /// Whether any transaction was appended to the log in this turn.
     appended: bool,
@@ -111,6 +114,7 @@ impl RunningServer {
         clients.ports.register(poll.registry(), LISTENER_TOKEN, SECURE_LISTENER_TOKEN)?;
         lifecycle.register(poll.registry())?;
         Ok(RunningServer {
+            withdrawals: withdrawal::WithdrawalState::new(&clients),
             poll,
             core,
             disk,
@@ -144,6 +148,7 @@ impl RunningServer {
         self.disk.purge_if_due(self.now.mono_ms);
 
         self.serve_peers();
+        self.end_withdrawn_sessions();
         if self.may_serve() {
             self.clients.table.take_reports();
         }

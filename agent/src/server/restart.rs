@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
 use std::time::{Duration, Instant};
 
+use zk_core::replica::saved_identities;
 use zk_core::{ConnId, Event};
 use zk_secure::process::random_u64;
 
 use super::RunningServer;
+use super::credentials::WithdrawalCheck;
 use crate::handover::state::{HandoverState, SavedConnection, TlsHandover};
 use crate::handover::{self, AdoptedConnections, STATE_BYTES_MAX, TOO_LATE};
 use crate::log_events::{HANDED_OVER, NOT_HANDED_OVER, SNAPSHOT_BEFORE_STOP};
@@ -79,7 +81,7 @@ impl RunningServer {
             && !conns.is_empty()
         {
             let mut admission = self.reloader.admission().clone();
-            admission.users.extend(self.clients.sasl.loaded_user_hashes());
+            admission.users.clone_from(&self.withdrawals.checked.users);
             let directory = self.disk.dir().identity().directory_id;
             let tls = conns.iter().any(|conn| conn.tls.is_some()).then(|| TlsHandover {
                 label: random_u64().max(1),
@@ -131,6 +133,35 @@ impl RunningServer {
     /// Adopts the previous process's connections, subject to the usual connection limits. A TLS
     /// connection is adopted only if it would be admitted now. Call this before the first turn.
     pub fn adopt(&mut self, mut inherited: AdoptedConnections) {
+        let withdrawn_sessions = self.discard_withdrawn(&mut inherited);
+        self.adopt_admitted(inherited);
+        self.begin_ending_sessions(withdrawn_sessions);
+    }
+
+    /// Closes the connections whose identities have been withdrawn, before the core can execute
+    /// their saved requests. Returns the sessions that must end.
+    fn discard_withdrawn(&self, inherited: &mut AdoptedConnections) -> Vec<i64> {
+        let current = &self.withdrawals.checked;
+        let previous = current.before_restart(std::mem::take(&mut inherited.users));
+        let mut check = WithdrawalCheck::new(&previous, current);
+        let mut sessions = Vec::new();
+        let mut closed: BTreeMap<String, usize> = BTreeMap::new();
+        inherited.conns.retain(|(conn, _)| {
+            // The core closes a connection whose state is malformed.
+            let Ok((session, ids)) = saved_identities(&conn.core) else { return true };
+            let certificate = conn.tls.as_ref().and_then(|tls| tls.certificate.as_deref());
+            let Some(withdrawal) = check.find(certificate, &conn.logins, &ids) else { return true };
+            sessions.extend(withdrawal.ends_session.then_some(session));
+            *closed.entry(withdrawal.reason).or_default() += 1;
+            false
+        });
+        for (reason, count) in closed {
+            handover::log_not_adopted(count, &reason);
+        }
+        sessions
+    }
+
+    fn adopt_admitted(&mut self, mut inherited: AdoptedConnections) {
         // If time runs out, the clients that must reconnect are those with the most time to do so.
         inherited.conns.sort_by_key(|(conn, _)| conn.due_ms);
         let mut readmission = match inherited.tls_admission.check(&self.clients.tls_admission) {

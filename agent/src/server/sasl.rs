@@ -5,17 +5,16 @@
 //! because the core pauses it until the result arrives. A connection is tracked from its first
 //! token until it closes.
 
-use std::collections::{BTreeSet, HashMap};
-use std::sync::Arc;
+use std::collections::HashMap;
 
 use zk_secure::process::random_bytes;
-use zk_secure::sasl::digest::{self, DigestUsers};
+use zk_secure::sasl::digest;
 use zk_secure::sasl::{SaslServerStep, gssapi};
 
 use crate::log_events::SETTINGS_RELOADED;
 use crate::metrics::tls::count_sasl;
 use crate::settings::SaslSettings;
-use crate::settings::admission::{SaslLogins, user_hash, user_hashes};
+use crate::settings::admission::{SaslLogins, user_hash};
 use crate::settings::sasl::SaslVerifier;
 use crate::worker::{ThreadPool, WakeFn};
 
@@ -38,8 +37,8 @@ pub struct SaslAuthenticator {
     /// The total size of the tokens that the workers have not finished verifying.
     waiting_bytes: usize,
     verified: Vec<TokenVerification>,
-    /// The hashes of all users that any reload has loaded.
-    loaded_user_hashes: BTreeSet<u64>,
+    /// Whether the settings have been replaced since the open connections were last checked.
+    pub is_replaced: bool,
     /// The logins of the connections that may have any, keyed by connection slot.
     logins: HashMap<u32, SaslLogins>,
 }
@@ -52,7 +51,7 @@ struct ClientSaslExchange {
 
 /// The server's side of an exchange.
 enum SaslMechanismState {
-    DigestMd5(digest::DigestServer, Arc<DigestUsers>),
+    DigestMd5(digest::DigestServer),
     Gssapi(Box<gssapi::GssapiServer>),
     /// The exchange has ended, or a worker thread currently owns its state.
     None,
@@ -87,7 +86,7 @@ impl SaslAuthenticator {
             workers: ThreadPool::new("sasl", THREADS, wake),
             waiting_bytes: 0,
             verified: Vec::new(),
-            loaded_user_hashes: BTreeSet::new(),
+            is_replaced: false,
             logins: HashMap::new(),
         }
     }
@@ -96,7 +95,7 @@ impl SaslAuthenticator {
         self.settings.as_ref()
     }
 
-    /// Applies reloaded settings. Exchanges in progress continue with the previous users.
+    /// Applies reloaded settings. Exchanges in progress continue with the new users.
     ///
     /// Returns a message if the users have changed, since comparing settings does not reveal that.
     pub fn replace(&mut self, new: Option<SaslSettings>) -> Option<String> {
@@ -106,7 +105,7 @@ impl SaslAuthenticator {
             (SaslVerifier::DigestMd5(old), SaslVerifier::DigestMd5(new)) => old != new,
             _ => false,
         };
-        self.loaded_user_hashes.extend(user_hashes(Some(&new)));
+        self.is_replaced = true;
         *settings = new;
         if changed {
             log::info!("{SETTINGS_RELOADED} users of SASL");
@@ -114,28 +113,37 @@ impl SaslAuthenticator {
         changed.then(|| "users of SASL".to_owned())
     }
 
-    pub fn loaded_user_hashes(&self) -> &BTreeSet<u64> {
-        &self.loaded_user_hashes
-    }
-
-    /// Returns the logins of a connection that is being handed over.
+    /// Returns the passwords with which a connection has logged in.
     pub fn logins(&self, slot: u32) -> SaslLogins {
         self.logins.get(&slot).cloned().unwrap_or_default()
     }
 
-    /// Records the logins of an adopted connection, so that the next restart can check them too.
+    /// Records the logins of an adopted connection, so that later changes of users affect it too.
     pub fn restore_logins(&mut self, slot: u32, logins: SaslLogins) {
         if logins != SaslLogins::default() {
             self.logins.insert(slot, logins);
         }
     }
 
-    /// Records a login. `users` is the list from the start of the exchange, before any reload.
-    fn record_login(&mut self, slot: u32, users: &DigestUsers, name: &str) {
-        let password = users.password(name).expect("only a known user can log in");
-        if let SaslLogins::Known(hashes) = self.logins.entry(slot).or_default() {
+    /// Verifies a DIGEST-MD5 token against the current users, and records a successful login.
+    fn verify_password(
+        &mut self,
+        slot: u32,
+        server: &mut digest::DigestServer,
+        token: &[u8],
+    ) -> SaslServerStep {
+        let verifier = self.settings.as_ref().map(|settings| &settings.verifier);
+        let Some(SaslVerifier::DigestMd5(users)) = verifier else {
+            return SaslServerStep::Refused("the server no longer accepts passwords".to_owned());
+        };
+        let step = server.step(users, token);
+        if let SaslServerStep::Done { id: name, .. } = &step
+            && let SaslLogins::Known(hashes) = self.logins.entry(slot).or_default()
+        {
+            let password = users.password(name).expect("only a known user can log in");
             hashes.insert(user_hash(name, password));
         }
+        step
     }
 
     /// Returns whether the server is waiting for the client's next token.
@@ -177,12 +185,9 @@ impl SaslAuthenticator {
         }
 
         match mechanism {
-            SaslMechanismState::DigestMd5(mut server, users) => {
-                let step = server.step(&users, token);
-                if let SaslServerStep::Done { id: name, .. } = &step {
-                    self.record_login(slot, &users, name);
-                }
-                let state = SaslMechanismState::DigestMd5(server, users);
+            SaslMechanismState::DigestMd5(mut server) => {
+                let step = self.verify_password(slot, &mut server, token);
+                let state = SaslMechanismState::DigestMd5(server);
                 self.verified.push(TokenVerification { slot, number, state, step });
             }
             SaslMechanismState::Gssapi(server) => {
@@ -242,10 +247,9 @@ impl SaslAuthenticator {
 
     fn begin(&self) -> Result<SaslMechanismState, String> {
         match self.settings.as_ref().map(|settings| &settings.verifier) {
-            Some(SaslVerifier::DigestMd5(users)) => Ok(SaslMechanismState::DigestMd5(
-                digest::DigestServer::new(random_bytes()),
-                Arc::clone(users),
-            )),
+            Some(SaslVerifier::DigestMd5(_)) => {
+                Ok(SaslMechanismState::DigestMd5(digest::DigestServer::new(random_bytes())))
+            }
             Some(SaslVerifier::Gssapi(acceptor)) => {
                 Ok(SaslMechanismState::Gssapi(Box::new(acceptor.open())))
             }

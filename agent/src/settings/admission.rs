@@ -25,7 +25,7 @@ const SASL_MECHANISM: &str = "the SASL mechanism, or the Kerberos principal, key
 pub struct AdmissionFingerprint {
     /// The hash of each setting's value, or 0 if a reload has changed the value.
     pub settings: BTreeMap<String, u64>,
-    /// A hash of the name and password of every SASL user that this process has ever loaded.
+    /// A hash of the name and password of each SASL user. Every open login is among them.
     pub users: BTreeSet<u64>,
 }
 
@@ -65,9 +65,9 @@ fn affects_tls_admission(key: &SettingKey) -> bool {
 }
 
 /// Returns a hash of the name and password of each SASL user.
-pub fn user_hashes(sasl: Option<&SaslSettings>) -> Vec<u64> {
+pub fn user_hashes(sasl: Option<&SaslSettings>) -> BTreeSet<u64> {
     let Some(SaslVerifier::DigestMd5(users)) = sasl.map(|sasl| &sasl.verifier) else {
-        return Vec::new();
+        return BTreeSet::new();
     };
     users.iter().map(|(name, password)| user_hash(name, password)).collect()
 }
@@ -87,10 +87,7 @@ impl AdmissionFingerprint {
         if let Some(sasl) = &settings.sasl {
             hashes.insert(SASL_MECHANISM.to_owned(), sasl.kerberos_hash.unwrap_or(1));
         }
-        AdmissionFingerprint {
-            settings: hashes,
-            users: user_hashes(settings.sasl.as_ref()).into_iter().collect(),
-        }
+        AdmissionFingerprint { settings: hashes, users: user_hashes(settings.sasl.as_ref()) }
     }
 
     /// Returns the fingerprint of the settings on which only TLS connections depend. `ports` are
@@ -134,8 +131,8 @@ impl AdmissionFingerprint {
         self.settings.extend(changed.into_iter().map(|name| (name, 0)));
     }
 
-    /// Checks that the `new` settings allow any connections to be kept. Each connection must also
-    /// pass [`Self::are_logins_valid`].
+    /// Checks that the `new` settings allow any connections to be kept. The caller must also check
+    /// each connection's certificate and logins.
     ///
     /// # Errors
     /// Returns the first incompatible change.
@@ -143,14 +140,6 @@ impl AdmissionFingerprint {
         match self.differing(new).next() {
             Some(name) => Err(AdmissionChange::Setting(name.clone())),
             None => Ok(()),
-        }
-    }
-
-    /// Returns whether all of a connection's logins would succeed with the `new` users.
-    pub fn are_logins_valid(&self, logins: &SaslLogins, new: &AdmissionFingerprint) -> bool {
-        match logins {
-            SaslLogins::Known(users) => users.is_subset(&new.users),
-            SaslLogins::Unknown => self.users.is_subset(&new.users),
         }
     }
 }

@@ -405,10 +405,13 @@ certificate_procedures() {
     on "$three" 'journalctl -u zk-agent | grep "was revoked"'
     holds "$three" '1 2 3' ''
 
-    # A client must keep its lock throughout the rotation.
+    # A client that gets its new files must keep its lock throughout the rotation.
     hold_lock zk2
     on zk1 'cp -r zk-tls zk-tls-old'
-    job 'Rotate the CA'
+    steps 'Rotate the CA' /finish/d
+    try zk1 'tar -c -C zk-tls ca.pem -C next client.pem' | host_exec zk2 tar -x -C /srv/test
+    steps 'Rotate the CA' /start/d
+    verify 'Rotate the CA'
     log_in "$three"
     prints zk1 'zkctl lock /jobs/nightly --who | cut -f 2' "$holder"
     for host in $three; do on zk1 "! zkctl tls check $host:2281 --cert zk-tls-old/client.pem"; done

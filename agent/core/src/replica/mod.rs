@@ -32,7 +32,7 @@ use crate::time::Now;
 
 use clients::forwarded::ForwardedWrites;
 use clients::{ClientEventContext, ClientManager, LeaderContact, UpstreamRole};
-pub use clients::{ConnStatus, ServerStats, is_write};
+pub use clients::{ConnStatus, ServerStats, is_write, saved_identities};
 use context::StepContext;
 use ensemble::EnsembleMember;
 pub use ensemble::{

@@ -16,6 +16,8 @@ pub struct RequestBody<'a, L> {
     framing: Option<BodyFraming>,
     /// Whether the caller is waiting for `100 Continue` before it sends the body.
     expects_continue: bool,
+    /// Returns whether the request is still authorized after its body has arrived.
+    is_still_authorized: &'a dyn Fn() -> bool,
 }
 
 impl<'a, L: BufRead + Write> RequestBody<'a, L> {
@@ -24,8 +26,13 @@ impl<'a, L: BufRead + Write> RequestBody<'a, L> {
         let expects_continue = request
             .header("expect")
             .is_some_and(|value| value.eq_ignore_ascii_case("100-continue"));
-        let has_body = request.framing != BodyFraming::Length(0);
-        RequestBody { connection, framing: has_body.then_some(request.framing), expects_continue }
+        let framing = request.has_body().then_some(request.framing);
+        RequestBody { connection, framing, expects_continue, is_still_authorized: &|| true }
+    }
+
+    /// Makes [`Self::copy_to`] fail unless `is_still_authorized` holds once the body has arrived.
+    pub fn confirmed_by(self, is_still_authorized: &'a dyn Fn() -> bool) -> RequestBody<'a, L> {
+        RequestBody { is_still_authorized, ..self }
     }
 
     /// Returns whether the entire body has been read, so that the connection can be reused.
@@ -37,7 +44,8 @@ impl<'a, L: BufRead + Write> RequestBody<'a, L> {
     ///
     /// # Errors
     /// Returns `FileTooLarge` if the body exceeds `bytes_max`, and `InvalidData` if its chunked
-    /// encoding is malformed. I/O errors from the connection or from `out` are passed on.
+    /// encoding is malformed. Returns `PermissionDenied` if the request is no longer authorized. I/O
+    /// errors from the connection or from `out` are passed on.
     pub fn copy_to(&mut self, out: &mut impl Write, bytes_max: u64) -> io::Result<u64> {
         let Some(framing) = self.framing else { return Ok(0) };
         if matches!(framing, BodyFraming::Length(length) if length > bytes_max) {
@@ -54,6 +62,10 @@ impl<'a, L: BufRead + Write> RequestBody<'a, L> {
             BodyFraming::Chunked => self.copy_chunks(out, bytes_max)?,
         };
         self.framing = None;
+        if !(self.is_still_authorized)() {
+            let reason = "the caller's certificate or login can no longer be confirmed";
+            return Err(io::Error::new(ErrorKind::PermissionDenied, reason));
+        }
         Ok(length)
     }
 

@@ -36,6 +36,11 @@ pub struct HttpRequest {
 }
 
 impl HttpRequest {
+    /// Returns whether a body follows the headers.
+    pub fn has_body(&self) -> bool {
+        self.framing != BodyFraming::Length(0)
+    }
+
     /// Parses the request line and the headers, which end at the first empty line.
     ///
     /// # Errors

@@ -34,7 +34,7 @@ const BUSY_BYTES_MIN: u64 = 64 << 10;
 /// order of the busiest clients.
 const LOAD_BYTES_MIN: u64 = 1 << 20;
 /// The number of JSON fields for each client in `/api/clients`.
-const CLIENT_FIELDS: usize = 10;
+const CLIENT_FIELDS: usize = 11;
 /// The approximate size of a client's JSON text without its names.
 const CLIENT_BYTES: usize = 256;
 
@@ -88,12 +88,13 @@ pub fn list(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     let mut rows = Vec::new();
     for_each_client(shared, |client| {
         let ConnectedClient { key: (session, _), logins, certificate, bytes, .. } = client;
-        let subject = certificate.iter().map(|certificate| &certificate.subject);
-        let name_bytes: usize = logins.iter().chain(subject).map(String::len).sum();
+        let names = certificate.iter().flat_map(|each| [&each.subject, &each.issuer]);
+        let name_bytes: usize = logins.iter().chain(names).map(String::len).sum();
         if caller.rights.reserve(CLIENT_FIELDS + logins.len(), CLIENT_BYTES + name_bytes) {
             let certificate = certificate.map(|certificate| {
                 object! {
                     "subject": certificate.subject.clone(),
+                    "issuer": certificate.issuer.clone(),
                     "serial": certificate.serial.clone(),
                     "expires": certificate.expires_s,
                 }

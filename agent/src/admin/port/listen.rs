@@ -15,12 +15,14 @@ use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::socket::{getsockopt, sockopt};
 use zk_secure::tls::TlsServer;
 
+use super::access::AdminCaller;
+use super::certificate::{CallerCertificate, CertificateFault};
 use super::origin::{self, CallerOrigin};
 use super::route::{self, REQUEST_COST, RouteSet};
 use super::shared::{AdminState, CONNECTIONS_MAX, ClientCertificateRules, ResourceReservation};
 use crate::admin::http::body::RequestBody;
-use crate::admin::http::{HttpConnection, HttpResponse};
-use crate::admin::queries::{self, QueryError, QueryQueue, lock};
+use crate::admin::http::{HttpConnection, HttpRequest, HttpResponse};
+use crate::admin::queries::{self, QueryQueue, lock};
 use crate::metrics::table::Metric;
 use crate::metrics::tls::TlsMetrics;
 use crate::net::PortListener;
@@ -348,6 +350,7 @@ impl AdminEndpoint {
             shared: Arc::clone(shared),
             routes: self.routes,
             origin,
+            caller_certificate: None,
             certificates: self.certificates.clone(),
             refusals: Arc::clone(&self.refusals),
         };
@@ -368,6 +371,7 @@ struct AdminConnection {
     shared: Arc<AdminState>,
     routes: RouteSet,
     origin: CallerOrigin,
+    caller_certificate: Option<CallerCertificate>,
     certificates: Option<Arc<Mutex<CertificateWatcher>>>,
     refusals: Arc<Mutex<RepeatedLogLimiter>>,
 }
@@ -381,31 +385,6 @@ impl AdminConnection {
     /// Returns the port's TLS endpoint with its latest certificates and revocation lists.
     fn current_tls(&self) -> Option<TlsServer> {
         Some(lock(self.certificates.as_ref()?).in_use().server.clone())
-    }
-
-    /// Returns the client port's TLS endpoint, if it has a say in the caller's certificate.
-    fn client_port_tls(&self) -> Result<Option<TlsServer>, QueryError> {
-        // The metrics port has its own stores, and gives its callers no rights as clients.
-        if self.http.stream.chain().is_empty() || self.routes == RouteSet::Metrics {
-            return Ok(None);
-        }
-        self.shared.queries.ask_unpaced(|view| view.clients.tls_server())
-    }
-
-    /// Returns whether this port or the client port now considers the caller's certificate revoked,
-    /// and logs it. The two ports may have different revocation lists.
-    fn is_revoked(&self, client_port: Option<&TlsServer>) -> bool {
-        let chain = self.http.stream.chain();
-        if chain.is_empty() {
-            return false;
-        }
-        let own = self.current_tls();
-        let mut endpoints = own.iter().chain(client_port);
-        let Some(reason) = endpoints.find_map(|tls| tls.check_revocation(chain).err()) else {
-            return false;
-        };
-        self.log_refusal(reason);
-        true
     }
 
     fn run(mut self, kind: PortTlsMode, tls: Option<TlsServer>) {
@@ -445,17 +424,52 @@ impl AdminConnection {
         self.shared.probe_pacer.wait(REQUEST_COST);
         self.http.handshake(tls)?;
         self.origin.has_tls = true;
+        let chain = self.http.stream.chain();
+        let port = self.certificates.clone().filter(|_| !chain.is_empty());
+        self.caller_certificate = port.map(|port| CallerCertificate {
+            chain: chain.into(),
+            admitted_by: tls.clone(),
+            port,
+            is_for_metrics: self.routes == RouteSet::Metrics,
+        });
         Ok(())
     }
 
-    /// Returns the `x509` identity of the caller's certificate, if it has one.
-    fn identify(&self, client_port: Option<&TlsServer>) -> Option<String> {
-        let leaf = self.http.stream.certificate()?;
-        let asks_client_port = lock(&self.shared.clients).asks_client_port;
-        if asks_client_port {
-            client_port?.admit(self.http.stream.chain().into()).ok()?;
+    /// Passes a request to its handler. Returns the route's label, the response and whether the
+    /// body was read, or `None` if the caller's certificate has been withdrawn.
+    fn handle(&mut self, request: &HttpRequest) -> Option<(&'static str, HttpResponse, bool)> {
+        let is_known = self.origin.certificate.take().is_some();
+        let mut unchecked = None;
+        if let Some(certificate) = &self.caller_certificate {
+            match certificate.identify(&self.shared, is_known) {
+                Ok(id) => self.origin.certificate = id,
+                Err(CertificateFault::Unchecked(error)) => unchecked = Some(error),
+                Err(CertificateFault::Withdrawn(reason)) => {
+                    self.log_refusal(reason);
+                    return None;
+                }
+            }
         }
-        lock(&self.shared.clients).ids.extract_id(leaf).ok()
+
+        // A caller can delay its body for as long as it likes, so it is identified again afterward.
+        let AdminConnection { http, shared, routes, origin, caller_certificate, .. } = self;
+        let identify = || AdminCaller::authenticate(shared, request, origin).rights.ids().to_vec();
+        let ids = request.has_body().then(identify);
+        let keeps_identities = || {
+            let keeps_certificate = caller_certificate.as_ref().is_none_or(|certificate| {
+                let id = certificate.identify(shared, origin.certificate.is_some());
+                id.is_ok_and(|id| id == origin.certificate)
+            });
+            keeps_certificate && Some(identify()) == ids
+        };
+
+        let mut body = RequestBody::new(request, http).confirmed_by(&keeps_identities);
+        let (name, mut response) =
+            route::handle_request(shared, *routes, origin, request, &mut body);
+        if let (Some(error), 401 | 403) = (unchecked, response.status) {
+            response = error.into();
+        }
+        Some((name, response, body.is_consumed()))
     }
 
     /// Reads and answers one request. Returns whether the connection can be reused.
@@ -464,35 +478,16 @@ impl AdminConnection {
             Ok(None) => return false,
             Err((status, reason)) => ("other", HttpResponse::error(status, reason), true, false),
             Ok(Some(request)) => {
-                let answer = self.client_port_tls();
-                let client_port = answer.as_ref().ok().and_then(Option::as_ref);
-                if self.is_revoked(client_port) {
+                let Some((name, mut response, is_consumed)) = self.handle(&request) else {
                     return false;
-                }
-                // While the server is loading or stalled, the certificate cannot be checked.
-                let known = self.origin.certificate.take();
-                if answer.is_ok() {
-                    self.origin.certificate = known.or_else(|| self.identify(client_port));
-                }
-
-                let mut body = RequestBody::new(&request, &mut self.http);
-                let (name, mut response) = route::handle_request(
-                    &self.shared,
-                    self.routes,
-                    &self.origin,
-                    &request,
-                    &mut body,
-                );
-                if let (Err(error), 401 | 403) = (answer, response.status) {
-                    response = error.into();
-                }
+                };
                 if self.origin.has_tls && request.header("host").is_some_and(is_host_name) {
                     response = response.with_header(
                         "Strict-Transport-Security",
                         "max-age=86400; includeSubDomains",
                     );
                 }
-                (name, response, request.method != "HEAD", request.keep_alive && body.is_consumed())
+                (name, response, request.method != "HEAD", request.keep_alive && is_consumed)
             }
         };
 

@@ -8,6 +8,7 @@ mod origin;
 mod shared;
 mod rights;
 mod login;
+mod certificate;
 mod access;
 mod lists;
 mod clients;

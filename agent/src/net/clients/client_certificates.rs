@@ -28,6 +28,7 @@ pub struct ClientCertificate {
     /// The `x509` identity that the certificate gave its clients, if it contains one.
     pub id: Option<String>,
     pub subject: String,
+    pub issuer: String,
     /// The serial number in lowercase hexadecimal, without leading zeros.
     pub serial: String,
     /// The end of the leaf's validity period, as a Unix timestamp.
@@ -93,6 +94,7 @@ impl ClientCertificate {
             chain,
             id,
             subject: leaf.subject,
+            issuer: leaf.issuer,
             serial: format!("{:0>1}", leaf.serial.trim_start_matches('0')),
             expires_s: leaf.not_after,
             reported_expiry: expiries.min_by_key(|expiry| expiry.at_s),
@@ -200,6 +202,7 @@ mod tests {
             chain: Arc::new([vec![number].into()]),
             id: None,
             subject: format!("CN=app{number}"),
+            issuer: "CN=ca".to_owned(),
             serial: number.to_string(),
             expires_s,
             reported_expiry: CertificateExpiry::new(issued_s, expires_s, false),

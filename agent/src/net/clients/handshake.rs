@@ -90,18 +90,19 @@ impl ClientHandshakes {
     /// Returns the certificate and identity of a client that has completed its handshake.
     ///
     /// # Errors
-    /// Fails if the certificate is malformed, or was revoked while the handshake was in progress.
+    /// Fails if the certificate is malformed, or was withdrawn while the handshake was in progress.
     fn identify(
         &mut self,
         conn: &mut ClientConnection,
         now_ms: i64,
     ) -> Result<Option<ClientCertificate>, (Outcome, String)> {
-        let chain = conn.owner.stream().map_or(&[][..], |stream| stream.chain());
+        let Some(stream) = conn.owner.stream().and_then(|stream| stream.tls()) else {
+            return Ok(None);
+        };
+        let chain = stream.certificates().unwrap_or_default();
         let Some(leaf) = chain.first() else { return Ok(None) };
-        // The handshake used the revocation lists that were loaded when it began.
-        self.tls
-            .check_revocation(chain)
-            .map_err(|error| (Outcome::UnknownCa, error.to_string()))?;
+        // The handshake used the trust store and revocation lists that were loaded when it began.
+        self.tls.check_stream(stream).map_err(|error| (Outcome::UnknownCa, error.to_string()))?;
 
         let unreadable = |reason: String| {
             (Outcome::Name, format!("cannot read the client's certificate: {reason}"))
@@ -125,14 +126,12 @@ impl ClientTable {
         self.tls = Some(Box::new(tls));
     }
 
-    /// Replaces the certificates used for new connections. An existing connection is closed only
-    /// if its certificate is now revoked.
+    /// Replaces the certificates used for new connections.
     pub fn set_certificates(&mut self, new: &LoadedCertificates) {
         if let Some(tls) = &mut self.tls {
             tls.tls = new.server.clone();
             tls.hostname_verifier.is_enabled = new.stores.checks_hosts;
         }
-        self.close_revoked(&new.server);
     }
 
     /// Returns the endpoint that admits new clients, or `None` if no port accepts TLS.

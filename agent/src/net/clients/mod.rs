@@ -21,7 +21,6 @@ pub mod readmission;
 mod threads;
 mod fair_queue;
 mod schedule;
-mod revocation;
 mod handshake_queue;
 mod handshake;
 mod liveness;

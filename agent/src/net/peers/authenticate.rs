@@ -19,7 +19,8 @@ use super::tls::unexpected_tls_reason;
 use super::{FIRST_BYTE_MS, PeerCertificate, PeerConnections, PeerEvent, token_of};
 use crate::log_events::SETTINGS_RELOADED;
 use crate::settings::QuorumSasl;
-use crate::settings::quorum_sasl::QuorumCredentials;
+use crate::settings::admission::user_hash;
+use crate::settings::quorum_sasl::{QuorumCredentials, QuorumSaslVerifier};
 use crate::sys::clock;
 use crate::worker::{ThreadPool, WakeFn};
 
@@ -38,6 +39,9 @@ const THREADS: usize = 2;
 /// The reason for refusing a peer that does not start a SASL exchange.
 const NO_SASL: &str = "the peer connects without SASL; set quorum.auth.enableSasl=true and \
                        quorum.auth.learnerRequireSasl=true on that server";
+/// The reason for closing a connection whose login a reload has withdrawn.
+const LOGIN_WITHDRAWN: &str = "the peer's SASL user was removed or has a different password; it \
+                               can connect again with a current login";
 
 /// The SASL settings and worker threads shared by all peer connections.
 #[derive(Debug)]
@@ -61,6 +65,13 @@ impl PeerAuthenticator {
             hosts: MemberHosts::new(&sasl.members.0, sasl.members.1.as_ref()),
             workers: ThreadPool::new("peers-sasl", THREADS, wake),
         }))
+    }
+
+    /// Returns whether a peer's password, if it has used one, belongs to a current user.
+    fn accepts(&self, login: Option<u64>) -> bool {
+        let Some(login) = login else { return true };
+        let QuorumSaslVerifier::DigestMd5(users) = &self.logins.incoming else { return false };
+        users.iter().any(|(name, password)| user_hash(name, password) == login)
     }
 }
 
@@ -92,8 +103,8 @@ impl PeerConnections {
         }
     }
 
-    /// Applies reloaded users and passwords to future exchanges. Returns a description of the
-    /// change, if there is one.
+    /// Applies reloaded users and passwords, and closes the connections of peers whose login is no
+    /// longer valid. Returns a description of the change, if there is one.
     pub fn reload_logins(&mut self, new: Option<QuorumSasl>) -> Option<String> {
         let sasl = self.sasl.as_mut()?;
         let new = new?.logins?;
@@ -103,6 +114,10 @@ impl PeerConnections {
             return None;
         }
         log::info!("{SETTINGS_RELOADED} passwords between servers");
+        let links = self.links.iter().filter(|(_, link)| !sasl.accepts(link.login));
+        for peer in Vec::from_iter(links.map(|(peer, _)| *peer)) {
+            self.close_withdrawn(peer, LOGIN_WITHDRAWN);
+        }
         Some("passwords between servers".to_owned())
     }
 
@@ -215,7 +230,14 @@ impl PeerConnections {
                 self.send_packet(peer);
                 self.continue_authentication(peer);
             }
+            // The exchange used the users that were loaded when it began.
+            SaslExchangeAction::Accept(_)
+                if self.sasl.as_ref().is_some_and(|sasl| !sasl.accepts(exchange.login)) =>
+            {
+                self.refuse(peer, &sasl_exchange::refusal_packet(), LOGIN_WITHDRAWN);
+            }
             SaslExchangeAction::Accept(packet) => {
+                link.login = exchange.login;
                 if !packet.is_empty() {
                     link.output.push(&packet);
                 }

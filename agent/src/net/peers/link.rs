@@ -92,6 +92,8 @@ pub struct PeerLink {
     pub phase: LinkPhase,
     /// The authentication state, while a SASL exchange is in progress.
     pub(super) auth: Option<Box<LinkAuthentication>>,
+    /// A hash of the user and password with which the peer has logged in to this server.
+    pub login: Option<u64>,
     /// Whether the connection has been reported to the core even though it is not open yet.
     pub is_known: bool,
     /// Input for the core that arrived before the connection was open.
@@ -124,6 +126,7 @@ impl PeerLink {
             accepted: false,
             phase: LinkPhase::Dialing,
             auth: None,
+            login: None,
             is_known: false,
             early_input: Vec::new(),
             dialing: DialState::default(),

@@ -19,6 +19,7 @@ use zk_wire::Writer;
 use zk_wire::jute::Reader;
 
 use super::hosts::MemberHosts;
+use crate::settings::admission::user_hash;
 use crate::settings::quorum_sasl::{OutgoingCredentials, QuorumCredentials, QuorumSaslVerifier};
 
 /// The first bytes of every packet.
@@ -116,6 +117,8 @@ pub fn refusal_packet() -> Vec<u8> {
 pub struct PeerSaslExchange {
     role: SaslExchangeRole,
     packets: u32,
+    /// The [`user_hash`] of the peer's password, once it has been verified.
+    pub login: Option<u64>,
 }
 
 enum SaslExchangeRole {
@@ -154,7 +157,7 @@ impl PeerSaslExchange {
                 SaslExchangeRole::VerifiesTicket(Box::new(acceptor.open()))
             }
         };
-        PeerSaslExchange { role, packets: 0 }
+        PeerSaslExchange { role, packets: 0, login: None }
     }
 
     /// Creates an exchange in which this server authenticates to the peer on `host`.
@@ -167,7 +170,7 @@ impl PeerSaslExchange {
                 SaslExchangeRole::HasTicket(Box::new(tickets.initiator_for(host).open()))
             }
         };
-        PeerSaslExchange { role, packets: 0 }
+        PeerSaslExchange { role, packets: 0, login: None }
     }
 
     /// Returns whether a step may read files or contact a KDC, and so must run on a worker thread.
@@ -191,7 +194,13 @@ impl PeerSaslExchange {
 
     fn answer(&mut self, packet: &SaslPacket, hosts: &MemberHosts) -> SaslExchangeAction {
         let verified = match &mut self.role {
-            SaslExchangeRole::VerifiesPassword(server, users) => server.step(users, &packet.token),
+            SaslExchangeRole::VerifiesPassword(server, users) => {
+                let step = server.step(users, &packet.token);
+                if let SaslServerStep::Done { id: name, .. } = &step {
+                    self.login = users.password(name).map(|password| user_hash(name, password));
+                }
+                step
+            }
             SaslExchangeRole::VerifiesTicket(server) => match server.step(&packet.token) {
                 SaslServerStep::Done { token, id } => match hosts.check(&id) {
                     Ok(()) => SaslServerStep::Done { token, id },

@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 
 use zk_core::PeerId;
 use zk_secure::certificate;
+use zk_secure::trust::CertificateWithdrawal;
 
 use super::link::{LinkPhase, PeerCertificate, PeerLink};
 use super::sasl_exchange;
@@ -53,6 +54,16 @@ impl PeerTls {
     pub fn deadline_ms(&self) -> i64 {
         self.certificates.deadline_ms()
     }
+
+    /// Checks that the peer's certificate has not been withdrawn since its handshake began.
+    fn check(&self, stream: &SocketStream, is_accepted: bool) -> Result<(), CertificateWithdrawal> {
+        let Some(stream) = stream.tls() else { return Ok(()) };
+        let in_use = self.certificates.in_use();
+        match &in_use.client {
+            Some(client) if !is_accepted => client.check_stream(stream),
+            _ => in_use.server.check_stream(stream),
+        }
+    }
 }
 
 /// Returns the reason for refusing a peer that starts TLS or SASL when this server does not expect
@@ -83,24 +94,48 @@ pub(super) fn unexpected_tls_reason(
 }
 
 impl PeerConnections {
-    /// Replaces the certificates used for new connections.
+    /// Replaces the certificates used for new connections, and closes the connections of peers
+    /// whose certificates are now revoked or untrusted.
     ///
     /// # Errors
     /// Fails if the new certificate has expired. The current certificates then stay in use.
     pub fn set_certificates(&mut self, new: LoadedCertificates) -> Result<(), ExpiredCertificate> {
-        match &mut self.tls {
-            Some(peer_tls) => peer_tls.certificates.replace(new),
-            None => Ok(()),
+        if let Some(peer_tls) = &mut self.tls {
+            peer_tls.certificates.replace(new)?;
+            self.close_withdrawn_certificates();
+        }
+        Ok(())
+    }
+
+    fn close_withdrawn_certificates(&mut self) {
+        let Some(peer_tls) = &self.tls else { return };
+        // A handshake in progress is checked when it completes.
+        let links = self.links.iter().filter(|(_, link)| link.phase != LinkPhase::Handshaking);
+        let withdrawn = Vec::from_iter(links.filter_map(|(peer, link)| {
+            Some((*peer, peer_tls.check(link.stream.as_ref()?, link.accepted).err()?))
+        }));
+        for (peer, withdrawal) in withdrawn {
+            self.close_withdrawn(peer, &withdrawal.to_string());
+        }
+    }
+
+    /// Closes a connection whose certificate or login has been withdrawn, and logs the reason.
+    pub(super) fn close_withdrawn(&mut self, peer: PeerId, reason: &str) {
+        if self.links.get(&peer).is_some_and(PeerLink::is_connecting) {
+            self.fail_connection(peer, reason);
+        } else {
+            self.log_refusal(peer, reason);
+            self.drop_link(peer);
         }
     }
 
     /// Checks for new certificates, and continues the handshakes for which a worker has finished a
     /// step.
     pub(super) fn advance_handshakes(&mut self, now_ms: i64) {
-        if let Some(peer_tls) = &mut self.tls {
-            // The result is not needed, because each new connection fetches the current
-            // certificates.
-            peer_tls.certificates.check_files(now_ms);
+        if let Some(peer_tls) = &mut self.tls
+            && peer_tls.certificates.check_files(now_ms).is_some()
+        {
+            self.close_withdrawn_certificates();
         }
         while let Some(result) =
             self.tls.as_mut().and_then(|peer_tls| peer_tls.workers.next_result())
@@ -206,7 +241,10 @@ impl PeerConnections {
                 self.continue_handshake(peer);
                 return;
             }
-            Ok(true) => peer_certificate(stream, link.address, &mut peer_tls.certificates),
+            Ok(true) => match peer_tls.check(stream, link.accepted) {
+                Ok(()) => peer_certificate(stream, link.address, &mut peer_tls.certificates),
+                Err(withdrawal) => Err(withdrawal.to_string()),
+            },
             Err(error) => {
                 // Send any pending alert, because it is the only explanation that the peer
                 // receives.

@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 
 use crate::certificate;
 use crate::crypto::{P521Group, signature_algorithms, signing_key};
-use crate::trust::{RevocationList, TlsPeerRole, TrustStore};
+use crate::trust::{CertificateWithdrawal, RevocationList, TlsPeerRole, TrustStore};
 
 use super::engine::{CertificateChain, TlsRecordEngine};
 use super::error::{Error, quoted, seconds};
@@ -186,11 +186,24 @@ impl TlsServer {
         Ok(TlsStream::adopted(engine, &saved.buffers))
     }
 
-    /// Checks a connected client's chain against the revocation lists, and against nothing else.
-    pub fn check_revocation(&self, chain: &[CertificateDer<'_>]) -> Result<(), Error> {
+    /// Checks that a connected client's chain is neither revoked nor distrusted, whether or not it
+    /// has expired. The check is faster if it knows an endpoint that has accepted the chain.
+    pub fn check_withdrawal(
+        &self,
+        chain: &[CertificateDer<'_>],
+        admitted_by: Option<&TlsServer>,
+    ) -> Result<(), CertificateWithdrawal> {
         let Some(verifier) = &self.verifier else { return Ok(()) };
-        let now_s = seconds(UnixTime::now());
-        Ok(verifier.trust.check_revocation(chain, TlsPeerRole::Client, now_s)?)
+        let admitted_by = admitted_by.and_then(|server| server.verifier.as_deref());
+        verifier.check_withdrawal(chain, TlsPeerRole::Client, admitted_by)
+    }
+
+    /// Like [`Self::check_withdrawal`], for a stream that has completed its handshake with this
+    /// endpoint or an earlier one.
+    pub fn check_stream(&self, stream: &TlsStream) -> Result<(), CertificateWithdrawal> {
+        let Some(verifier) = &self.verifier else { return Ok(()) };
+        let chain = stream.certificates().unwrap_or_default();
+        verifier.check_withdrawal(chain, TlsPeerRole::Client, stream.verifier.as_deref())
     }
 
     /// Returns the statistics in which this endpoint counts its handshakes.
@@ -249,6 +262,13 @@ impl TlsClient {
             Some(self.verifier.clone()),
             HandshakeTracker::new(&self.stats, true),
         ))
+    }
+
+    /// Checks that the server's chain on an established stream is neither revoked nor distrusted,
+    /// whether or not it has expired.
+    pub fn check_stream(&self, stream: &TlsStream) -> Result<(), CertificateWithdrawal> {
+        let chain = stream.certificates().unwrap_or_default();
+        self.verifier.check_withdrawal(chain, TlsPeerRole::Server, stream.verifier.as_deref())
     }
 
     /// Counts handshakes in `stats` from now on.

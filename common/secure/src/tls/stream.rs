@@ -79,7 +79,7 @@ enum ReadState {
 pub struct TlsStream {
     engine: TlsRecordEngine,
     /// The peer verifier, or `None` on a server that does not request client certificates.
-    verifier: Option<Arc<PeerVerifier>>,
+    pub(super) verifier: Option<Arc<PeerVerifier>>,
     /// Ciphertext that has been received but not yet consumed.
     received: ByteQueue,
     /// Whether more data must arrive before anything in `received` can be processed.

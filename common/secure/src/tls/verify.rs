@@ -16,7 +16,7 @@ use rustls::{
 use super::error::{Error, seconds};
 use super::settings::{ClientCertificatePolicy, HostnameVerification};
 use crate::certificate::{self, CertificateInfo};
-use crate::trust::{TlsPeerRole, TrustStore, is_valid_signature};
+use crate::trust::{CertificateWithdrawal, TlsPeerRole, TrustStore, is_valid_signature};
 
 /// A verifier for both client and server certificates.
 #[derive(Debug)]
@@ -59,6 +59,17 @@ impl PeerVerifier {
             self.trust.check(&chain[0], &chain[1..], role, now_s)?;
         }
         Ok(())
+    }
+
+    /// Applies [`TrustStore::check_withdrawal`] at the current time.
+    pub fn check_withdrawal(
+        &self,
+        chain: &[CertificateDer<'_>],
+        role: TlsPeerRole,
+        admitted_by: Option<&PeerVerifier>,
+    ) -> Result<(), CertificateWithdrawal> {
+        let admitted_by = admitted_by.map(|verifier| &verifier.trust);
+        self.trust.check_withdrawal(chain, role, seconds(UnixTime::now()), admitted_by)
     }
 
     fn check(

@@ -24,6 +24,17 @@ pub struct ChainError {
     text: String,
 }
 
+/// The reason why an open connection may no longer use its certificate.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CertificateWithdrawal {
+    /// A revocation list rejects the certificate or one of its issuers.
+    #[error(transparent)]
+    Revoked(ChainError),
+    /// The trust store no longer has the certificate or its CA.
+    #[error(transparent)]
+    Untrusted(ChainError),
+}
+
 impl ChainError {
     pub(super) fn new(
         leaf: &CertificateInfo,

@@ -16,7 +16,7 @@ use std::collections::HashMap;
 use rustls::pki_types::CertificateDer;
 
 use crate::certificate::{self, CertificateInfo, MalformedField};
-pub use error::{ChainError, ChainErrorKind};
+pub use error::{CertificateWithdrawal, ChainError, ChainErrorKind};
 use parsed_certificate::ParsedCertificate;
 use path::CertificatePathSearch;
 use revocation::REVOKED;
@@ -86,6 +86,16 @@ impl TrustStore {
         role: TlsPeerRole,
         now_s: i64,
     ) -> Result<CertificateInfo, ChainError> {
+        self.check_path(leaf, intermediates, role, Some(now_s))
+    }
+
+    fn check_path(
+        &self,
+        leaf: &[u8],
+        intermediates: &[CertificateDer<'_>],
+        role: TlsPeerRole,
+        now_s: Option<i64>,
+    ) -> Result<CertificateInfo, ChainError> {
         let leaf = ParsedCertificate::read(leaf)?;
         if intermediates.len() >= CHAIN_MAX {
             let text = "was sent with more than 9 other certificates; send only its issuers";
@@ -95,6 +105,48 @@ impl TrustStore {
             intermediates.iter().map(|der| ParsedCertificate::read(der)).collect();
         CertificatePathSearch::new(self, &intermediates?, role, now_s).run(&leaf)?;
         Ok(leaf.info)
+    }
+
+    /// Checks that the chain of an open connection is neither revoked nor distrusted. Expiry alone
+    /// withdraws nothing, and neither does an empty chain.
+    ///
+    /// `admitted_by` is a store that has accepted the chain. If this store has kept that store's
+    /// anchors for the chain, no signature has to be verified.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the connection must be closed.
+    pub fn check_withdrawal(
+        &self,
+        chain: &[CertificateDer<'_>],
+        role: TlsPeerRole,
+        now_s: i64,
+        admitted_by: Option<&TrustStore>,
+    ) -> Result<(), CertificateWithdrawal> {
+        let Some((leaf, issuers)) = chain.split_first() else { return Ok(()) };
+        self.check_revocation(chain, role, now_s).map_err(CertificateWithdrawal::Revoked)?;
+        if admitted_by.is_some_and(|previous| self.keeps_anchors_for(chain, previous)) {
+            return Ok(());
+        }
+        let checked = self.check_path(leaf, issuers, role, None);
+        checked.map(drop).map_err(CertificateWithdrawal::Untrusted)
+    }
+
+    /// Returns whether this store has every anchor of `previous` at which the chain could end.
+    fn keeps_anchors_for(&self, chain: &[CertificateDer<'_>], previous: &TrustStore) -> bool {
+        let keeps = |name: &names::NormalizedName| {
+            previous.with_subject(name).iter().all(|anchor| self.has_anchor(anchor))
+        };
+        std::ptr::eq(self, previous)
+            || chain.iter().all(|der| {
+                ParsedCertificate::read(der)
+                    .is_ok_and(|parsed| keeps(&parsed.subject) && keeps(&parsed.issuer))
+            })
+    }
+
+    fn has_anchor(&self, certificate: &ParsedCertificate) -> bool {
+        let anchors = self.with_subject(&certificate.subject);
+        anchors.iter().any(|anchor| anchor.signed == certificate.signed)
     }
 
     /// Checks that no revocation list rejects a chain that was valid earlier. The chain may since

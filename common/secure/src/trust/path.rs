@@ -27,7 +27,8 @@ pub struct CertificatePathSearch<'a> {
     trust: &'a TrustStore,
     intermediates: &'a [ParsedCertificate],
     role: TlsPeerRole,
-    now_s: i64,
+    /// The time at which the path must be valid, or `None` to ignore validity periods.
+    now_s: Option<i64>,
     signatures_left: u32,
 }
 
@@ -36,7 +37,7 @@ impl<'a> CertificatePathSearch<'a> {
         trust: &'a TrustStore,
         intermediates: &'a [ParsedCertificate],
         role: TlsPeerRole,
-        now_s: i64,
+        now_s: Option<i64>,
     ) -> CertificatePathSearch<'a> {
         CertificatePathSearch { trust, intermediates, role, now_s, signatures_left: SIGNATURES_MAX }
     }
@@ -50,7 +51,7 @@ impl<'a> CertificatePathSearch<'a> {
             ));
         }
         self.check_dates(&[leaf])?;
-        if self.is_trusted(leaf) {
+        if self.trust.has_anchor(leaf) {
             return self.check_revocation(&[leaf]);
         }
 
@@ -137,7 +138,7 @@ impl<'a> CertificatePathSearch<'a> {
             cert.subject == top.subject
                 && cert.is_self_issued()
                 && cert.signed != top.signed
-                && !self.is_trusted(cert)
+                && !self.trust.has_anchor(cert)
         };
         if top.is_self_issued() && self.intermediates.iter().any(is_rival) {
             let text =
@@ -145,13 +146,6 @@ impl<'a> CertificatePathSearch<'a> {
             return Err(fault(path, ChainErrorKind::Untrusted, text));
         }
         Ok(())
-    }
-
-    fn is_trusted(&self, certificate: &ParsedCertificate) -> bool {
-        self.trust
-            .with_subject(&certificate.subject)
-            .iter()
-            .any(|anchor| anchor.signed == certificate.signed)
     }
 
     /// Tries each trust anchor as the issuer of the last certificate in `path`.
@@ -290,10 +284,10 @@ impl<'a> CertificatePathSearch<'a> {
     fn check_dates(&self, path: &[&ParsedCertificate]) -> PathCheckResult {
         let info = &last(path).info;
         let text = match self.now_s {
-            now_s if now_s > info.not_after => {
+            Some(now_s) if now_s > info.not_after => {
                 format!("expired on {}; replace it", format_date(info.not_after))
             }
-            now_s if now_s < info.not_before => {
+            Some(now_s) if now_s < info.not_before => {
                 format!(
                     "is not valid until {}; check the system clocks, or wait until then",
                     format_date(info.not_before)

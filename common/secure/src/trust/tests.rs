@@ -81,6 +81,34 @@ fn check(
     verdict
 }
 
+/// Goal: removing a CA withdraws its certificates, even if another CA has its name. Expiry does not.
+#[test]
+fn an_open_connection_loses_its_certificate_with_its_anchor() {
+    let [old, new, namesake] = ["old", "new", "old"].map(|name| issue(name, 1, true, None));
+    let chain = [issue("bob", 2, false, Some(&old)).der];
+    let store = |anchors: &[&TestCertificate]| {
+        let mut trust = TrustStore::default();
+        for anchor in anchors {
+            trust.add(&anchor.der).unwrap();
+        }
+        trust
+    };
+    let after_expiry_s = i64::MAX;
+    let before = store(&[&old, &new]);
+    assert!(before.check(&chain[0], &[], TlsPeerRole::Client, after_expiry_s).is_err());
+
+    for admitted_by in [Some(&before), None] {
+        let check = |anchor| {
+            let trust = store(&[anchor]);
+            trust.check_withdrawal(&chain, TlsPeerRole::Client, after_expiry_s, admitted_by)
+        };
+        assert_eq!(check(&old), Ok(()));
+        for other in [&new, &namesake] {
+            assert!(matches!(check(other), Err(CertificateWithdrawal::Untrusted(_))));
+        }
+    }
+}
+
 #[test]
 fn a_list_revokes_an_anchor_that_was_added_before_it() {
     let root = issue("root", 1, true, None);

@@ -138,6 +138,29 @@ fn a_server_needs_the_password() {
     }
 }
 
+/// Goal: a reload closes the links that have logged in with a password that it no longer accepts.
+#[test]
+fn a_changed_password_closes_the_links_that_used_it() {
+    let folder = ScratchDir::new("sasl-withdrawn");
+    let file = |at: usize| folder.path().join(format!("jaas{at}.conf"));
+    let mut servers = RollingEnsemble::start(&[OURS; 3], |at, options| {
+        std::fs::write(file(at), jaas("quorumsecret")).unwrap();
+        options.property(JAAS, &file(at).display().to_string()).lines(&SWITCHES)
+    });
+    let leader = servers.wait_serving();
+    let change_password = |servers: &RollingEnsemble, at: usize| {
+        std::fs::write(file(at), jaas("quorumsecret").replace("quorumsecret", "new")).unwrap();
+        servers.ensemble.servers[at].signal("HUP");
+        servers.wait_line(at, "reloaded passwords between servers");
+    };
+
+    change_password(&servers, leader);
+    zk_tests::wait::until("the leader is alone", || servers.ensemble.mode(leader).is_none());
+    change_password(&servers, (leader + 1) % 3);
+    change_password(&servers, (leader + 2) % 3);
+    servers.wait_serving();
+}
+
 /// The JAAS file of a server that has this keytab for the servers that it dials.
 fn tickets(realm: &KerberosRealm, keytab: &str, principal: &str) -> String {
     let section = |name: &str, keytab: &str, principal: &str| {

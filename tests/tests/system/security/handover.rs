@@ -1,5 +1,5 @@
-//! TLS connections survive a restart if they would be admitted again, and end when their
-//! certificate is revoked.
+//! TLS connections survive a restart if they would be admitted again, and any connection ends when
+//! its certificate or login is withdrawn.
 
 use std::fs;
 use std::io::{ErrorKind, Read, Write};
@@ -88,6 +88,13 @@ impl SecuredServer {
         fs::write(self.dir.path().join("users"), lines).unwrap();
         self.server.signal("HUP");
         wait::until("the users are reloaded", || count() > before);
+    }
+
+    /// Returns whether the connection's session still exists, once pending writes are committed.
+    fn has_session(&self, conn: &RawSession) -> bool {
+        self.connect_without_tls().stat("/");
+        let dump = four_letter::try_ask(self.server.address(), "dump").unwrap();
+        dump.contains(&format!("{:#x}", conn.session.session_id))
     }
 
     fn certificate(&self, name: &str) -> PathBuf {
@@ -280,6 +287,7 @@ fn a_connection_that_would_not_be_admitted_is_closed() {
         let logged = secured.server.wait_line("start: not_adopted connections=1");
         assert!(logged.contains(reason), "{logged}");
         plain.stat("/");
+        assert_eq!(secured.has_session(&conn), reason != "was revoked", "{reason}");
     }
 }
 
@@ -353,8 +361,8 @@ fn a_hold_of_zero_passes_no_keys() {
     assert_eq!(conn.receive_or_end(), None);
 }
 
-/// Goal: a reloaded CRL closes the new and the adopted connections of its certificate, and no
-/// others. Replacing the CA closes none.
+/// Goal: a reloaded CRL closes the new and the adopted connections of its certificate, and ends
+/// their sessions. Replacing the CA closes the others, whose sessions remain.
 #[test]
 fn a_revocation_closes_only_the_revoked_connections() {
     for threads in ["ioThreads=1", "ioThreads=2"] {
@@ -365,46 +373,102 @@ fn a_revocation_closes_only_the_revoked_connections() {
         secured.restart();
         let mut revoked = [adopted, secured.connect(&leaked)];
 
-        secured.distrust_ca();
-        secured.reload();
-        for conn in &mut revoked {
-            conn.stat("/");
-        }
+        let mut plain = secured.connect_without_tls();
 
         secured.ca.revoke(&leaked);
         secured.reload();
         for conn in &mut revoked {
             assert_eq!(conn.receive_or_end(), None);
+            assert!(!secured.has_session(conn));
         }
         let logged = secured.server.wait_line("net: client_revoked connections=2");
         assert!(logged.contains("CN=leaked") && logged.contains("was revoked"), "{logged}");
         innocent.stat("/");
+
+        secured.distrust_ca();
+        secured.reload();
+        assert_eq!(innocent.receive_or_end(), None);
+        assert!(secured.has_session(&innocent));
+        plain.stat("/");
+    }
+}
+
+/// A way to withdraw the certificate `leaked`, and the reason that the server logs for it.
+type Withdrawal = (fn(&SecuredServer), &'static str);
+const REVOCATION: Withdrawal = (|it| drop(it.ca.revoke(&it.certificate("leaked"))), "was revoked");
+const DISTRUST: Withdrawal = (SecuredServer::distrust_ca, "not in the trust store");
+
+#[test]
+fn a_handshake_that_began_before_the_withdrawal_is_refused() {
+    for (withdraw, reason) in [REVOCATION, DISTRUST] {
+        let secured = SecuredServer::start(&[]);
+        let mut client = DirectClient::connect(&secured, &secured.ca.issue_client("leaked"));
+        client.tls.flush(&mut client.socket).unwrap();
+        client.socket.peek(&mut [0]).unwrap();
+
+        withdraw(&secured);
+        secured.reload();
+        client.finish_handshake();
+        assert_eq!(client.request_session(), None);
+        secured.server.wait_line(reason);
     }
 }
 
 #[test]
-fn a_handshake_that_began_before_the_revocation_is_refused() {
+fn a_login_that_began_before_the_removal_is_refused() {
     let secured = SecuredServer::start(&[]);
-    let leaked = secured.ca.issue_client("leaked");
-    let mut client = DirectClient::connect(&secured, &leaked);
-    client.tls.flush(&mut client.socket).unwrap();
-    client.socket.peek(&mut [0]).unwrap();
+    let mut conn = secured.connect_without_tls();
+    let challenge = conn.ok(Op::SASL, &[0; 4]);
+    secured.set_users("bob:secret\n");
 
-    secured.ca.revoke(&leaked);
-    secured.reload();
-    client.finish_handshake();
-    assert_eq!(client.request_session(), None);
-    secured.server.wait_line("was revoked");
+    let mut client = DigestClient::new("ann", "secret", [1; 30], CLIENTS);
+    client.step(&[]);
+    let ClientStep::Continue(token) = client.step(&challenge[4..]) else { panic!("no response") };
+    let mut request = Vec::new();
+    request.put_buffer(Some(&token));
+    assert_eq!(conn.call(Op::SASL, &request).header.code, Code::AUTH_FAILED);
 }
 
 #[test]
-fn a_revocation_also_ends_an_open_connection_to_the_admin_port() {
-    revoke_an_administrator(false);
-    revoke_an_administrator(true);
+fn a_withdrawal_also_ends_an_open_connection_to_the_admin_port() {
+    withdraw_an_administrator(REVOCATION, false);
+    withdraw_an_administrator(REVOCATION, true);
+    withdraw_an_administrator(DISTRUST, false);
+}
+
+/// Goal: a request to the admin port cannot outlast its login by withholding its body.
+#[test]
+fn a_request_whose_body_arrives_after_the_removal_is_refused() {
+    let admin = free_address();
+    let secured = SecuredServer::start(&[
+        "admin.enableServer=true",
+        "admin.console.writes=true",
+        &format!("admin.serverPort={}", admin.port()),
+        &format!("admin.serverAddress={}", admin.ip()),
+    ]);
+    let create = |path: &str, meanwhile: &dyn Fn()| {
+        let mut socket = TcpStream::connect(admin).unwrap();
+        let head = format!(
+            "POST /api/create?path={path} HTTP/1.1\r\nHost: localhost\r\nX-Requested-With: test\r\n\
+             Authorization: digest ann:secret\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\
+             Connection: close\r\n\r\n"
+        );
+        socket.write_all(head.as_bytes()).unwrap();
+        socket.read_exact(&mut [0; b"HTTP/1.1 100 Continue\r\n\r\n".len()]).unwrap();
+        meanwhile();
+        socket.write_all(b"x").unwrap();
+        std::io::read_to_string(socket).unwrap()
+    };
+
+    let accepted = create("/before", &|| secured.set_users("ann:secret\nbob:secret\n"));
+    assert!(accepted.starts_with("HTTP/1.1 200"), "{accepted}");
+    let refused = create("/after", &|| secured.set_users("bob:secret\n"));
+    assert!(refused.contains("can no longer be confirmed"), "{refused}");
+    assert!(!secured.connect_without_tls().children("/").contains(&"after".to_owned()));
 }
 
 /// The admin port prefers the quorum stores, for which this configures no CRL.
-fn revoke_an_administrator(has_quorum_stores: bool) {
+fn withdraw_an_administrator((withdraw, reason): Withdrawal, has_quorum_stores: bool) {
     let admin = free_address();
     let port = format!("admin.serverPort={}", admin.port());
     let address = format!("admin.serverAddress={}", admin.ip());
@@ -426,10 +490,10 @@ fn revoke_an_administrator(has_quorum_stores: bool) {
     };
     assert!(is_answered() && is_answered());
 
-    secured.ca.revoke(&leaked);
+    withdraw(&secured);
     secured.server.signal("HUP");
     wait::until("the connection is closed", || !is_answered());
-    assert!(secured.server.wait_line("admin: refused").contains("was revoked"));
+    assert!(secured.server.wait_line("admin: refused").contains(reason));
 }
 
 /// A TLS client that does nothing unless it is called, unlike a tunnel.
@@ -482,32 +546,49 @@ impl DirectClient {
     }
 }
 
-/// Goal: a restart closes exactly the connections with a login that would now fail, even if that
-/// login was made before an earlier restart, or is not the connection's latest.
+/// Goal: a reload and a restart close exactly the connections with a login that would now fail,
+/// even if that login was made before an earlier restart, or is not the connection's latest. Only
+/// the removed user loses its session.
 #[test]
 fn a_changed_or_removed_user_closes_only_its_own_connections() {
-    let mut secured = SecuredServer::start(&[]);
-    secured.set_users("ann:secret\nbob:old\neve:gone\n");
-    let [mut ann, mut bob, mut eve, mut both, mut anonymous, mut new_bob] =
-        [(); 6].map(|()| secured.connect_without_tls());
-    let mut with_certificate = secured.connect(&secured.ca.issue_client("app"));
-    log_in(&mut ann);
-    log_in_as(&mut bob, "bob", "old");
-    log_in_as(&mut both, "bob", "old");
-    secured.restart();
-    log_in(&mut both);
-    log_in_as(&mut eve, "eve", "gone");
+    for restarts in [false, true] {
+        let mut secured = SecuredServer::start(&[]);
+        secured.set_users("ann:secret\nbob:old\neve:gone\n");
+        let [mut ann, mut bob, mut eve, mut both, mut anonymous] =
+            [(); 5].map(|()| secured.connect_without_tls());
+        let mut with_certificate = secured.connect(&secured.ca.issue_client("app"));
+        log_in(&mut ann);
+        log_in_as(&mut bob, "bob", "old");
+        log_in_as(&mut both, "bob", "old");
+        secured.restart();
+        log_in(&mut both);
+        log_in_as(&mut eve, "eve", "gone");
 
-    secured.set_users("ann:secret\nbob:new\n");
-    log_in_as(&mut new_bob, "bob", "new");
-    secured.restart();
-    for kept in [&mut ann, &mut anonymous, &mut new_bob, &mut with_certificate] {
-        kept.stat("/");
+        let users = "ann:secret\nbob:new\n";
+        if restarts {
+            secured.server.terminate();
+            fs::write(secured.dir.path().join("users"), users).unwrap();
+            eve.send(Op::CREATE, &record::create("/queued", b"", 0));
+            secured.server.restart();
+        } else {
+            secured.set_users(users);
+        }
+        for closed in [&mut bob, &mut eve, &mut both] {
+            assert_eq!(closed.receive_or_end(), None);
+        }
+        assert_eq!([&bob, &eve, &both].map(|conn| secured.has_session(conn)), [true, false, true]);
+        assert!(
+            secured.server.wait_line("the SASL user eve was removed").contains("connections=1")
+        );
+        assert!(secured.server.wait_line("password is no longer valid").contains("connections=2"));
+
+        let mut new_bob = secured.connect_without_tls();
+        log_in_as(&mut new_bob, "bob", "new");
+        secured.restart();
+        for kept in [&mut ann, &mut anonymous, &mut new_bob, &mut with_certificate] {
+            assert_eq!(kept.children("/"), ["zookeeper"]);
+        }
     }
-    for closed in [&mut bob, &mut eve, &mut both] {
-        assert_eq!(closed.receive_or_end(), None);
-    }
-    assert!(secured.server.wait_line("a SASL user was removed").contains("connections=3"));
 }
 
 /// Goal: a connection from a release that recorded no logins may be any user, also after further

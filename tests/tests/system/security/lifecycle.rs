@@ -10,13 +10,17 @@ use zk_secure::store;
 use zk_tests::fixture::RawSession;
 use zk_tests::ports::free_address;
 use zk_tests::program::{self, zkctl_binary};
+use zk_tests::raw::new_session;
 use zk_tests::rolling::{RollingEnsemble, host};
 use zk_tests::scratch::ScratchDir;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::tunnel::{TlsTunnel, settings};
-use zk_tests::{four_letter, wait};
+use zk_tests::{four_letter, record, wait};
+use zk_wire::Op;
 
 const CRL: &str = "zk-tls/revoked.crl";
+/// The create flag for an ephemeral znode.
+const EPHEMERAL: i32 = 1;
 /// The create flag for a sequential znode.
 const SEQUENTIAL: i32 = 2;
 
@@ -105,7 +109,7 @@ impl WorkingDirectory {
     }
 
     /// Starts three members with copies of their files, named `key-INDEX` and `trust-INDEX`.
-    fn start_ensemble(&self) -> (RollingEnsemble, [SocketAddr; 3]) {
+    fn start_ensemble(&self, lines: &[&str]) -> (RollingEnsemble, [SocketAddr; 3]) {
         let addresses =
             [0, 1, 2].map(|at| SocketAddr::new(host(at).parse().unwrap(), free_address().port()));
         let mut servers = RollingEnsemble::start(&[ServerKind::Ours; 3], |at, options| {
@@ -115,7 +119,7 @@ impl WorkingDirectory {
             self.copy("zk-tls/ca.pem", &trust);
             let options = self.with_stores(options, "ssl", &key, &trust);
             let options = self.with_stores(options, "ssl.quorum", &key, &trust);
-            with_secure_port(options, addresses[at]).line("sslQuorum=true")
+            with_secure_port(options, addresses[at]).line("sslQuorum=true").lines(lines)
         });
         servers.wait_serving();
         (servers, addresses)
@@ -223,17 +227,46 @@ fn the_admin_and_metrics_ports_reject_a_revoked_certificate() {
     }
 }
 
+/// Goal: a client that is revoked while its server has no leader loses its session later.
+/// Method: the session's timeout is longer than the test may wait.
+#[test]
+fn a_revoked_session_ends_once_there_is_a_leader() {
+    let dir = WorkingDirectory::init("127.0.0.1 127.0.0.2 127.0.0.3 --also localhost");
+    let patient = ["maxSessionTimeout=600000", "agent.holdMs=60000"];
+    let (mut servers, addresses) = dir.start_ensemble(&patient);
+    let at = (servers.wait_serving() + 1) % 3;
+    let tunnel = dir.tunnel(addresses[at], "zk-tls/client.pem");
+    let mut holder = RawSession::with_handshake(tunnel.address(), &new_session(600_000)).unwrap();
+    holder.create("/lock", EPHEMERAL);
+    let others = [(at + 1) % 3, (at + 2) % 3];
+    for other in others {
+        servers.ensemble.servers[other].kill();
+    }
+    servers.wait_line(at, "clients: held");
+
+    holder.send(Op::CREATE, &record::create("/queued", b"", 0));
+    dir.tls("revoke client");
+    dir.enable_crl(&servers.ensemble.servers[at], "ssl");
+    assert!(holder.receive_or_end().is_none());
+    for other in others {
+        servers.ensemble.servers[other].respawn_keeping_config();
+    }
+    servers.wait_serving();
+    let mut observer = RawSession::open(servers.ensemble.address(at));
+    wait::until("the lock is released", || observer.children("/") == ["zookeeper"]);
+}
+
 #[test]
 fn a_revoked_member_rejoins_only_with_a_new_certificate() {
     let dir = WorkingDirectory::init("127.0.0.1 127.0.0.2 127.0.0.3");
-    let (mut servers, _) = dir.start_ensemble();
+    let (mut servers, _) = dir.start_ensemble(&[]);
     dir.tls("revoke 127.0.0.3");
     for server in &servers.ensemble.servers[..2] {
         dir.enable_crl(server, "ssl.quorum");
     }
-    servers.ensemble.restart_keeping_config(2);
     servers.wait_line(0, "was revoked");
     servers.wait_line(1, "was revoked");
+    wait::until("the revoked member has lost its links", || servers.ensemble.mode(2).is_none());
     servers.ensemble.wait_serving(2);
     assert_eq!(servers.ensemble.mode(2), None);
 
@@ -317,10 +350,14 @@ fn a_certificate_is_reissued_for_a_new_address() {
 fn the_ca_is_rotated_without_downtime() {
     const HOSTS: &str = "127.0.0.1 127.0.0.2 127.0.0.3 --also localhost";
     let dir = WorkingDirectory::init(HOSTS);
-    let (mut servers, addresses) = dir.start_ensemble();
+    let (mut servers, addresses) = dir.start_ensemble(&[]);
     let epoch = servers.ensemble.epoch(0);
     let tunnel = dir.tunnel(addresses[0], "zk-tls/client.pem");
-    let mut connection = RawSession::open(tunnel.address());
+    let mut old_client = RawSession::open(tunnel.address());
+    // The leader comes last, so that it never loses the links to both followers at once.
+    let leader = servers.wait_serving();
+    let order = [1, 2, 3].map(|offset| (leader + offset) % 3);
+    let mut new_client = None;
     dir.tls(&format!("init {HOSTS} --dir new"));
     dir.write("zk-tls/ca.pem", &(dir.read("zk-tls/ca.pem") + &dir.read("new/ca.pem")));
     // The old CA can still revoke during the rotation.
@@ -332,7 +369,8 @@ fn the_ca_is_rotated_without_downtime() {
         ("new/HOST.pem", "key", "new/ca.pem", "zk-tls/client.pem", true),
         ("new/ca.pem", "trust", "new/ca.pem", "zk-tls/client.pem", false),
     ] {
-        for (at, server) in servers.ensemble.servers.iter().enumerate() {
+        for at in order {
+            let server = &servers.ensemble.servers[at];
             let is_loaded = || dir.connects(addresses[at], ca, certificate) == is_accepted;
             assert!(!is_loaded(), "{source}");
             dir.copy(&source.replace("HOST", &host(at)), &format!("{store}-{at}"));
@@ -340,9 +378,21 @@ fn the_ca_is_rotated_without_downtime() {
             wait::until(source, is_loaded);
             dir.tls(&format!("check {}", server.home().join("zoo.cfg").display()));
             assert!(dir.connects(addresses[at], "zk-tls/ca.pem", "new/client.pem"));
-            connection.create("/step-", SEQUENTIAL);
+            servers.wait_serving();
+            let (_, client) = new_client.get_or_insert_with(|| {
+                let tunnel = dir.tunnel(addresses[at], "new/client.pem");
+                let client = RawSession::open(tunnel.address());
+                (tunnel, client)
+            });
+            client.create("/step-", SEQUENTIAL);
+            if is_accepted {
+                old_client.create("/step-", SEQUENTIAL);
+            }
         }
     }
+    assert!(old_client.receive_or_end().is_none());
+    servers.wait_line(order[0], "not in the trust store");
+    assert!(servers.ensemble.servers[order[0]].output().contains("peers: refused"));
     assert_eq!(servers.ensemble.epoch(0), epoch);
     for at in 0..3 {
         servers.ensemble.restart_keeping_config(at);

@@ -4,6 +4,8 @@
 //! Goal: a job that reports success has worked, and a job that has failed can be repeated.
 //! Method: real servers on [`SshHosts`], with a failure injected at the job's SSH calls.
 
+use std::process::Child;
+
 use zk_tests::ports::free_ports;
 use zk_tests::wait;
 
@@ -196,7 +198,8 @@ fn an_outdated_copy_of_the_ca_revokes_what_another_copy_has_issued() {
     has(&status, "second/admin.pem is revoked; run zkctl ensemble renew admin");
 
     assert!(!hosts.job(0, "revoke billing orders --dir second").contains("restart"));
-    has(&hosts.ok("zkctl ensemble renew @2 && zkctl ensemble revoke @2 --superseded"), "restart");
+    hosts.ok("zkctl ensemble renew @2 && zkctl ensemble revoke @2 --superseded");
+    hosts.ok("grep 'peers: refused.*was revoked' @1/log");
     for file in ["zk-tls/billing.pem", "second/billing.pem", "zk-tls/orders.pem"] {
         assert!(!hosts.admits(2, &format!("--cert {file}")), "{file}");
     }
@@ -212,7 +215,10 @@ fn a_revocation_succeeds_only_once_the_certificate_is_disconnected() {
     let sessions =
         || hosts.ok("./ssh @1 'zkctl sessions -o json'; ./ssh @2 'zkctl sessions -o json'");
     wait::until("billing has connected", || sessions().contains(r#""subject":"CN=billing""#));
-    hosts.job(0, "revoke billing");
+    has(
+        &hosts.job(0, "revoke billing"),
+        "disconnect CN=billing at 127.0.0.1, and end its 1 session",
+    );
     assert!(!sessions().contains("CN=billing"));
     client.kill().unwrap();
     client.wait().unwrap();
@@ -220,7 +226,7 @@ fn a_revocation_succeeds_only_once_the_certificate_is_disconnected() {
     let serial = hosts.ok("sed -n 's/^0*\\(.*\\) billing$/\\1/p' zk-tls/issued.txt");
     let report = |session: &str| {
         let zkctl = format!(
-            "#!/bin/sh\ncase $* in *sessions) echo '[{session}]' ;; *) exec $TOP/bin/zkctl \"$@\" ;; esac\n"
+            "#!/bin/sh\ncase $* in *sessions) echo '[{session}]' ;; *--end*) ;; *) exec $TOP/bin/zkctl \"$@\" ;; esac\n"
         );
         hosts.add_program("@2/bin/zkctl", &zkctl);
     };
@@ -235,35 +241,76 @@ fn a_revocation_succeeds_only_once_the_certificate_is_disconnected() {
     has(&hosts.job(0, "revoke billing"), "presumably from another trusted CA");
 }
 
-#[test]
-fn every_revocation_names_the_restart_for_a_connection_from_before_a_rotation() {
-    let hosts = SshHosts::secured(2);
-    // No job has recorded this certificate before the rotation.
-    hosts.ok("zkctl tls client billing && cp -r zk-tls before");
-    let mut client = hosts.spawn(
-        "exec zkctl -s @1:$PORT --ca before/ca.pem --cert before/billing.pem --timeout 600 wait /never",
-    );
-    let is_connected = || hosts.ok("./ssh @1 'zkctl sessions -o json'").contains("CN=billing");
-    wait::until("billing has connected", is_connected);
-    hosts.ok("zkctl ensemble rotate-ca start && chmod 400 zk-tls/billing.pem");
-    hosts.job(0, "rotate-ca finish --yes");
-    assert_eq!(hosts.ok("stat -c %a zk-tls/billing.pem"), "400\n");
-    // Another trusted CA does not excuse the connection.
-    hosts.ok("zkctl tls init --dir other localhost && cat other/ca.pem >> @1/etc/ca.pem");
+/// A client that holds the lock `/NAME`, and is killed when it is dropped.
+struct LockHolder(Child);
 
-    let names_restart = |code, arguments: &str| {
-        has(&hosts.job(code, &format!("revoke {arguments}")), "run zkctl ensemble restart");
-    };
-    names_restart(1, "before/billing.pem");
-    names_restart(10, "billing --dir before");
-    names_restart(10, "billing --superseded");
-    hosts.job(0, "renew billing");
-    for arguments in ["billing --superseded", "zk-tls/billing.pem", "billing"] {
-        names_restart(1, arguments);
+impl LockHolder {
+    fn start(hosts: &SshHosts, name: &str, credentials: &str) -> LockHolder {
+        let options = format!("-s @1:$PORT --ca zk-tls/ca.pem {credentials}");
+        let holder =
+            LockHolder(hosts.spawn(&format!("exec zkctl {options} lock /{name} -- sleep 120")));
+        hosts.ok(&format!("zkctl --timeout 60 wait /{name} --children 1"));
+        holder
     }
-    assert!(is_connected());
-    client.kill().unwrap();
-    client.wait().unwrap();
+}
+
+impl Drop for LockHolder {
+    fn drop(&mut self) {
+        self.0.kill().unwrap();
+        self.0.wait().unwrap();
+    }
+}
+
+/// Returns the session and the address of the clients of host 1 whose row contains `text`.
+fn connections(hosts: &SshHosts, text: &str) -> Vec<(String, String)> {
+    let listed = hosts.sh("./ssh @1 'zkctl sessions -o json' | grep '^\\['").out;
+    let rows: Vec<serde_json::Value> = serde_json::from_str(&listed).unwrap();
+    let rows = rows.iter().filter(|row| row.to_string().contains(text));
+    rows.map(|row| (row["session"].to_string(), row["client"].to_string())).collect()
+}
+
+#[test]
+fn a_user_job_cuts_off_and_names_only_that_users_clients() {
+    let hosts = SshHosts::secured(2);
+    hosts.ok("echo old > old.pw && echo new > new.pw");
+    let _holders = ["ann", "bob", "eve"].map(|user| {
+        hosts.job(0, &format!("add-user {user} --password-file old.pw"));
+        LockHolder::start(&hosts, user, &format!("--user {user} --password-file old.pw"))
+    });
+    let ann = connections(&hosts, "sasl:ann");
+    assert_eq!(ann.len(), 1);
+    assert!(!hosts.job(0, "add-user ann --password-file old.pw").contains("disconnect"));
+
+    let named = "127.0.0.1: disconnect eve at 127.0.0.1, and end its 1 session";
+    has(&hosts.job(0, "remove-user eve --dry-run"), named);
+    assert_eq!(connections(&hosts, "sasl:eve").len(), 1);
+    let output = hosts.job(0, "remove-user eve");
+    has(&output, named);
+    assert_eq!(output.matches("disconnect").count(), 1, "{output}");
+    hosts.ok("zkctl sync / && ! zkctl ls /eve | grep .");
+
+    let output = hosts.job(0, "add-user bob --password-file new.pw");
+    has(&output, "127.0.0.1: disconnect bob at 127.0.0.1 (1 session)");
+    assert_eq!(connections(&hosts, "sasl:"), ann);
+}
+
+#[test]
+fn a_ca_rotation_cuts_off_and_names_only_the_clients_of_the_old_ca() {
+    let hosts = SshHosts::secured(3);
+    // No job has recorded these certificates before the rotation.
+    hosts.ok("zkctl tls client billing && zkctl tls client orders && cp -r zk-tls before");
+    hosts.ok("zkctl ensemble rotate-ca start && chmod 400 zk-tls/billing.pem");
+    hosts.ok("cp zk-tls/next/orders.pem orders.pem");
+    let _old = LockHolder::start(&hosts, "billing", "--cert before/billing.pem");
+    let _new = LockHolder::start(&hosts, "orders", "--cert orders.pem");
+    let lock = hosts.ok("zkctl ls /orders");
+
+    let output = hosts.job(0, "rotate-ca finish --yes");
+    has(&output, "127.0.0.1: disconnect CN=billing at 127.0.0.1 (1 session)");
+    assert!(!output.contains("CN=orders"), "{output}");
+    assert_eq!(connections(&hosts, "CN=billing"), []);
+    assert_eq!(hosts.ok("zkctl ls /orders"), lock);
+    assert_eq!(hosts.ok("stat -c %a zk-tls/billing.pem"), "400\n");
 }
 
 #[test]

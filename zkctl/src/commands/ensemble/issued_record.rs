@@ -169,11 +169,6 @@ impl IssuedRecord {
         self.entries.iter().any(|entry| entry.issuer == issuer)
     }
 
-    /// Returns whether any certificate is recorded for another CA than this record's.
-    pub fn has_other_issuer(&self) -> bool {
-        self.entries.iter().any(|entry| entry.issuer != self.issuer)
-    }
-
     /// Returns the subject of the CA that issued a serial number, as a server reports it.
     pub fn issuer_of(&self, reported: &str) -> Option<&str> {
         let entry = self.entries.iter().find(|entry| entry.serial.is_reported_as(reported))?;

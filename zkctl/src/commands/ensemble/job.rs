@@ -130,12 +130,18 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
         self.ctx.printer.line(&format!("{target}: {event}"))
     }
 
+    /// Fails if any work is left.
+    pub fn check_complete(&self) -> Result<()> {
+        if self.left.is_empty() {
+            return Ok(());
+        }
+        let message = format!("the job is incomplete: {}", self.left.join("; "));
+        Err(CommandFailure::new(exit::FAILED, message))
+    }
+
     /// Prints the result of the job. Fails if any work is left.
     pub fn finish(&mut self, summary: &str) -> Result<()> {
-        if !self.left.is_empty() {
-            let message = format!("the job is incomplete: {}", self.left.join("; "));
-            return Err(CommandFailure::new(exit::FAILED, message));
-        }
+        self.check_complete()?;
         let dry_run = self.args.dry_run;
         let summary = if dry_run { "This was a dry run, so nothing was changed." } else { summary };
         if self.ctx.printer.is_json() {

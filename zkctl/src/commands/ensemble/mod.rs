@@ -18,6 +18,7 @@ mod issued_record;
 mod expiry;
 mod certificates;
 mod newer_ca;
+mod affected_clients;
 mod revocation;
 mod rotate_ca;
 mod new_host;

@@ -2,33 +2,24 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use serde_json::Value;
 use zk_secure::certificate::CertificateInfo;
 
+use super::affected_clients::{AffectedClients, SessionFate, sessions_after_closing};
 use super::args::RevokeEverywhereArgs;
-use super::certificates::{
-    PREVIOUS_CA, X509_SUPERUSER, check_no_rotation, with_installed_revocations,
-};
+use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
 use super::issued_record::IssuedRecord;
 use super::job::EnsembleJob;
-use super::members::{self, AvailableMembers, ManagedMember, query, zkctl};
+use super::members::{self, AvailableMembers, ManagedMember};
 use super::stores::{self, CRL_FILE};
 use super::{checks, newer_ca};
 use crate::base::failure::{CommandFailure, Result, exit, refuse};
-use crate::base::host;
 use crate::commands::tls::authority::{self, CertificateAuthority};
 use crate::commands::tls::crl::CrlFile;
-use crate::commands::tls::revoke::{find_serials, may_be_host};
+use crate::commands::tls::revoke::find_serials;
 use crate::commands::tls::serials::{CertificateSerial, issued_to};
-
-/// How long a server may take to close the connections of revoked certificates.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
-/// Follows an error that a rotation may have caused. No list can revoke a replaced CA's
-/// certificates, and a server verifies an open connection again only when it restarts.
-const REPLACED_CA_HINT: &str =
-    "; to close a connection from before a CA rotation, run zkctl ensemble restart";
+use crate::output::printer::cell;
 
 /// Revokes certificates, and installs the revocation list on every member.
 pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Result<()> {
@@ -45,18 +36,9 @@ pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Res
         }
     }
     revocation.confirm_own_certificate(job)?;
-    let is_host = args.certificates.iter().any(|target| match revocation.record.newest(target) {
-        Some(newest) if newest.not_after_s != 0 => newest.is_host,
-        _ => may_be_host(&authority, target),
-    });
     revocation.run(job)?;
     checks::confirm_in_sync(job, &available.members)?;
-    job.finish(if is_host {
-        "The certificates are revoked. To close a revoked host's links to the members, run: zkctl \
-         ensemble restart"
-    } else {
-        "The certificates are revoked."
-    })
+    job.finish("The certificates are revoked.")
 }
 
 /// A reason why a client that uses a revoked name is still connected.
@@ -116,12 +98,8 @@ impl<'a> Revocation<'a> {
             skipped.extend(fault.map(|failure| (member, failure)));
         }
         if !skipped.is_empty() && skipped.len() == members.len() {
-            let failure = skipped.remove(0).1;
-            let is_other_ca = failure.exit_code == exit::CHECK_FAILED;
-            return Err(if is_other_ca { with_restart_hint(failure) } else { failure });
+            return Err(skipped.remove(0).1);
         }
-        let is_rotated = is_rotated(authority, &record);
-        let explain = |failure| if is_rotated { with_restart_hint(failure) } else { failure };
         let mut serials = BTreeSet::new();
         for target in targets {
             let recorded = record.certificates().filter(|entry| entry.name == *target);
@@ -130,19 +108,18 @@ impl<'a> Revocation<'a> {
                 // Only another copy of the directory knows this name.
                 Err(failure)
                     if failure.exit_code == exit::USAGE && record.newest(target).is_some() => {}
-                found => serials.extend(found.map_err(explain)?),
+                found => serials.extend(found?),
             }
         }
         let holders = record.certificates().filter(|entry| serials.contains(&entry.serial));
         let names: BTreeSet<_> = holders.map(|entry| entry.name.clone()).collect();
         if only_superseded {
             for name in &names {
-                serials.remove(&newest_in_this_copy(authority, &record, name).map_err(explain)?);
+                serials.remove(&newest_in_this_copy(authority, &record, name)?);
             }
         }
         if serials.is_empty() {
-            return refuse("no certificate has been superseded; first run zkctl ensemble renew")
-                .map_err(explain);
+            return refuse("no certificate has been superseded; first run zkctl ensemble renew");
         }
         for serial in serials {
             list.add(serial);
@@ -187,9 +164,14 @@ impl<'a> Revocation<'a> {
     /// Installs the list on each reachable member, and records the work that is left.
     pub fn run(mut self, job: &mut EnsembleJob<'_, '_>) -> Result<()> {
         let file = save_list(job, self.authority, &self.list)?;
+        let members = &self.available.members;
+        let clients = AffectedClients::announce(job, members, SessionFate::Ended, |session| {
+            let certificate = &session["certificate"];
+            self.is_revoked(certificate).then(|| cell(&certificate["subject"]))
+        })?;
         let consequence = "admits the revoked certificates until you repeat this job";
         let mut updated = Vec::new();
-        for member in &self.available.members {
+        for member in members {
             let skipped =
                 self.skipped.iter().find(|(other, _)| other.listed.id == member.listed.id);
             if let Some((_, failure)) = skipped {
@@ -206,9 +188,9 @@ impl<'a> Revocation<'a> {
             job.leave(format!("{host} {consequence}"));
         }
         self.report_newer_ca(job);
-        let timeout = CLOSE_TIMEOUT.min(Duration::from_secs(job.args.wait.into()));
+        clients.confirm_gone(job);
         for member in updated.into_iter().filter(|member| member.listed.is_serving) {
-            match self.remaining_client(member, timeout) {
+            match self.remaining_client(job, member) {
                 Ok(None) => {}
                 Ok(Some(work)) => job.leave(work),
                 Err(failure) => {
@@ -248,18 +230,13 @@ impl<'a> Revocation<'a> {
     /// Describes a client that is still connected although it should have lost its access.
     fn remaining_client(
         &self,
+        job: &EnsembleJob<'_, '_>,
         member: &ManagedMember,
-        timeout: Duration,
     ) -> Result<Option<String>> {
-        let list_sessions =
-            || query(member.remote(), &zkctl(&["sessions"]), |rows| rows.as_array().cloned());
-        let mut sessions = Ok(Vec::new());
-        host::wait_for(timeout, || {
-            sessions = list_sessions();
-            !sessions.iter().flatten().any(|session| self.is_revoked(&session["certificate"]))
-        });
+        let is_revoked = |session: &Value| self.is_revoked(&session["certificate"]);
+        let sessions = sessions_after_closing(job, member, is_revoked)?;
         let mut warnings = BTreeSet::new();
-        for session in sessions? {
+        for session in sessions {
             let certificate = &session["certificate"];
             let subject = certificate["subject"].as_str().unwrap_or("a client");
             let connected = format!("{subject} is still connected to {}", member.name());
@@ -290,8 +267,8 @@ impl<'a> Revocation<'a> {
     /// Explains a connection of `name` whose certificate is not in the list. Returns `None` if the
     /// job was not asked to close it.
     ///
-    /// A server does not report a certificate's issuer, so this infers it from the record and from
-    /// the CAs that the member trusts.
+    /// Release 0.4.0 does not report a certificate's issuer, so this infers it from the record and
+    /// from the CAs that the member trusts. Only that release keeps a replaced CA's connections.
     fn explain_connection(
         &self,
         member: &ManagedMember,
@@ -323,29 +300,16 @@ impl<'a> Revocation<'a> {
         }
 
         let unrecorded = format!("with the unrecorded serial number {serial}");
-        // Release 0.2.0 recorded no certificates, so its rotations left none in the record.
-        let replaced_ca = authority::read(&self.authority.dir().join(PREVIOUS_CA));
-        let is_record_complete = replaced_ca.map_or(true, |ca| self.record.has_issuer(&ca.subject));
         let unrelated_ca = trusted.iter().find(|ca| *ca != own_ca && !self.record.has_issuer(ca));
         let remedy = "repeat this job with that certificate's file or in the copy of the \
                       directory that issued it";
-        match unrelated_ca {
-            Some(ca) if is_record_complete => is_banned.then(|| {
-                Doubtful(format!(
-                    "{unrecorded}, presumably from another trusted CA ({ca}), and keeps its \
-                     access; if zkctl issued that certificate, {remedy}{REPLACED_CA_HINT}"
-                ))
-            }),
-            _ if is_rotated(self.authority, &self.record) => Some(Unfinished(format!(
-                "{unrecorded}, which may be from a replaced CA, so run zkctl ensemble restart; if \
-                 the client connects again, {remedy}"
-            ))),
-            _ => is_banned.then(|| {
-                Unfinished(format!(
-                    "{unrecorded}, so {remedy}, or rotate the CA and run zkctl ensemble restart"
-                ))
-            }),
-        }
+        is_banned.then(|| match unrelated_ca {
+            Some(ca) => Doubtful(format!(
+                "{unrecorded}, presumably from another trusted CA ({ca}), and keeps its access; if \
+                 zkctl issued that certificate, {remedy}"
+            )),
+            None => Unfinished(format!("{unrecorded}, so {remedy}, or rotate the CA")),
+        })
     }
 
     /// Returns whether the list has a certificate from the output of `zkctl sessions`.
@@ -353,16 +317,6 @@ impl<'a> Revocation<'a> {
         let Some(reported) = certificate["serial"].as_str() else { return false };
         self.list.serials().any(|serial| serial.is_reported_as(reported))
     }
-}
-
-/// Returns whether the CA has replaced another one.
-fn is_rotated(authority: &CertificateAuthority, record: &IssuedRecord) -> bool {
-    record.has_other_issuer() || authority.dir().join(PREVIOUS_CA).exists()
-}
-
-fn with_restart_hint(mut failure: CommandFailure) -> CommandFailure {
-    failure.message += REPLACED_CA_HINT;
-    failure
 }
 
 /// Returns the common name of the administrator's certificate.

@@ -9,6 +9,7 @@ use std::path::Path;
 
 use zk_secure::certificate;
 
+use super::affected_clients::{AffectedClients, SessionFate};
 use super::args::{IssuerArgs, RotateCaArgs, RotationPhase};
 use super::certificates::{
     self, PREVIOUS_CA, next_ca_dir, unrevoked_subjects, with_installed_revocations,
@@ -26,6 +27,7 @@ use crate::base::host::invalid_file;
 use crate::commands::tls::authority::{self, CertificateAuthority, CertificateSubject};
 use crate::commands::tls::crl::CrlFile;
 use crate::commands::tls::validate_name;
+use crate::output::printer::cell;
 
 /// A trust store on a member's host.
 struct InstalledTrustStore<'a> {
@@ -225,7 +227,7 @@ fn finish(
             installations.push((member, installed));
         }
     }
-    job.confirm("clients that still use the old files will be unable to connect")?;
+    job.confirm("clients that still use the old files will be disconnected and unable to connect")?;
 
     for (member, installed) in installations {
         job.step(member.name(), "install the new certificate", |_| {
@@ -244,7 +246,12 @@ fn finish(
     }
     IssuedRecord::merged(&next_dir, members)?.publish(job, &next_dir, members)?;
     let mut list = CrlFile::open(&next)?;
-    for member in members {
+    let clients = announce_old_clients(job, &issuer.dir, &old_info.subject, members)?;
+    // Each member closes the links that were opened with old certificates. If the followers rejoin
+    // one at a time and the leader comes last, no election is needed.
+    let mut ordered = Vec::from_iter(members);
+    ordered.sort_by_key(|member| member.listed.is_leader);
+    for member in ordered {
         job.step(member.name(), "stop trusting the old CA", |_| {
             for store in
                 trust_stores.iter_mut().filter(|store| store.member.name() == member.name())
@@ -255,13 +262,34 @@ fn finish(
             let file = list.save(&next)?;
             stores::install_revocations(member, &mut list, &file)
         })?;
+        checks::confirm_in_sync(job, std::slice::from_ref(member))?;
     }
     checks::confirm_in_sync(job, members)?;
+    clients.confirm_gone(job);
+    // The rotation stays unfinished if any work is left, so that the job can be repeated.
+    job.check_complete()?;
     let dir = issuer.dir.display().to_string();
     job.step(&dir, "replace the old CA and certificates", |_| promote(&next_dir, &issuer.dir))?;
     job.finish(&format!(
         "The CA is replaced. Give each client {dir}/ca.pem, which no longer has the old CA."
     ))
+}
+
+/// Names the clients that are connected with a certificate from the old CA.
+fn announce_old_clients<'a>(
+    job: &mut EnsembleJob<'_, '_>,
+    dir: &Path,
+    old_subject: &str,
+    members: &'a [ManagedMember],
+) -> Result<AffectedClients<'a>> {
+    let record = IssuedRecord::merged(dir, members)?;
+    AffectedClients::announce(job, members, SessionFate::Resumable, |session| {
+        let certificate = &session["certificate"];
+        // Release 0.4.0 does not report the issuer.
+        let recorded = || record.issuer_of(certificate["serial"].as_str()?);
+        let issuer = certificate["issuer"].as_str().or_else(recorded)?;
+        (issuer == old_subject).then(|| cell(&certificate["subject"]))
+    })
 }
 
 /// Moves the new CA's files to `dir`. The source stays complete until all files have been copied.

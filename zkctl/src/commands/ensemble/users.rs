@@ -10,6 +10,7 @@ use zk_config::names::SASL_USERS;
 use zk_secure::sasl::digest::user_lines;
 use zkclient::Sasl;
 
+use super::affected_clients::{AffectedClients, SessionFate, logged_in_as};
 use super::args::{AddEnsembleUserArgs, EnsembleUserArgs};
 use super::credentials::ADMINISTRATOR;
 use super::job::EnsembleJob;
@@ -41,7 +42,15 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddEnsembleUserArgs) -> Result<
     let is_own_directory = |ca| stores::certificates(&members[0], &[&ca]).is_ok();
     let has_password_file = name == ADMINISTRATOR
         && authority::read(&args.dir.join("ca.pem")).is_ok_and(is_own_directory);
+    let mut changing = Vec::new();
+    for member in members.iter().filter(|member| member.conf.document.value(SASL_USERS).is_some()) {
+        if passwords(member)?.get(name).is_some_and(|previous| *previous != password) {
+            changing.push(member);
+        }
+    }
 
+    let clients =
+        AffectedClients::announce(job, changing, SessionFate::Resumable, logged_in_as(name))?;
     for member in &members {
         job.step(member.name(), &format!("save the user {name}"), |_| {
             if needs_restart {
@@ -63,6 +72,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddEnsembleUserArgs) -> Result<
         })?;
     }
     complete(job, &members, restart)?;
+    clients.confirm_gone(job);
     job.finish(&format!("{name} can log in on every member."))
 }
 
@@ -114,6 +124,7 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &EnsembleUserArgs) -> Result<
     let restart =
         if needs_restart { prepare_restart_after_removal(job, &available)? } else { None };
 
+    let clients = AffectedClients::announce(job, members, SessionFate::Ended, logged_in_as(name))?;
     for member in readable {
         job.step_or_leave(member.name(), &format!("remove the user {name}"), &consequence, |_| {
             if needs_restart {
@@ -122,16 +133,14 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &EnsembleUserArgs) -> Result<
             if holders.contains(&member.listed.id) {
                 member.remote().execute(&zkctl(&["user", "remove", "--", name]))?;
             }
-            // This rejects new logins at once, even if a restart follows or is impossible.
+            // This withdraws the login at once, even if a restart follows or is impossible.
             member.reload()
         })?;
     }
     for host in available.missed_hosts() {
         job.leave(format!("{host} {consequence}"));
     }
-    if restart.is_none() && !holders.is_empty() {
-        print_notice("the next restart of each server disconnects this user's clients");
-    }
+    clients.confirm_gone(job);
     complete(job, members, restart)?;
     job.finish(&format!("{name} is not in any member's users file."))
 }
@@ -144,7 +153,7 @@ pub fn list(remote: &RemoteHost) -> Result<BTreeMap<String, bool>> {
     })
 }
 
-/// Prepares the restart that ends an administrator's rights, or records why it has to wait.
+/// Prepares the restart that removes an administrator's name from the settings, or records why it has to wait.
 fn prepare_restart_after_removal<'a>(
     job: &mut EnsembleJob<'_, '_>,
     available: &'a AvailableMembers,
@@ -156,8 +165,8 @@ fn prepare_restart_after_removal<'a>(
     match prepared {
         Err(failure) if failure.exit_code != exit::UNCONFIRMED => {
             job.leave(format!(
-                "the members cannot restart now ({failure}), so a connected administrator keeps \
-                 its rights until you repeat this job"
+                "the members cannot restart now ({failure}), so a new user with that name would be \
+                 an administrator until you repeat this job"
             ));
             Ok(None)
         }

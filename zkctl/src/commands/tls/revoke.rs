@@ -31,22 +31,10 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &RevokeArgs) -> Result<()> {
     ctx.printer.rows(&["revoked", "serial"], rows)?;
     print_notice(&format!(
         "install {} on every server as ssl.crlFile and ssl.quorum.crlFile; a server then closes \
-         the revoked clients' connections",
+         the connections and ends the sessions that use a revoked certificate",
         path.display()
     ));
-    print_notice("a connection from before a CA rotation stays open until its server restarts");
-    if args.certificates.iter().any(|target| may_be_host(&authority, target)) {
-        print_notice("a revoked host's links to other members stay open until the servers restart");
-    }
     Ok(())
-}
-
-/// Returns whether a name or file may stand for a host's certificate. A name whose file has been
-/// deleted could belong to either a host or a client.
-pub fn may_be_host(authority: &CertificateAuthority, target: &str) -> bool {
-    let info = authority::read(&authority.file_of(target));
-    info.or_else(|_| authority::read(Path::new(target)))
-        .map_or(true, |info| authority::is_for_host(&info))
 }
 
 /// Returns all serial numbers issued to the name `target`. If there are none, treats `target` as

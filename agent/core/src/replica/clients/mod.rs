@@ -29,6 +29,7 @@ mod delayed_output;
 mod server_stall;
 mod hold;
 mod handover;
+mod saved_identities;
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -52,6 +53,7 @@ use crate::tree::WatchTable;
 
 pub use hold::LeaderContact;
 pub use request::is_write;
+pub use saved_identities::saved_identities;
 use table::ConnTable;
 pub use table::{ConnStatus, ServerStats};
 pub use upstream::{ClientEventContext, UpstreamRole};
