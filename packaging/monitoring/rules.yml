@@ -341,7 +341,7 @@ groups:
 
             Renew the certificate. If the alert has the label `role="trust"`, the expiring certificate is a CA in the
             trust store. Replace that CA, or remove it if you no longer use it.
-          manual: docs/guides/renew-certificates.md
+          manual: docs/guides/manage-certificates.md#renew-certificates
 
       # An unused CA can expire in the trust store without harm, so it only triggers the warning above.
       - alert: ZkAgentCertificateExpires
@@ -362,7 +362,7 @@ groups:
 
             Renew the certificate. On packaged hosts with certificates from `zkctl`, run `zkctl ensemble renew`.
             Otherwise, install the new file yourself. The server loads the file within 10 seconds.
-          manual: docs/guides/renew-certificates.md
+          manual: docs/guides/manage-certificates.md#renew-certificates
 
       # A client is connected to one member at a time, so the alert is for the whole ensemble.
       - alert: ZkAgentClientCertificateExpires
@@ -377,7 +377,7 @@ groups:
 
             Run `zkctl health --all` as an administrator to see which certificate it is. Give the application a new
             certificate, and make it reconnect.
-          manual: docs/guides/renew-certificates.md
+          manual: docs/guides/manage-certificates.md#renew-certificates
 
       - alert: ZkAgentCertificateRefused
         expr: zk_agent_tls_last_reload_success == 0
