@@ -310,6 +310,7 @@ mod tests {
         PeerSaslExchange {
             role: SaslExchangeRole::VerifiesPassword(server, Arc::new(users)),
             packets: 0,
+            login: None,
         }
     }
 
@@ -324,7 +325,11 @@ mod tests {
     fn both_sides_send_what_apaches_servers_send() {
         let [learner, leader] = recorded();
         let client = digest::DigestClient::new("zk", "quorumsecret", decode_nonce(CNONCE), QUORUM);
-        let mut own = PeerSaslExchange { role: SaslExchangeRole::HasPassword(client), packets: 0 };
+        let mut own = PeerSaslExchange {
+            role: SaslExchangeRole::HasPassword(client),
+            packets: 0,
+            login: None,
+        };
         assert_eq!(own.begin(), SaslExchangeAction::Send(learner[0].clone()));
         assert_eq!(take(&mut own, &leader[0]), SaslExchangeAction::Send(learner[1].clone()));
         assert_eq!(take(&mut own, &leader[1]), SaslExchangeAction::Accept(Vec::new()));
@@ -345,7 +350,11 @@ mod tests {
             SaslExchangeAction::Refuse(refusal.clone(), reason)
         );
         let client = digest::DigestClient::new("zk", "other", decode_nonce(CNONCE), QUORUM);
-        let mut own = PeerSaslExchange { role: SaslExchangeRole::HasPassword(client), packets: 0 };
+        let mut own = PeerSaslExchange {
+            role: SaslExchangeRole::HasPassword(client),
+            packets: 0,
+            login: None,
+        };
         own.begin();
         take(&mut own, &leader[0]);
         let SaslExchangeAction::Refuse(last, reason) = take(&mut own, &refusal) else {
