@@ -103,6 +103,11 @@ impl MetricReadings {
         self
     }
 
+    /// Removes the metrics whose keys are the names of top-level znodes.
+    pub fn remove_namespaces(&mut self) {
+        self.values.retain(|metric, _| !metric.family().name.ends_with("_per_namespace"));
+    }
+
     /// Returns the value of a counter or a gauge, or 0 if the metric is missing.
     pub fn int(&self, name: Metric) -> i64 {
         if let Some(MetricValue::Int(number)) = self.values.get(&name) { *number } else { 0 }

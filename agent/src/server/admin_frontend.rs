@@ -6,6 +6,7 @@ use zk_wire::header::RequestHeader;
 
 use super::{AT_ONCE, NEVER};
 use crate::admin::backup_time::BackupTimeFile;
+use crate::admin::four_letter::caller::WordCaller;
 use crate::admin::port::AdminListener;
 use crate::admin::queries::AdminQuery;
 use crate::admin::view::ServerView;
@@ -133,6 +134,7 @@ impl AdminFrontend {
 pub(super) fn answer_word(
     view: &mut ServerView<'_>,
     whitelist: &CommandWhitelist,
+    conn: ConnId,
     word: Word,
     mask: Option<i64>,
 ) -> String {
@@ -141,9 +143,11 @@ pub(super) fn answer_word(
     let last_step_ms = view.last_step_ms;
     let space_warning = disk.snapshots.last_purge().obstacles.as_deref();
     let directory_sizes = &|| disk.sizes();
+    let caller = WordCaller::new(view.core, conn);
 
     let request = FourLetterRequest {
         word,
+        caller,
         mask,
         whitelist,
         now,
@@ -161,7 +165,11 @@ pub(super) fn answer_word(
     match word {
         Word::Srst if view.is_serving() => collect::reset(view),
         Word::Mntr if view.is_serving() => {
-            complete_mntr(&mut text, &collect::from_view(view).since_reset())
+            let mut metrics = collect::from_view(view).since_reset();
+            if !caller.may_list_root {
+                metrics.remove_namespaces();
+            }
+            complete_mntr(&mut text, &metrics);
         }
         _ => {}
     }

@@ -205,7 +205,7 @@ impl RunningServer {
     pub(super) fn serve_word(&mut self, slot: u32, word: Word, mask: Option<i64>) {
         self.clients.table.count_word(slot);
         let whitelist = self.admin.whitelist;
-        let text = answer_word(&mut self.view(), &whitelist, word, mask);
+        let text = answer_word(&mut self.view(), &whitelist, ConnId(slot), word, mask);
         self.clients.table.send(slot, text.as_bytes());
         self.clients.table.close(slot, self.now.mono_ms);
     }

@@ -8,6 +8,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use mio::{Events, Interest};
+use zk_agent::admin::four_letter::caller::WordCaller;
 use zk_agent::admin::{FourLetterRequest, answer};
 use zk_agent::net::clients::conn::SocketOwner;
 use zk_agent::server::{RunningServer, WAKER_TOKEN};
@@ -643,6 +644,7 @@ fn answer_within(running: &Running, word: Word, output_bytes: usize) -> String {
         view.clients.set_buffer_limits(output_bytes, 32 << 20);
         let (whitelist, _) = CommandWhitelist::parse("*");
         let asked = FourLetterRequest {
+            caller: WordCaller { may_list_root: true, may_list_clients: true },
             word,
             mask: None,
             member_status: None,

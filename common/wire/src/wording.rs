@@ -6,8 +6,11 @@ use std::borrow::Cow;
 const ERRNO: &str = " (os error ";
 
 /// The prefix of the one-line response that is sent when a four-letter word's output would be too
-/// large. The prefix is part of the protocol, but the reason after it may change.
+/// large or is private. The prefix is part of the protocol, but the reason after it may change.
 pub const REFUSED_LABEL: &str = "Refused: ";
+/// The reason, after the word's name, for refusing a four-letter word that lists clients.
+pub const NEEDS_SUPERUSER: &str =
+    "needs the superuser's certificate, because this server requires a login";
 
 /// Returns whether the response to a four-letter word is a single [`REFUSED_LABEL`] line.
 pub fn is_refusal(answer: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Lists the connections of a server that have a session, for `sessions` and `ui`.
 
 use serde_json::{Value, json};
-use zk_wire::wording::{is_refusal, printable};
+use zk_wire::wording::{NEEDS_SUPERUSER, is_refusal, printable};
 
 use super::admin::AdminClient;
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -82,6 +82,9 @@ pub fn from_client_port(
     server: &str,
 ) -> Result<Option<Vec<SessionConnection>>> {
     let text = match ask(&target.endpoint(server), "cons") {
+        FourLetterResponse::Text(text) if text.trim_end().ends_with(NEEDS_SUPERUSER) => {
+            return Ok(None);
+        }
         FourLetterResponse::Text(text) if is_refusal(&text) => {
             return Err(failure(server, exit::FAILED, text.trim_end()));
         }

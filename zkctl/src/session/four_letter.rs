@@ -100,7 +100,11 @@ impl FourLetterError {
 
 /// Returns a message that explains how to allow a forbidden word.
 pub fn forbidden_message(word: &str) -> String {
-    format!("{word} is forbidden on this server; add it to 4lw.commands.whitelist")
+    let message = format!("{word} is forbidden on this server; add it to 4lw.commands.whitelist");
+    match word {
+        "cons" => message + ", and use the superuser's certificate if the server requires a login",
+        _ => message,
+    }
 }
 
 /// Connects to a server, trying each of its addresses in turn.

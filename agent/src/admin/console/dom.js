@@ -87,7 +87,8 @@ export const muted = (...text) => el('span.muted', text);
 export const href = (view, values) => `#/${view}?${new URLSearchParams(values)}`;
 export const pathLink = (path) => (path == null ? muted(t('hidden'))
   : el('a', { href: href('tree', { path }) }, raw(path)));
-export const sessionLink = (id) => el('a.id', { href: href('sessions', { id }) }, id);
+export const sessionLink = (id) => (id == null ? muted(t('hiddenClient'))
+  : el('a.id', { href: href('sessions', { id }) }, id));
 export const logins = (names) => names?.map((name) => el('p.client-login', raw(name)));
 
 export function button(label, onclick, attributes = {}) {

@@ -27,6 +27,7 @@ export const TEXTS = {
   none: ['None', '无'],
   noMatch: ['No matches.', '没有匹配项。'],
   hidden: ['hidden by its ACL', '因 ACL 而隐藏'],
+  hiddenClient: ['shown only to administrators', '仅对管理员显示'],
   old: ['stale', '已过时'],
   live: ['Live · {0}', '实时 · {0}'],
   oldSince: ['Last updated at {0}, {1} ago', '数据停留在 {0}（{1} 前）'],

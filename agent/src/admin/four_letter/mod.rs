@@ -1,6 +1,7 @@
 //! Builds the responses to four-letter words.
 
 mod budget;
+pub mod caller;
 pub mod environment;
 pub mod mntr;
 
@@ -12,6 +13,7 @@ use zk_core::tree::watch_table::mark;
 use zk_core::{ConnId, Now, Replica};
 use zk_wire::status::{MemberStatus, NOT_WHITELISTED, RequestLatency, ServerStatus};
 
+use self::caller::WordCaller;
 use crate::admin::ensemble::NOT_SERVING;
 use crate::admin::format::{average, connections, expiry_sets, groups, minimum, peer, session};
 use crate::admin::info::ServerInfo;
@@ -39,6 +41,7 @@ pub fn version() -> String {
 /// A four-letter word received from a client, with the context needed to answer it.
 pub struct FourLetterRequest<'a> {
     pub word: Word,
+    pub caller: WordCaller,
     /// The mask after `stmk` or the backup token after `self`, if there is one.
     pub mask: Option<i64>,
     /// The four-letter words that are enabled.
@@ -66,6 +69,7 @@ pub fn answer(
 ) -> String {
     let FourLetterRequest {
         word,
+        caller,
         mask,
         whitelist,
         now,
@@ -82,7 +86,12 @@ pub fn answer(
     if role == ServerRole::Looking && !WITHOUT_QUORUM.contains(&word) {
         return not_serving(word, core);
     }
-    if let Some(refusal) = budget::refusal(word, core, clients, clients.word_bytes_max()) {
+    if let Some(refusal) = caller.refusal(word) {
+        return refusal;
+    }
+    if caller.may_list_clients
+        && let Some(refusal) = budget::refusal(word, core, clients, clients.word_bytes_max())
+    {
         return refusal;
     }
 
@@ -125,7 +134,11 @@ pub fn answer(
         Word::Srvr => srvr(core, server_status(core, clients, info, space_warning, log_fault, now)),
         Word::Stat => {
             let mut list = String::new();
-            connections(&mut list, core, clients, false);
+            if caller.may_list_clients {
+                connections(&mut list, core, clients, false);
+            } else {
+                list.push('\n');
+            }
             server_status(core, clients, info, space_warning, log_fault, now).to_stat(&list)
         }
         Word::Wchs => watch_counts(core, clients),
@@ -389,6 +402,7 @@ mod tests {
         let directory_sizes = &|| (67_109_358, 67_109_358);
         let request = FourLetterRequest {
             word,
+            caller: WordCaller { may_list_root: true, may_list_clients: true },
             mask: None,
             whitelist: &whitelist,
             now,

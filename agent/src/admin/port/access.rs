@@ -202,6 +202,51 @@ impl AdminCaller {
         Ok(self.refusal_as_operator()?.is_none())
     }
 
+    /// Returns whether the caller may see the names of the top-level znodes.
+    pub fn may_list_root(&self) -> Result<bool, QueryError> {
+        self.has_root_permissions(&[perms::READ])
+    }
+
+    /// Returns whether the caller may see the session IDs and addresses of all clients.
+    ///
+    /// Besides those who can open the console's session list, this includes every client with all
+    /// five permissions on `/`. A server that is open to everyone therefore hides nothing.
+    pub fn may_list_clients(&self) -> Result<bool, QueryError> {
+        Ok(self.is_trusted()
+            || self.check_tree().is_ok()
+            || self.has_root_permissions(&PERMISSIONS)?)
+    }
+
+    /// Returns whether ZooKeeper's commands list the clients for this caller. As in ZooKeeper, they
+    /// do so for everybody unless the server requires a login.
+    pub fn may_list_clients_in_commands(&self) -> Result<bool, QueryError> {
+        Ok(missing_login(self.rights.shared(), &[]).is_none() || self.may_list_clients()?)
+    }
+
+    /// Returns whether the caller is trusted or could connect as a client, and has each of
+    /// `permissions` on `/`.
+    fn has_root_permissions(&self, permissions: &'static [i32]) -> Result<bool, QueryError> {
+        let rights = self.own_rights();
+        if rights.is_super() {
+            return Ok(true);
+        }
+        let shared = self.rights.shared();
+        if !self.is_trusted() && missing_login(shared, rights.ids()).is_some() {
+            return Ok(false);
+        }
+        shared.queries.ask(move |view| {
+            let permits = |permission: &i32| rights.permits(view.core.tree(), ROOT, *permission);
+            view.core.has_tree() && view.core.knows_root_acl() && permissions.iter().all(permits)
+        })
+    }
+
+    /// Returns the caller's rights without those of a proxy's address.
+    fn own_rights(&self) -> AccessRights {
+        let ids = self.rights.ids().iter();
+        let own_ids = ids.filter(|id| id.scheme() != "ip" || !self.has_proxy_address);
+        AccessRights::new(self.rights.shared(), own_ids.cloned().collect())
+    }
+
     fn refusal_without_full_access(
         &self,
         ids: Option<&[Id]>,
@@ -257,9 +302,7 @@ impl AdminCaller {
             return Ok(None);
         }
 
-        let ids = self.rights.ids().iter();
-        let own_ids = ids.filter(|id| id.scheme() != "ip" || !self.has_proxy_address);
-        let rights = AccessRights::new(shared, own_ids.cloned().collect());
+        let rights = self.own_rights();
         let is_privileged = rights.is_super() || self.is_trusted();
         let may_read = shared.queries.ask(move |view| {
             rights.permits(view.core.tree(), ROOT, perms::READ)

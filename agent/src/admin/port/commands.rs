@@ -9,7 +9,6 @@ use zk_core::replica::ServerRole;
 
 use super::access::{AdminCaller, HttpRefusal};
 use super::backup::{self, service_unavailable};
-use super::rights::AccessRights;
 use super::shared::AdminState;
 use super::{ensemble, lists};
 use crate::admin::collect;
@@ -64,6 +63,11 @@ const ALWAYS_AVAILABLE: [&str; 6] =
 /// The commands whose response grows with the number of clients.
 const LARGE_RESPONSE_COMMANDS: [&str; 6] =
     ["connections", "dump", "stats", "watch_summary", "watches", "watches_by_path"];
+/// The commands whose whole response is a list of clients or sessions.
+const CLIENT_LIST_COMMANDS: [&str; 4] = ["connections", "dump", "watches", "watches_by_path"];
+const CLIENTS_ARE_PRIVATE: &str = "Not authorized: this server requires a login, so it lists its \
+    clients only for administrators; present an administrator's certificate or password, or run \
+    the command as root on the server's host";
 const POST_COMMANDS: [&str; 2] = ["restore", "shed_connections"];
 const PRIVILEGED_COMMANDS: [&str; 3] = ["restore", "shed_connections", "snapshot"];
 
@@ -138,7 +142,7 @@ pub fn run(
             backup::restore(shared, caller, body).map(|zxid| object! { "last_zxid": zxid.0 })
         }
         "shed_connections" => shed(shared, body),
-        _ => fields(&caller.rights, name, request).map_err(service_unavailable),
+        _ => fields(caller, name, request).map_err(service_unavailable),
     };
     match fields {
         Ok(fields) => success(name, fields),
@@ -161,13 +165,18 @@ fn refusal(
         }
     }
     if PRIVILEGED_COMMANDS.contains(&name) {
-        caller.refusal_as_administrator()
-    } else {
-        caller.refusal_as_reader()
+        return caller.refusal_as_administrator();
     }
+    if let Some(refusal) = caller.refusal_as_reader()? {
+        return Ok(Some(refusal));
+    }
+    let is_private =
+        CLIENT_LIST_COMMANDS.contains(&name) && !caller.may_list_clients_in_commands()?;
+    Ok(is_private.then(|| (403, CLIENTS_ARE_PRIVATE.to_owned())))
 }
 
-fn fields(rights: &AccessRights, name: &str, request: &HttpRequest) -> Result<Json, QueryError> {
+fn fields(caller: &AdminCaller, name: &str, request: &HttpRequest) -> Result<Json, QueryError> {
+    let rights = &caller.rights;
     let shared = rights.shared();
     let queries = &rights.shared().queries;
     match name {
@@ -209,11 +218,17 @@ fn fields(rights: &AccessRights, name: &str, request: &HttpRequest) -> Result<Js
             object! { "zxid": format!("{zxid:x}"), "timestamp": modified_s }
         }),
         "leader" => queries.ask(ensemble::leader),
-        "monitor" => monitor(shared),
+        "monitor" => monitor(shared, caller),
         "observers" => queries.ask(ensemble::observers),
         "server_stats" => server_stats(shared),
         "set_trace_mask" => set_trace_mask(shared, request.query_param("traceMask")),
-        "stats" => Ok(server_stats(shared)?.and(lists::connections(rights, false)?)),
+        "stats" if caller.may_list_clients_in_commands()? => {
+            Ok(server_stats(shared)?.and(lists::connections(rights, false)?))
+        }
+        "stats" => Ok(server_stats(shared)?.and(object! {
+            "connections": Json::List(Vec::new()),
+            "secure_connections": Json::List(Vec::new()),
+        })),
         "system_properties" => {
             let given = shared
                 .settings
@@ -266,8 +281,11 @@ fn directory_sizes(shared: &AdminState) -> Result<(u64, u64), QueryError> {
     shared.storage_dirs().map(|(data, log)| (dir_bytes(&data), dir_bytes(&log)))
 }
 
-fn monitor(shared: &AdminState) -> Result<Json, QueryError> {
-    let metrics = shared.metrics()?.since_reset();
+fn monitor(shared: &AdminState, caller: &AdminCaller) -> Result<Json, QueryError> {
+    let mut metrics = shared.metrics()?.since_reset();
+    if !caller.may_list_root()? {
+        metrics.remove_namespaces();
+    }
     let head = object! { "version": version(), "server_state": mode_name(&metrics.role) };
     let peer = Json::map(peer_state(&metrics.role).map(|state| ("peer_state", state)));
     Ok(head.and(peer).and(zookeeper::monitor(&metrics)))

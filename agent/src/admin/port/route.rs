@@ -104,7 +104,7 @@ pub fn handle_request(
     let requested = command.and_then(|rest| rest.strip_prefix('/'));
     let api_name = API_PATHS.into_iter().find(|name| *name == path);
     let (name, outcome) = match (path, routes) {
-        ("/metrics", RouteSet::Metrics) => ("/metrics", metrics(shared, request)),
+        ("/metrics", RouteSet::Metrics) => ("/metrics", metrics(shared, request, true)),
         (_, RouteSet::Metrics) => {
             ("other", Err(HttpResponse::error(404, "this port serves only /metrics")))
         }
@@ -115,7 +115,8 @@ pub fn handle_request(
             Err(HttpResponse::error(404, "this socket serves only /health/live and /health/ready")),
         ),
         ("/metrics", _) => {
-            ("/metrics", check_read_access(&caller).and_then(|()| metrics(shared, request)))
+            let scrape = |()| metrics(shared, request, caller.may_list_root()?);
+            ("/metrics", check_read_access(&caller).and_then(scrape))
         }
         (APPLIED_ZXID_PATH, _) if origin.is_socket => ("other", applied_zxid(shared, request)),
         _ if api_name.is_some() => (
@@ -252,8 +253,8 @@ fn applied_zxid(shared: &AdminState, request: &HttpRequest) -> HandlerResult {
     }
 }
 
-fn metrics(shared: &AdminState, request: &HttpRequest) -> HandlerResult {
-    let metrics = shared.metrics()?;
+fn metrics(shared: &AdminState, request: &HttpRequest, shows_namespaces: bool) -> HandlerResult {
+    let mut metrics = shared.metrics()?;
     let snapshot = shared.newest_snapshot()?;
     let families =
         request.query.iter().filter(|(name, _)| name == "name[]").map(|(_, value)| value.clone());
@@ -261,6 +262,9 @@ fn metrics(shared: &AdminState, request: &HttpRequest) -> HandlerResult {
     let settings = &shared.settings;
     let mut window = lock(&shared.scrape_window);
     window.advance(&metrics.values, metrics.now_ms);
+    if !shows_namespaces {
+        metrics.remove_namespaces();
+    }
     zookeeper::write(&mut out, &metrics, &window, settings.naming, settings.jvm_names);
     drop(window);
 

@@ -16,6 +16,7 @@ use crate::admin::queries::{lock, take_batch};
 use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 use crate::metrics::meters::hot_keys::{KeyCounts, hottest};
+use crate::metrics::meters::traffic::ClientKey;
 use crate::metrics::readings::{MetricValue, mode_name};
 use crate::service::{logging, memory};
 use crate::sys::process;
@@ -111,13 +112,26 @@ pub fn visible_paths(
     rights: &AccessRights,
     paths: Vec<String>,
 ) -> HandlerResult<Vec<Option<String>>> {
+    visible_request_paths(shared, rights, paths, true)
+}
+
+/// Works like [`visible_paths`], but hides the paths of missing znodes unless `shows_missing` is
+/// true. A request may name a subtree that has been deleted since, together with its ACLs.
+fn visible_request_paths(
+    shared: &AdminState,
+    rights: &AccessRights,
+    paths: Vec<String>,
+    shows_missing: bool,
+) -> HandlerResult<Vec<Option<String>>> {
     let mut shown = Vec::new();
     let rights = rights.clone();
     let next_batch = move |mut rest: std::vec::IntoIter<String>, view: &mut ServerView<'_>| {
         let show = |path: String| {
             // Without the tree, the ACLs that protect a path are unknown.
             let tree = view.core.has_tree().then(|| view.core.tree())?;
-            rights.visible_path(tree, &path).filter(|path| !path.is_empty())
+            let exists = |path: &str| path == "/" || tree.find(path).is_some();
+            let path = rights.visible_path(tree, &path)?;
+            (!path.is_empty() && (shows_missing || exists(&path))).then_some(path)
         };
         let batch =
             take_batch(rest.by_ref().map(show), 64, |path| path.as_ref().map_or(0, String::len));
@@ -135,25 +149,35 @@ pub fn slow(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
             slow.detected + view.core.metrics().slow_writes,
         )
     })?;
-    let paths = visible_paths(
-        shared,
-        &caller.rights,
-        requests.iter().map(|request| request.path.clone()).collect(),
-    )?;
+    let shows_clients = caller.may_list_clients()?;
+    let paths = requests.iter().map(|request| request.path.clone()).collect();
+    let paths = visible_request_paths(shared, &caller.rights, paths, shows_clients)?;
     let rows = requests.iter().zip(paths).map(|(request, path)| {
         let stages_ms = request.stages_us.iter().map(|(stage, us)| (stage, *us as f64 / 1000.0));
         object! {
             "at_ms": request.at_ms,
             "op": zk_wire::keeper::request_name(request.op),
             "path": path,
-            "session": Json::hex(request.client.0),
-            "address": request.client.1.map(|address| address.to_string()),
+        }
+        .and(client_fields(request.client, shows_clients))
+        .and(object! {
             "total_ms": request.total_us() as f64 / 1000.0,
             "stages": Json::map(stages_ms),
-        }
+        })
     });
     let threshold_ms = shared.config.slow_request_ms.unwrap_or(0);
-    Ok(object! { "threshold_ms": threshold_ms, "total": total, "requests": Json::list(rows) })
+    Ok(object! {
+        "threshold_ms": threshold_ms,
+        "total": total,
+        "requests": Json::list(rows),
+        "shows_clients": shows_clients,
+    })
+}
+
+/// Returns the fields that identify a client. They are null unless `is_shown` is true.
+fn client_fields((session, address): ClientKey, is_shown: bool) -> Json {
+    let address = address.filter(|_| is_shown).map(|address| address.to_string());
+    object! { "session": is_shown.then(|| Json::hex(session)), "address": address }
 }
 
 pub fn top(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
@@ -167,30 +191,28 @@ pub fn top(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
         )
     })?;
 
+    let shows_clients = caller.may_list_clients()?;
     let rates = |reads: u64, writes: u64| {
         let rate = |count: u64| (count as f64 * 1e5 / window_ms as f64).round() / 100.0;
         object! { "reads_per_s": rate(reads), "writes_per_s": rate(writes) }
     };
     let by_path = |hits: Vec<KeyCounts<String>>| -> HandlerResult<Json> {
         let hits = hottest(hits, TOP_MAX);
-        let shown = visible_paths(
-            shared,
-            &caller.rights,
-            hits.iter().map(|hit| hit.key.clone()).collect(),
-        )?;
+        let paths = hits.iter().map(|hit| hit.key.clone()).collect();
+        let shown = visible_request_paths(shared, &caller.rights, paths, shows_clients)?;
         let rows = hits.iter().zip(shown);
         Ok(Json::list(
             rows.map(|(hit, path)| object! { "path": path }.and(rates(hit.reads, hit.writes))),
         ))
     };
     let hosts = hottest(hosts, TOP_MAX).into_iter().map(|KeyCounts { key, reads, writes }| {
-        object! { "host": key.map(|host| host.to_string()) }.and(rates(reads, writes))
+        let host = key.filter(|_| shows_clients).map(|host| host.to_string());
+        object! { "host": host }.and(rates(reads, writes))
     });
     let shows_logins = caller.may_see_logins()?;
     let byte_rate = |bytes: u64| bytes.saturating_mul(1000) / window_ms as u64;
     let client_row = |BusyClient { requests, connection }| {
-        let KeyCounts { key: (session, address), reads, writes } = requests;
-        let address = address.map(|address| address.to_string());
+        let KeyCounts { key, reads, writes } = requests;
         let bytes = connection.as_ref().map(|client| client.recent_bytes);
         let logins = if shows_logins { connection.map(|client| client.logins) } else { None };
         let details = object! {
@@ -198,9 +220,7 @@ pub fn top(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
             "bytes_out_per_s": bytes.map(|bytes| byte_rate(bytes.sent)),
             "login": logins.map(Json::list),
         };
-        object! { "session": Json::hex(session), "address": address }
-            .and(rates(reads, writes))
-            .and(details)
+        client_fields(key, shows_clients).and(rates(reads, writes)).and(details)
     };
     let clients = busiest(shared, clients)?.into_iter().take(TOP_MAX).map(client_row);
     let window_s = (window_ms + 500) / 1000;
@@ -210,6 +230,7 @@ pub fn top(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
         "clients": Json::list(clients),
         "subtrees": by_path(subtrees)?,
         "hosts": Json::list(hosts),
+        "shows_clients": shows_clients,
         "shows_logins": shows_logins,
     })
 }

@@ -10,4 +10,5 @@ mod history;
 mod login;
 mod long_lists;
 mod metrics;
+mod privacy;
 mod protocol;

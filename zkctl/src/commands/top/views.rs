@@ -96,6 +96,11 @@ impl TopView {
             TopView::Slow if answer["threshold_ms"] == 0 => {
                 Some("does not record slow requests; set agent.slowRequestMs")
             }
+            TopView::Clients | TopView::Hosts | TopView::Slow
+                if answer["shows_clients"] == false =>
+            {
+                Some("shows sessions and addresses only to an administrator")
+            }
             TopView::Clients
                 if output == OutputFormat::Table && answer["shows_logins"] == false =>
             {
