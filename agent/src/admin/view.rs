@@ -45,6 +45,8 @@ pub struct CallerIdentity {
 
 /// How long a write to the log may take before it causes a warning.
 const STALLED_WRITE_S: i64 = 5;
+const AUDIT_LOG_IS_BEHIND: &str = "writes are waiting for the reader of the audit log; check the \
+    journal or the program that collects this server's output";
 
 /// The server state that a query borrows between two turns of the event loop.
 pub struct ServerView<'a> {
@@ -103,6 +105,9 @@ impl ServerView<'_> {
             warnings.push(format!(
                 "{NO_DISK_SPACE}, so the server cannot save its state; free some space"
             ));
+        }
+        if crate::service::logging::is_audit_backlog_full() {
+            warnings.push(AUDIT_LOG_IS_BEHIND.to_owned());
         }
         if let Some(error) = &self.meters.snapshots.last_error {
             warnings.push(format!("{SNAPSHOT_FAILED}: {error}"));

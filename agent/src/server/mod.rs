@@ -175,6 +175,9 @@ impl RunningServer {
         self.clients.table.flush_dirty();
         self.clients.table.check_budget(self.now.mono_ms);
 
+        if self.lifecycle.audit.write_backlog() {
+            self.clients.table.resume_audited_writers();
+        }
         self.run_periodic_tasks();
         self.admin.meters.end_turn(&mut self.core.replica, &self.clients.table, self.now);
         self.answer_query();
@@ -258,6 +261,7 @@ impl RunningServer {
             .min(self.core.deadline_ms())
             .min(self.peers.as_ref().map_or(NEVER, |peers| peers.deadline_ms(now_ms, paused)))
             .min(self.lifecycle.deadline_ms())
+            .min(self.lifecycle.audit.deadline_ms(now_ms))
             .min(self.lifecycle.stopping_since_ms().map_or(NEVER, |since_ms| {
                 let deadlines = [FLUSH_MS, SETTLE_MS, STOP_MS].map(|ms| since_ms + ms);
                 deadlines.into_iter().find(|at_ms| *at_ms > now_ms).unwrap_or(AT_ONCE)

@@ -97,6 +97,13 @@ impl RunningServer {
         is_behind && self.may_pause(batch)
     }
 
+    /// Returns whether a request has to wait until the audit log's reader has caught up. Closing a
+    /// session never waits, because other clients may need its locks.
+    #[inline]
+    fn must_wait_for_audit_log(&self, op: Op) -> bool {
+        self.lifecycle.audit.delays_writes() && is_write(op) && op != Op::CLOSE_SESSION
+    }
+
     /// Returns whether a client can wait without risking its requests or anyone's connection.
     fn may_pause(&self, batch: &ReadBatch) -> bool {
         !batch.is_urgent() && !self.clients.table.is_input_memory_low()
@@ -151,6 +158,12 @@ impl RunningServer {
         let mut discount = 0;
         while self.clients.table.is_served(slot) {
             if let Some(request) = batch.peek_request(length_max) {
+                if self.must_wait_for_audit_log(request.0) {
+                    self.clients.table.wait_for_audit_log(slot, self.now.mono_ms);
+                    // A client that has hung up cannot wait, so its writes are discarded.
+                    batch.ended |= batch.has_hung_up;
+                    break;
+                }
                 let Some(cost) = self.admit_request(slot, &batch, request, has_waited) else {
                     break;
                 };

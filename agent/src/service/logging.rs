@@ -1,25 +1,27 @@
 //! Writes log messages to stderr as `level module: event key=value`, or directly to the journal if
 //! stderr is connected to it.
 //!
-//! Logging never blocks or fails. If the reader falls behind, lines are dropped, and their number
-//! is logged once the reader catches up.
+//! Logging never blocks or fails. If the reader falls behind, audit entries wait in a backlog.
+//! Other lines are dropped, and their number is logged once the reader catches up.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
-use std::sync::Mutex;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use env_logger::{Builder, Target};
+use env_logger::Builder;
 use log::{Level, LevelFilter, Record};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use zk_wire::tool_output::ERROR_PREFIX;
 use zk_wire::wording::without_errno;
 
 use crate::log_events::{LINES_LOST, PANIC, START_FAILED};
+use crate::service::audit_backlog::AuditBacklog;
 use crate::service::journal::{self, JournalSocket};
 use crate::sys::clock;
 use crate::sys::date;
@@ -28,34 +30,26 @@ use crate::sys::date;
 const LINE_BYTES_MAX: usize = 4096;
 /// The maximum total size of the recent lines that are kept in memory.
 const RECENT_BYTES_MAX: usize = 128 << 10;
-/// How long a fatal error delays the exit if the journal does not read it.
+/// How long the exit is delayed if the journal does not read the last entries.
 const JOURNAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 /// The log target of audit messages, whose fields are separated by tabs.
 pub const AUDIT_TARGET: &str = "audit";
 
 /// Initializes logging. If `RUST_LOG` is set, it permanently overrides `level`.
 pub fn start(level: LevelFilter) {
-    let journal = JournalSocket::from_stderr();
-    // When stderr is the journal but its socket is unreachable, as in a chroot, lines get a
-    // priority prefix.
-    let with_priority = journal.is_none() && std::env::var_os("JOURNAL_STREAM").is_some();
-
     let mut builder = Builder::new();
     match std::env::var("RUST_LOG") {
         Ok(filters) => builder.parse_filters(&filters),
         // Allow all levels here, so that `set_level` alone controls the filtering.
         Err(_) => builder.filter_level(LevelFilter::Trace),
     };
-    builder.target(Target::Pipe(Box::new(NonblockingStderr { pipe: reopen_stderr_pipe() })));
-    builder.format(move |out, record| {
-        remember(record);
-        let Some(journal) = &journal else { return out.write_all(&line(record, with_priority)) };
-        write_or_count_lost(&|entry| journal.try_send(entry), &entry(record), &|lost| {
-            let text = format!("{LINES_LOST} count={lost}");
-            let mut builder = Record::builder();
-            let record = builder.level(Level::Warn).target(module_path!()).build();
-            journal::encode_entry(&record, &text, priority(Level::Warn))
-        });
+    builder.format(|_, record| {
+        if record.target() == AUDIT_TARGET {
+            write_audit_entry(record);
+        } else {
+            remember(record);
+            DESTINATION.write_or_count_lost(record);
+        }
         Ok(())
     });
     if builder.try_init().is_ok() {
@@ -63,15 +57,68 @@ pub fn start(level: LevelFilter) {
     }
 }
 
+static DESTINATION: LazyLock<LogDestination> = LazyLock::new(LogDestination::open);
+static AUDIT_BACKLOG: LazyLock<Mutex<AuditBacklog>> = LazyLock::new(Mutex::default);
+
+/// Locks the audit backlog. No holder of the lock waits for the log's reader.
+fn audit_backlog() -> MutexGuard<'static, AuditBacklog> {
+    AUDIT_BACKLOG.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn write_audit_entry(record: &Record<'_>) {
+    let entry = DESTINATION.encode(record);
+    let mut backlog = audit_backlog();
+    let is_written = backlog.is_empty() && DESTINATION.try_write(&entry);
+    if !is_written && backlog.push(entry).is_err() {
+        LOST.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// Sets the directory in which audit entries wait if they do not fit in memory.
+pub fn set_audit_overflow_directory(directory: PathBuf) {
+    audit_backlog().directory = Some(directory);
+}
+
+/// Writes up to `count_max` waiting audit entries without blocking, and returns their number.
+pub fn write_audit_backlog(count_max: usize) -> usize {
+    let mut backlog = audit_backlog();
+    for count in 0..count_max {
+        match backlog.deliver_one(|entry| DESTINATION.try_write(entry)) {
+            Ok(true) => {}
+            Ok(false) => return count,
+            Err(error) => {
+                drop(backlog);
+                log::error!("report: audit_backlog_lost reason=\"{error}\"");
+                return count;
+            }
+        }
+    }
+    count_max
+}
+
+/// Returns whether any audit entries are waiting for the log's reader.
+pub fn has_audit_backlog() -> bool {
+    !audit_backlog().is_empty()
+}
+
+/// Returns whether so many audit entries are waiting that new writes have to wait too.
+pub fn is_audit_backlog_full() -> bool {
+    audit_backlog().is_full()
+}
+
+/// Waits briefly until the journal, if it is the destination, has processed the earlier entries.
+pub fn flush_journal() {
+    if let LogDestination::Journal(journal) = &*DESTINATION {
+        journal.flush(JOURNAL_FLUSH_TIMEOUT);
+    }
+}
+
 /// The most recent lines, oldest first, and their total size.
 static RECENT: Mutex<(VecDeque<Vec<u8>>, usize)> = Mutex::new((VecDeque::new(), 0));
 
-/// Saves a line for the admin port. Audit lines are skipped because they contain client data. To
-/// avoid blocking, a line is also skipped if another thread has locked the buffer.
+/// Saves a line for the admin port. Audit entries must not be saved, because they contain client
+/// data. To avoid blocking, a line is skipped if another thread has locked the buffer.
 fn remember(record: &Record<'_>) {
-    if record.target() == AUDIT_TARGET {
-        return;
-    }
     let Ok(mut recent) = RECENT.try_lock() else { return };
 
     let (lines, bytes) = &mut *recent;
@@ -98,11 +145,11 @@ pub fn set_level(level: LevelFilter) {
 
 /// Reports a fatal error as a journal event, or as plain text if stderr is not the journal.
 pub fn log_failure(reason: &str, exit_code: i32) {
-    if let Some(journal) = JournalSocket::from_stderr() {
+    if matches!(*DESTINATION, LogDestination::Journal(_)) {
         // Logging is not initialized yet if the settings were invalid.
         start(LevelFilter::Info);
         log::error!("{START_FAILED} exit_code={exit_code} reason=\"{reason}\"");
-        journal.flush(JOURNAL_FLUSH_TIMEOUT);
+        flush_journal();
     } else {
         print_message(reason);
     }
@@ -134,10 +181,6 @@ fn text(record: &Record<'_>) -> String {
     // The audit log must reproduce client paths exactly.
     let text = if is_audit { text.as_str().into() } else { without_errno(&text) };
     text.chars().map(|c| if is_allowed(c) { c } else { ' ' }).collect()
-}
-
-fn entry(record: &Record<'_>) -> Vec<u8> {
-    journal::encode_entry(record, &text(record), priority(record.level()))
 }
 
 fn line(record: &Record<'_>, with_priority: bool) -> Vec<u8> {
@@ -179,55 +222,78 @@ fn reopen_stderr_pipe() -> Option<File> {
     File::options().write(true).custom_flags(libc::O_NONBLOCK).open(STDERR).ok()
 }
 
-struct NonblockingStderr {
-    pipe: Option<File>,
+enum LogDestination {
+    Journal(JournalSocket),
+    Stderr {
+        /// The non-blocking descriptor, if stderr is a pipe.
+        pipe: Option<File>,
+        /// Whether stderr is the journal although its socket is unreachable, as in a chroot.
+        with_priority: bool,
+    },
 }
 
-impl NonblockingStderr {
-    /// Writes a line, or returns false if that would block.
-    fn try_write(&self, line: &[u8]) -> bool {
-        match &self.pipe {
-            Some(pipe) => {
-                let sent = (&mut &*pipe).write(line);
+impl LogDestination {
+    fn open() -> LogDestination {
+        match JournalSocket::from_stderr() {
+            Some(journal) => LogDestination::Journal(journal),
+            None => LogDestination::Stderr {
+                pipe: reopen_stderr_pipe(),
+                with_priority: std::env::var_os("JOURNAL_STREAM").is_some(),
+            },
+        }
+    }
+
+    fn encode(&self, record: &Record<'_>) -> Vec<u8> {
+        match self {
+            LogDestination::Journal(_) => {
+                journal::encode_entry(record, &text(record), priority(record.level()))
+            }
+            LogDestination::Stderr { with_priority, .. } => line(record, *with_priority),
+        }
+    }
+
+    /// Writes an encoded record, or returns false if that would block.
+    fn try_write(&self, bytes: &[u8]) -> bool {
+        match self {
+            LogDestination::Journal(journal) => journal.try_send(bytes),
+            LogDestination::Stderr { pipe: Some(pipe), .. } => {
+                let sent = (&mut &*pipe).write(bytes);
                 !sent.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
             }
-            None => {
-                let stderr = io::stderr();
+            LogDestination::Stderr { pipe: None, .. } => {
+                // The lock keeps other threads from using up the space that the poll has found.
+                let mut stderr = io::stderr().lock();
                 let writable = is_writable(&stderr);
                 if writable {
-                    let _ = (&stderr).write(line);
+                    let _ = stderr.write_all(bytes);
                 }
                 writable
             }
         }
     }
-}
 
-/// Writes a line, or counts it as lost if that fails. Any earlier losses are reported first.
-fn write_or_count_lost(
-    put: &dyn Fn(&[u8]) -> bool,
-    line: &[u8],
-    loss_message: &dyn Fn(u64) -> Vec<u8>,
-) {
-    let lost = LOST.swap(0, Ordering::Relaxed);
-    let is_reported = lost == 0 || put(&loss_message(lost));
-    if !is_reported {
-        LOST.fetch_add(lost, Ordering::Relaxed);
-    }
-    if !is_reported || !put(line) {
-        LOST.fetch_add(1, Ordering::Relaxed);
-    }
-}
-
-impl Write for NonblockingStderr {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let loss_message = |lost| format!("{LINES_LOST} count={lost}\n").into_bytes();
-        write_or_count_lost(&|line| self.try_write(line), line, &loss_message);
-        Ok(line.len())
+    /// Writes a record, or counts it as lost if that fails. Any earlier losses are reported first.
+    fn write_or_count_lost(&self, record: &Record<'_>) {
+        let lost = LOST.swap(0, Ordering::Relaxed);
+        let is_reported = lost == 0 || self.try_write(&self.encode_loss(lost));
+        if !is_reported {
+            LOST.fetch_add(lost, Ordering::Relaxed);
+        }
+        if !is_reported || !self.try_write(&self.encode(record)) {
+            LOST.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+    fn encode_loss(&self, count: u64) -> Vec<u8> {
+        let text = format!("{LINES_LOST} count={count}");
+        match self {
+            LogDestination::Journal(_) => {
+                let mut builder = Record::builder();
+                let record = builder.level(Level::Warn).target(module_path!()).build();
+                journal::encode_entry(&record, &text, priority(Level::Warn))
+            }
+            LogDestination::Stderr { .. } => (text + "\n").into_bytes(),
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Integrates the server with its host through logging, systemd notifications and memory limits.
 
 pub mod journal;
+mod audit_backlog;
 pub mod logging;
 pub mod audit;
 pub mod systemd;

@@ -16,6 +16,7 @@ use mio::{Poll, Waker};
 
 use crate::admin::backup_time::BackupTimeFile;
 use crate::admin::{self, ServerInfo};
+use crate::disk::directory::paths::DataPaths;
 use crate::dynamic_config::DynamicConfigWriter;
 use crate::handover::InheritedConnections;
 use crate::log_events::{SERVING, STOPPED};
@@ -112,13 +113,18 @@ fn start_and_serve(source: &SettingsSource) -> Result<(), ServerError> {
         log::warn!("settings: {warning}");
     }
 
-    let audited = settings.core.audit;
-    let assembled = assemble(source, settings, signals);
-    if audited && assembled.is_err() {
-        AuditLog::new(true).start_failed();
+    let audit = AuditLog::new(settings.core.audit);
+    logging::set_audit_overflow_directory(DataPaths::new(&settings.data_dir, None).data);
+    let assembled = assemble(source, settings, signals).inspect_err(|_| audit.start_failed());
+    let result = assembled.and_then(serve);
+    audit.finish();
+    if result.is_ok() {
+        log::info!("{STOPPED}");
     }
-    let mut server = assembled?;
+    result
+}
 
+fn serve(mut server: RunningServer) -> Result<(), ServerError> {
     let end = server.run().map_err(system_error("poll"))?;
     if end == LoopExit::StoppedImmediately {
         // All acknowledged transactions are on disk, so the log does not need to be closed.
@@ -127,10 +133,7 @@ fn start_and_serve(source: &SettingsSource) -> Result<(), ServerError> {
     }
     server.close();
     match end {
-        LoopExit::Stopped | LoopExit::StoppedImmediately => {
-            log::info!("{STOPPED}");
-            Ok(())
-        }
+        LoopExit::Stopped | LoopExit::StoppedImmediately => Ok(()),
         LoopExit::DiskFailed(message) => Err(ServerError::Disk(message)),
     }
 }

@@ -24,6 +24,7 @@ impl ClientTable {
             if let Some(conn) = find_connection(&mut self.slots, client) {
                 conn.pause.remove(ReadPauseReason::WriteWindow);
                 conn.pause.remove(ReadPauseReason::EarlierReply);
+                conn.pause.remove(ReadPauseReason::AuditLog);
             }
             self.ready.push(client, VISIT_COST);
         }

@@ -1,11 +1,12 @@
 //! Keeps sessions alive while the server is not reading their pings.
 //!
 //! The server stops reading from a client if the core pauses it, if it has too much queued output,
-//! if it waits for the write window, or if it repeats an oversized request. The core then sees none
-//! of its pings, so the event loop reports on the client's behalf that it is alive.
+//! if it waits for the write window or the audit log, or if it repeats an oversized request. The
+//! core then sees none of its pings, so the event loop reports on its behalf that it is alive.
 //!
 //! A client with too much output counts as alive only if it reads some output or sends more data.
-//! It is disconnected if its output exceeds the hard limit and it has stopped reading.
+//! It is disconnected if its output exceeds the hard limit and it has stopped reading. A wait for the
+//! audit log has no time limit either, so such a client counts as alive only if it sends more data.
 
 use super::ClientTable;
 use super::threads::find_connection;
@@ -31,6 +32,11 @@ pub(super) struct LivenessMonitor {
 }
 
 impl LivenessMonitor {
+    /// Returns the monitored clients, which include all that have paused before a request.
+    pub fn monitored(&self) -> Vec<ClientSlotId> {
+        self.clients.clone()
+    }
+
     pub fn deadline_ms(&self) -> Option<i64> {
         (!self.clients.is_empty() || self.reading_stopped_ms.is_some())
             .then_some(self.next_check_ms)
@@ -99,6 +105,7 @@ impl ClientTable {
             }
 
             let has_waiting_input = !conn.pause.contains(ReadPauseReason::OutputFull)
+                && !conn.pause.contains(ReadPauseReason::AuditLog)
                 && !conn.is_served()
                 && conn.has_input();
             if (std::mem::take(&mut conn.liveness.was_active) || has_waiting_input)

@@ -22,6 +22,8 @@ pub enum ReadPauseReason {
     WriteWindow = 16,
     /// The client's next request is a large read that follows an unanswered request.
     EarlierReply = 32,
+    /// The client's next request is a write, and the audit log's reader has fallen behind.
+    AuditLog = 64,
 }
 
 /// The set of reasons that apply to one client. Its requests are read only if the set is empty.

@@ -60,6 +60,21 @@ impl ClientTable {
         self.pause_before_request(slot, ReadPauseReason::WriteWindow, now_ms);
     }
 
+    /// Pauses a client until [`ClientTable::resume_audited_writers`] is called.
+    pub fn wait_for_audit_log(&mut self, slot: u32, now_ms: i64) {
+        self.pause_before_request(slot, ReadPauseReason::AuditLog, now_ms);
+    }
+
+    /// Ends the pauses of [`ClientTable::wait_for_audit_log`].
+    pub fn resume_audited_writers(&mut self) {
+        for client in self.liveness.monitored() {
+            if let Some(conn) = find_connection(&mut self.slots, client) {
+                conn.pause.remove(ReadPauseReason::AuditLog);
+                self.schedule_read(client.0);
+            }
+        }
+    }
+
     fn pause_before_request(&mut self, slot: u32, reason: ReadPauseReason, now_ms: i64) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         conn.pause.insert(reason);

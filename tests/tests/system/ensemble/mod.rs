@@ -1,6 +1,7 @@
 //! Ensembles of real processes.
 
 mod audit;
+mod audit_reader;
 mod catch_up;
 mod container;
 mod many_sessions;
