@@ -34,6 +34,7 @@ pub mod drive;
 pub mod history;
 pub mod ensemble;
 pub mod rolling;
+pub mod passwords;
 pub mod chaos;
 pub mod soak;
 #[path = "../bench/rust/mod.rs"]

@@ -103,6 +103,12 @@ pub enum PlantedBug {
     ReadTrustsLease,
     ReadSharesSync,
     ReadUnapplied,
+    WrongPasswordCloses,
+    FormulaKept,
+    KeyIssuedEarly,
+    KeysNotAdopted,
+    MovedAtAnswer,
+    PasswordJudgedEarly,
     /// A request can expand into a transaction of any size. This bug is not in [`ALL`], because the
     /// simulator only sends small requests.
     TxnUnbounded,
@@ -410,6 +416,36 @@ pub const ALL: &[(PlantedBug, &str, &str)] = &[
         PlantedBug::ReadUnapplied,
         "read-unapplied",
         "a linearizable read is answered before earlier commits are applied",
+    ),
+    (
+        PlantedBug::WrongPasswordCloses,
+        "wrong-password-closes",
+        "a wrong password closes the connection of the session's owner",
+    ),
+    (
+        PlantedBug::FormulaKept,
+        "formula-kept",
+        "the formula's passwords are still accepted after a transition",
+    ),
+    (
+        PlantedBug::KeyIssuedEarly,
+        "key-issued-early",
+        "passwords are issued before a quorum has stored their key",
+    ),
+    (
+        PlantedBug::KeysNotAdopted,
+        "keys-not-adopted",
+        "a new leader ignores the newer session keys of its followers",
+    ),
+    (
+        PlantedBug::MovedAtAnswer,
+        "moved-at-answer",
+        "a session counts as moved as soon as its new password is sent",
+    ),
+    (
+        PlantedBug::PasswordJudgedEarly,
+        "password-judged-early",
+        "a member calls a password wrong without a sync",
     ),
 ];
 

@@ -3,6 +3,7 @@
 use crate::ids::EnsembleId;
 use crate::members::EnsembleMembership;
 use crate::provenance::{Provenance, StoredMembership};
+use crate::session_key::SessionKeys;
 
 /// A pure function that hashes `user:password` into the base64 part of a `digest` identity. The
 /// shell supplies it, so that the core does not depend on a hash library.
@@ -16,9 +17,13 @@ pub const ZOOKEEPER_REQUEST_BYTES_MAX: usize = 0xf_ffff;
 pub struct Config {
     /// The top byte of new session IDs. As in ZooKeeper, a standalone server uses 1.
     pub session_tag: u8,
-    /// The secret that makes the other bytes of new session IDs unpredictable. It is read only at
-    /// startup.
-    pub session_id_key: u128,
+    /// A random number from which the other bytes of session IDs and new session keys are derived.
+    pub startup_secret: u128,
+    /// Whether session passwords may be derived from a secret key. A member must have this only if
+    /// it authenticates every peer.
+    pub may_use_session_key: bool,
+    /// The stored session keys ([`crate::Effect::SaveSessionKeys`]). They are read only at startup.
+    pub session_keys: SessionKeys,
     /// The seed for hash tables and snapshot timing. It does not have to be hidden from operators.
     pub seed: u64,
     /// The length of a tick, which is also the granularity of session expiry.
@@ -164,7 +169,9 @@ impl Default for Config {
     fn default() -> Config {
         Config {
             session_tag: 1,
-            session_id_key: 0,
+            startup_secret: 0,
+            may_use_session_key: false,
+            session_keys: SessionKeys::default(),
             seed: 0,
             tick_ms: 3000,
             session_timeout_min_ms: 6000,

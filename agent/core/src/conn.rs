@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::net::IpAddr;
 
+use zk_wire::connect::PASSWORD_BYTES;
 use zk_wire::header::RequestHeader;
 use zk_wire::{Code, Id, Op, Zxid, keeper};
 
@@ -74,6 +75,26 @@ impl SessionLease {
     pub fn has_unconfirmed_activity(&self) -> bool {
         self.heard_ms > self.renewed_ms
     }
+}
+
+/// The password that a connection was sent.
+#[derive(Clone, Copy, Debug)]
+pub struct IssuedPassword {
+    /// The [ID](crate::session_key::SessionKey::id) of the key that the password was derived from.
+    pub key_id: u64,
+    /// The monotonic time of the response. A later request shows that the client has received it.
+    pub sent_ms: i64,
+    /// The time before which the connection is not closed, even if the password is outdated.
+    pub kept_until_ms: i64,
+    /// Whether the session has been counted as moved to this key.
+    pub is_reported: bool,
+}
+
+/// The session that a client wants to resume, and the password that it presents.
+#[derive(Debug)]
+pub struct ResumeClaim {
+    pub session: i64,
+    pub password: [u8; PASSWORD_BYTES],
 }
 
 /// Describes which servers know about a connection's session.
@@ -202,6 +223,12 @@ pub struct ClientConn {
     pub peer: IpAddr,
     /// The client's authenticated identities. An identity is never removed.
     pub ids: Vec<Id>,
+    /// Whether the client has presented a certificate on this connection.
+    pub has_certificate: bool,
+    /// The password in the handshake response, or `None` if no session has been granted.
+    pub password: Option<IssuedPassword>,
+    /// The resume whose password is judged again after a sync. Until then, there is no session.
+    pub doubtful_resume: Option<Box<ResumeClaim>>,
     pub phase: ConnPhase,
     /// The handshake state. During a stall, the response is sent while `phase` is still `Opening`.
     pub handshake: HandshakeState,
@@ -258,6 +285,9 @@ impl ClientConn {
             client,
             peer,
             ids: vec![Id::new("ip", &peer.to_string())],
+            has_certificate: false,
+            password: None,
+            doubtful_resume: None,
             phase: ConnPhase::Fresh,
             handshake: HandshakeState::Pending,
             lease: SessionLease::UNKNOWN,
@@ -281,6 +311,14 @@ impl ClientConn {
             paused: false,
             stats,
         }
+    }
+
+    /// Returns whether the handshake is complete and every request has been answered.
+    pub fn is_idle(&self) -> bool {
+        self.phase == ConnPhase::Open
+            && self.waiting.is_empty()
+            && self.throttled == 0
+            && self.sasl_xid.is_none()
     }
 
     /// Adds an identity unless the connection already has it.

@@ -10,6 +10,7 @@ use crate::ids::{ConnId, EnsembleId, PeerId, PeerPort, StoredEpochs};
 use crate::members::EnsembleMembership;
 use crate::provenance::{Provenance, StoredMembership};
 use crate::refusal::RefusalCause;
+use crate::session_key::SessionKeys;
 
 /// An action that the core requests from the shell. Byte ranges refer to [`Effects::bytes`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,6 +98,9 @@ pub enum Effect {
         /// The ID to store, which is never 0.
         cluster: EnsembleId,
     },
+    /// Store the keys durably and privately, *before* any later effect. They become
+    /// `Config::session_keys` at the next startup.
+    SaveSessionKeys { keys: Box<SessionKeys> },
     /// Store the provenance durably, *before* any later transaction, epoch or received database.
     SaveProvenance {
         provenance: Box<Provenance>,

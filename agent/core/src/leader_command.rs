@@ -1,6 +1,7 @@
 //! Administrative commands for the leader, which an operator can send through any member.
 
 use crate::members::Sid;
+use crate::session_key::KeyChoice;
 
 /// An operator's command for the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,6 +17,8 @@ pub enum LeaderCommand {
     },
     /// Transfer leadership to this voter.
     TransferLeadership(Sid),
+    /// Move all sessions to new passwords. A standalone server accepts this command too.
+    ChangeSessionKey(KeyChoice),
 }
 
 /// The leader's response to a command: the up-to-date servers on success, or otherwise a message

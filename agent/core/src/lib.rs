@@ -11,6 +11,7 @@ pub mod time;
 pub mod log_events;
 pub mod bugs;
 pub mod hash;
+pub mod session_key;
 pub mod ip;
 pub mod slots;
 pub mod ids;

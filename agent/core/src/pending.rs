@@ -176,6 +176,12 @@ impl PendingQueue {
         self.session_ops_of(session).next() == Some(Op::CREATE_SESSION)
     }
 
+    /// Iterates over the sessions that pending transactions create.
+    pub fn opening_sessions(&self) -> impl Iterator<Item = i64> {
+        let creations = self.session_ops.iter().filter(|(_, op)| **op == Op::CREATE_SESSION);
+        creations.map(|((session, _), _)| *session)
+    }
+
     /// Returns whether pending transactions create the session and then close it.
     pub fn opens_and_closes_session(&self, session: i64) -> bool {
         let mut ops = self.session_ops_of(session);

@@ -1,7 +1,8 @@
 //! Drives the core from the event loop by buffering its effects and scheduling its ticks.
 
 use zk_core::request::cost::result_cost;
-use zk_core::{ConnId, Effect, Effects, Event, LoadedState, Now, Replica};
+use zk_core::session_key::SessionKeys;
+use zk_core::{Config, ConnId, Effect, Effects, Event, LoadedState, Now, Replica};
 
 use super::AT_ONCE;
 use crate::sys::clock;
@@ -135,10 +136,16 @@ impl CoreDriver {
         self.effects.bytes.shrink_to_fit();
     }
 
-    /// Replaces the replica's state while keeping its configuration and metrics.
+    /// Replaces the replica's state while keeping its configuration, keys and metrics.
     pub(super) fn replace(&mut self, state: LoadedState, now: Now) {
         let metrics = std::mem::take(self.replica.metrics());
-        self.replica = Replica::new(self.replica.config().clone(), state, now);
+        // The sessions that an unused server receives come from elsewhere, so it treats them as it
+        // would at its first startup.
+        let is_unused = self.replica.client_znodes() == 0;
+        let session_keys =
+            if is_unused { SessionKeys::default() } else { self.replica.passwords().keys };
+        let config = Config { session_keys, ..self.replica.config().clone() };
+        self.replica = Replica::new(config, state, now);
         *self.replica.metrics() = metrics;
         self.last_step = now;
     }

@@ -58,6 +58,12 @@ impl RunningServer {
                 Effect::SnapshotAbandon => disk.snapshots.abandon(),
                 Effect::SaveEpochs { epochs } => disk.save_epochs(epochs),
                 Effect::SaveEnsembleId { cluster } => disk.save_ensemble_id(cluster),
+                Effect::SaveSessionKeys { keys } => {
+                    if let Err(error) = disk.save_session_keys(&keys) {
+                        self.exit_reason = Some(LoopExit::DiskFailed(error.to_string()));
+                        break;
+                    }
+                }
                 Effect::SaveProvenance { provenance, lazily } => {
                     disk.save_provenance(&provenance, lazily)
                 }

@@ -406,6 +406,7 @@ fn core(
         emulate_353_ttl: values.flag("emulate353TTLNodes"),
         session_tag: ensemble.map_or(1, |ensemble| ensemble.core.me as u8),
         ensemble: ensemble.map(|ensemble| ensemble.core.clone()),
+        may_use_session_key: ensemble.is_none_or(|ensemble| ensemble.peers.are_authenticated()),
         peer_names: ensemble
             .and_then(|ensemble| ensemble.peers.tls.as_ref())
             .map_or_else(Default::default, |tls| tls.members),

@@ -34,6 +34,7 @@ pub use zk_config::{
     client, files, hosts, keys, own_id, paths, servers, source, unknown_keys, values,
 };
 use zk_core::{Config, EnsembleConfig};
+use zk_secure::tls::ClientCertificatePolicy;
 
 pub use client_tls::ClientTlsSettings;
 use effective::EffectiveSettings;
@@ -116,6 +117,22 @@ pub struct PeerSettings {
     pub tcp_keepalive: bool,
     pub tls: Option<QuorumTls>,
     pub sasl: Option<QuorumSasl>,
+}
+
+impl PeerSettings {
+    /// Returns whether every connection to or from a peer is authenticated.
+    pub fn are_authenticated(&self) -> bool {
+        let uses_certificates = self.tls.as_ref().is_some_and(|tls| {
+            tls.dials
+                && tls.accepts == PortTlsMode::Secure
+                && tls.stores.clients == ClientCertificatePolicy::Need
+        });
+        uses_certificates
+            || self
+                .sasl
+                .as_ref()
+                .is_some_and(|sasl| sasl.authenticates_outgoing && sasl.requires_incoming)
+    }
 }
 
 /// Resource limits for clients.

@@ -13,7 +13,7 @@ use crate::disk::directory::completeness::has_new_log_disk;
 use crate::disk::directory::identity::{DirectoryIdentity, load_epochs};
 use crate::disk::directory::layout::LOCK_PAUSE;
 use crate::disk::directory::paths::DataPaths;
-use crate::disk::directory::{provenance, set_aside};
+use crate::disk::directory::{provenance, session_keys, set_aside};
 use crate::disk::recovery::load::{LoadSummary, load, without_data};
 use crate::disk::recovery::lost_files;
 use crate::disk::{DataDir, DiskError, DiskService, EXIT_REFUSED, RecoveredLogState};
@@ -74,7 +74,8 @@ pub fn recover(
 
     let LoadedState { tree, epochs, .. } = &recovered;
     stored.configure(&mut config);
-    config.session_id_key = u128::from_ne_bytes(random_bytes());
+    config.startup_secret = u128::from_ne_bytes(random_bytes());
+    config.session_keys = session_keys::load(dir.data())?;
     if let Some(ensemble) = &mut config.ensemble {
         let is_empty = tree.last_zxid() == Zxid::ZERO && *epochs == StoredEpochs::default();
         if is_empty && take_initialize(&settings.log_dir)? {

@@ -2,7 +2,8 @@
 # The TLS scenario of unnoticed.sh, which sources this file.
 #
 # Goal: on an ensemble from `zkctl ensemble create`, TLS clients notice neither rolling restarts nor a package upgrade,
-# nor a rollback to the previous release and the upgrade from it. A revoked client is disconnected without a restart.
+# nor a rollback to the previous release. They reconnect once for a new password before that rollback, and once after
+# the upgrade from it. A revoked client is disconnected without a restart.
 # Method: beside `zk-test crowd`, each server has the five writers of tests/clients/held_tls. h1 uses I/O threads, h2
 # allows only ChaCha20, and h3 allows only TLS 1.2. Each step also compares the connections that the kernels list.
 #   RESTARTS  the number of rolling restarts (20)
@@ -115,7 +116,13 @@ switch_server() { # switch_server WHAT PROGRAM
         host_exec $name sh -c 'cat > /srv/server && install /srv/server /usr/bin/zk-agent' < "$2"
     done
     restart_all "$1"
-    stays_connected "after $1"
+}
+
+reconnects_once() { # reconnects_once WHAT SOURCE
+    check "$1, passwords come from the $2" wait_for says "$2" host_exec h1 zkctl cluster passwords
+    ask_clients
+    check "... and each client has reconnected once: ${crowd:?}" says "^closed=${clients:?} errors=0 " echo "$crowd"
+    client_connections > "$work/connections"
 }
 
 print_reasons_for_closing() {
@@ -142,8 +149,11 @@ tls_scenario() {
     [ "${failures:?}" = 0 ] || print_reasons_for_closing
 
     host_exec h1 cat /usr/bin/zk-agent > "$work/current-server"
-    client_connections > "$work/connections"
+    host_exec h1 zkctl cluster passwords formula
+    reconnects_once "before a rollback" formula
     switch_server "a rollback to the previous release" "$previous_server"
+    stays_connected "after the rollback"
     switch_server "the upgrade from the previous release" "$work/current-server"
+    reconnects_once "after the upgrade" key
     [ "$failures" = 0 ] || print_reasons_for_closing
 }

@@ -77,15 +77,10 @@ impl ReplyNormalizer {
     /// Formats a handshake response.
     pub fn connected(&mut self, response: &ConnectResponse) -> String {
         let id = self.session(response.session_id);
-        let expected = match response.session_id {
-            0 => vec![0; 16],
-            id => zk_wire::connect::session_password(id).to_vec(),
-        };
-        let password = if response.password == expected {
-            "right".to_owned()
-        } else {
-            text::bytes(&response.password)
-        };
+        // Only ZooKeeper's passwords can be computed. Later resumes show whether ours are right.
+        let is_secret = response.password.len() == 16 && response.password != [0; 16];
+        let password =
+            if is_secret { "secret".to_owned() } else { text::bytes(&response.password) };
         format!(
             "connected version={} timeout={} session={id} password={password} read_only={:?}",
             response.protocol_version, response.timeout_ms, response.read_only

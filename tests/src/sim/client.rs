@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use zk_wire::connect::{ConnectRequest, ConnectResponse, session_password};
+use zk_wire::connect::{ConnectRequest, ConnectResponse};
 use zk_wire::header::{ReplyHeader, RequestHeader, xid};
 use zk_wire::jute::Reader;
 use zk_wire::request::SetWatchesRequest;
@@ -63,6 +63,9 @@ pub struct SimClient {
     pub next_ms: i64,
     /// The session ID, or 0 if the client has no session.
     pub session: i64,
+    password: [u8; 16],
+    /// The password that the client had before its current one.
+    pub(super) former_password: [u8; 16],
     timeout_ms: i32,
     requested_timeout_ms: i32,
     last_zxid: i64,
@@ -80,7 +83,7 @@ pub struct SimClient {
     /// Whether new sessions start as local sessions.
     pub uses_local_sessions: bool,
     /// Whether the session is known to be global.
-    has_global_session: bool,
+    pub(super) has_global_session: bool,
     /// Whether the client is connected to a read-only server.
     pub is_read_only: bool,
     /// Whether the client uses this connection without waiting for the handshake response.
@@ -117,6 +120,8 @@ impl SimClient {
             reconnect_style: ReconnectStyle::Rare,
             next_ms: 0,
             session: 0,
+            password: [0; 16],
+            former_password: [0; 16],
             timeout_ms: requested_timeout_ms,
             requested_timeout_ms,
             last_zxid: 0,
@@ -177,7 +182,6 @@ impl SimClient {
         self.sent_ms = now_ms;
         self.reset_reply_deadline(now_ms);
 
-        let password = session_password(self.session);
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: if self.workload == ClientWorkload::Appends {
@@ -187,7 +191,7 @@ impl SimClient {
             },
             timeout_ms: self.requested_timeout_ms,
             session_id: self.session,
-            password: Some(&password[..]),
+            password: Some(&self.password),
             read_only: Some(self.accepts_read_only),
         };
         let mut out = Vec::new();
@@ -431,6 +435,10 @@ impl SimClient {
 
         self.moved += u64::from(self.session != 0);
         self.session = response.session_id;
+        let password = response.password.try_into().map_err(|_| "the password is not 16 bytes")?;
+        if password != self.password {
+            self.former_password = std::mem::replace(&mut self.password, password);
+        }
         self.timeout_ms = response.timeout_ms;
         self.phase = ClientPhase::Open;
         record.add(RecordedEvent::Attached {

@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use zk_core::bugs::{self, PlantedBug};
+use zk_core::session_key::SessionKeys;
 use zk_core::start::StoredMetadata;
 use zk_core::tree::DataTree;
 use zk_core::{
@@ -107,6 +108,7 @@ impl DiskCompletion {
 pub struct SimDisk {
     /// The stored provenance and membership.
     pub stored: StoredMetadata,
+    pub session_keys: SessionKeys,
     /// Whether the log and snapshots are unreadable. A snapshot from the leader clears this flag.
     pub is_damaged: bool,
     /// For each truncation, the last remaining zxid and the transactions that were removed.
@@ -133,6 +135,7 @@ impl SimDisk {
     pub fn new(salt: u64) -> SimDisk {
         SimDisk {
             stored: StoredMetadata::default(),
+            session_keys: SessionKeys::default(),
             is_damaged: false,
             truncated_tails: Vec::new(),
             log: Vec::new(),

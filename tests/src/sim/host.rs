@@ -207,6 +207,7 @@ impl SimWorld {
                     self.require(self.i37_held_clients_get_nothing(server, &effects.list[index..]));
                     self.require(self.i48_foreign_lists_refuse_clients(server));
                     let bytes = planted::in_replies(&effects.bytes[frames.clone()]);
+                    self.require(self.i58_guesses_have_no_effect(server, *conn, &bytes));
                     self.observe_output(server, *conn, &bytes, &effects.list[index..]);
                     self.send_to_client(server, *conn, |client| {
                         SimPacket::ToClient(client, conn.0, bytes)
@@ -225,12 +226,14 @@ impl SimWorld {
                         self.counts.count("next epoch of a leader");
                     }
                     self.witness_log(server, line);
+                    self.follow_transitions(line);
                     self.holds.on_log(server, line, self.now_ms);
                     let result = self.monitor.on_log(server, line, self.now_ms);
                     self.require(result);
                 }
                 Effect::MembershipProposed { .. }
                 | Effect::SaveEnsembleId { .. }
+                | Effect::SaveSessionKeys { .. }
                 | Effect::SaveProvenance { .. }
                 | Effect::SaveMembership { .. }
                 | Effect::SetDataAside
@@ -238,11 +241,14 @@ impl SimWorld {
                 Effect::MembershipActivated { members, kept } => {
                     self.on_members_activated(server, members, *kept);
                 }
+                Effect::ClientRefused { conn, cause, .. } => {
+                    let result = self.i59_passwords_stay_valid(server, *conn, *cause);
+                    self.require(result);
+                }
                 // No simulated client authenticates by SASL.
                 Effect::Pause { .. }
                 | Effect::Resume { .. }
                 | Effect::Authenticate { .. }
-                | Effect::ClientRefused { .. }
                 | Effect::Audit(_) => {}
             }
         }
@@ -273,6 +279,7 @@ impl SimWorld {
         match effect.clone() {
             Effect::MembershipProposed { members } => member.proposed = Some(*members),
             Effect::SaveEnsembleId { cluster } => member.ensemble_id = cluster,
+            Effect::SaveSessionKeys { keys } => disk.session_keys = *keys,
             Effect::SaveProvenance { provenance, .. } => disk.stored.provenance = Some(*provenance),
             Effect::SaveMembership { list } => disk.stored.membership = Some(*list),
             Effect::SetDataAside => self.counts.count("files set aside"),

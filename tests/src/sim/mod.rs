@@ -5,6 +5,7 @@
 //! log at the end. It uses no real clocks, threads or files, so a seed always produces the same
 //! run.
 
+pub mod key_use;
 pub mod plan;
 mod fingerprint;
 mod requests;
@@ -24,6 +25,7 @@ mod restarts;
 mod peer_links;
 mod snapshots;
 mod released_trees;
+mod passwords;
 mod host;
 mod client_driver;
 mod faults;
@@ -155,6 +157,7 @@ pub struct SimWorld {
     operator: operator::SimOperator,
     holds: holds::HoldObserver,
     sessions: leases::SessionObserver,
+    passwords: passwords::PasswordObserver,
     next_fault_ms: i64,
     faults_end_ms: i64,
     /// Whether the fault phase is over.
@@ -347,6 +350,7 @@ impl SimWorld {
             operator: Default::default(),
             holds: Default::default(),
             sessions: Default::default(),
+            passwords: Default::default(),
             next_fault_ms: i64::MAX,
             faults_end_ms: 0,
             healed: false,

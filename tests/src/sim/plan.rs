@@ -3,6 +3,7 @@
 
 use zk_core::LocalSessionMode;
 
+use super::key_use::KeyUse;
 use crate::rng::Rng;
 
 /// A kind of fault.
@@ -304,6 +305,8 @@ pub struct SimPlan {
     pub without_keeper: Vec<usize>,
     /// The value of `agent.linearizableReads`.
     pub linearizable_reads: bool,
+    /// The use of session keys, or `None` for a run without keys in which nobody guesses passwords.
+    pub session_keys: Option<KeyUse>,
 }
 
 /// The first N kinds of faults are drawn from a seed's first random stream. Later kinds have a
@@ -320,6 +323,11 @@ impl SimPlan {
         let mut plan = SimPlan::with_all_faults(seed);
         plan.schedules_snapshots = Rng::new(seed ^ 0x5c4e).one_in(2);
         plan.linearizable_reads = Rng::new(seed ^ 0x11ea).one_in(4);
+        if !plan.is_witnessed() {
+            let always = Some(KeyUse::Always);
+            let uses = [None, None, Some(KeyUse::Never), Some(KeyUse::Mostly), always, always];
+            plan.session_keys = *Rng::new(seed ^ 0x9a55).pick(&uses);
+        }
         if plan.operator_activity != OperatorActivity::None {
             plan.file_episodes = *Rng::new(seed ^ 0xf11e).pick(&[0, 0, 1, 2]);
         } else if Rng::new(seed ^ 0xc11c).one_in(3) {
@@ -529,6 +537,7 @@ impl SimPlan {
             keeper_features: false,
             without_keeper: Vec::new(),
             linearizable_reads: false,
+            session_keys: None,
         }
     }
 
@@ -575,6 +584,7 @@ impl SimPlan {
             keeper_features: false,
             without_keeper: Vec::new(),
             linearizable_reads: false,
+            session_keys: None,
         }
     }
 }

@@ -36,6 +36,7 @@ impl SimWorld {
                 self.inject_random_fault();
             }
             self.continue_edits();
+            self.disturb_passwords();
             if !self.rolling.is_empty() {
                 self.continue_rolling_restart();
             }
@@ -80,6 +81,8 @@ impl SimWorld {
             });
         }
 
+        let result = self.i60_transitions_end();
+        self.require(result);
         self.quiesce();
         let result = self.i24_nothing_waits();
         self.require(result);

@@ -1,16 +1,22 @@
 //! Upgrades from the previous release and back, under a service manager and with clients on every
 //! member.
 //!
-//! Goal: no connection is closed, no write is lost or repeated, and no client is left waiting.
+//! Goal: no session or write is lost, no write is repeated, and no client is left waiting. A
+//! connection is closed only to give its client a new password.
 
 use std::time::Duration;
 
+use zk_tests::certificates::TestAuthority;
 use zk_tests::crowd::{ClientCrowd, CrowdStats};
 use zk_tests::ensemble::{TestEnsemble, TestMember, compare};
+use zk_tests::fixture::RawSession;
+use zk_tests::passwords::{self, ADMIN_SOCKET, computed};
 use zk_tests::raw::{framed, request};
 use zk_tests::reconfig::{DynamicEnsemble, open_as_super};
 use zk_tests::record;
-use zk_tests::server::ServerKind;
+use zk_tests::scratch::ScratchDir;
+use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::wait;
 use zk_wire::{Code, Op};
 
 #[test]
@@ -40,6 +46,60 @@ fn connections_survive_an_upgrade_and_a_rollback() {
     compare::assert_equal_trees(&addresses);
     ensemble.assert_no_mismatch();
     assert_eq!(closed, [0; 3], "connections closed in the upgrade, a restart and the rollback");
+}
+
+/// Waits until the server has ended `count` transitions to a key.
+fn wait_for_key(server: &TestServer, count: usize) {
+    wait::until("the key", || server.output().matches("passwords_changed to=key").count() == count);
+}
+
+#[test]
+fn a_secured_ensemble_changes_its_passwords_for_an_upgrade_and_a_rollback() {
+    let dir = ScratchDir::new("secured-upgrade");
+    let ca = TestAuthority::new(dir.path(), "ca");
+    let mut ensemble = passwords::ensemble(&ca, &[ServerKind::Previous; 3]).ensemble;
+    let addresses = [0, 1, 2].map(|at| ensemble.address(at));
+    let crowd = ClientCrowd::start(&addresses, 30, Duration::from_millis(100));
+    crowd.take();
+    for (round, kind) in
+        [ServerKind::Ours, ServerKind::Previous, ServerKind::Ours].iter().enumerate()
+    {
+        if *kind == ServerKind::Previous {
+            passwords::change(&ensemble.servers[0], "formula").unwrap();
+        }
+        let leader = ensemble.wait_serving(3);
+        for at in (0..3).map(|after| (leader + after) % 3) {
+            ensemble.servers[at].install(*kind);
+            ensemble.restart_keeping_config(at);
+            ensemble.wait_serving(3);
+        }
+        wait_for_key(&ensemble.servers[0], 1 + round / 2);
+        let noticed = CrowdStats::sum(&crowd.take());
+        assert_eq!((noticed.closed, noticed.errors), (30, Vec::new()), "{}", ensemble.output());
+    }
+}
+
+/// Goal: the sessions that the previous release creates survive the next upgrade, although that
+/// release leaves an outdated key file behind.
+#[test]
+fn a_standalone_server_keeps_its_sessions_after_an_unannounced_rollback() {
+    let options = TestServerOptions::new(ServerKind::Ours).managed().line(ADMIN_SOCKET);
+    let mut server = TestServer::start(options);
+    wait_for_key(&server, 1);
+    let install = |server: &mut TestServer, kind| {
+        server.install(kind);
+        server.terminate();
+        server.restart();
+    };
+    install(&mut server, ServerKind::Previous);
+    let mut conn = RawSession::open(server.address());
+    assert_eq!(conn.session, computed(&conn.session));
+
+    install(&mut server, ServerKind::Ours);
+    assert!(conn.receive_or_end().is_none());
+    let resumed = RawSession::reattach(server.address(), &conn.session, 30_000).unwrap();
+    assert_eq!(resumed.session.session_id, conn.session.session_id);
+    assert_ne!(resumed.session, computed(&resumed.session));
 }
 
 /// A write that is proposed just after a reconfig is committed with a transaction that changes

@@ -66,6 +66,20 @@ fn keeper_clients_get_correct_replies() {
     assert!(counts.0["forwarded Keeper multi"] > 100, "{:?}", counts.0);
 }
 
+/// Goal: no guess resumes a session, and no client loses its session when the key changes.
+#[test]
+fn only_its_client_can_resume_a_session() {
+    let mut counts = EventCounts::default();
+    for seed in 1..=search_size(12, 300) {
+        let outcome = trial::run_plan(SimPlan::changing_keys(seed), seed, false);
+        assert_eq!(outcome.result.err().map(|failure| failure.text), None);
+        counts.add(&outcome.counts);
+    }
+    for event in ["password guessed", "passwords changed"] {
+        assert!(counts.0[event] > 50, "{event}: {:?}", counts.0);
+    }
+}
+
 /// Goal: every read is linearizable with the setting on, also across holds and restarts.
 #[test]
 fn reads_are_linearizable_with_the_setting() {

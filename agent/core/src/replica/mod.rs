@@ -26,13 +26,14 @@ use crate::config::Config;
 use crate::effect::Effects;
 use crate::event::Event;
 use crate::ids::ConnId;
+use crate::leader_command::LeaderCommand;
 use crate::load::LoadedState;
 use crate::metrics::CoreMetrics;
 use crate::time::Now;
 
 use clients::forwarded::ForwardedWrites;
 use clients::{ClientEventContext, ClientManager, LeaderContact, UpstreamRole};
-pub use clients::{ConnStatus, ServerStats, is_write, saved_identities};
+pub use clients::{ConnStatus, KeySource, PasswordState, ServerStats, is_write, saved_identities};
 use context::StepContext;
 use ensemble::EnsembleMember;
 pub use ensemble::{
@@ -130,6 +131,11 @@ impl Replica {
                     ensemble.step(cx, pipeline, clients, event);
                 }
             }
+            Event::LeaderCommand { order: &LeaderCommand::ChangeSessionKey(choice), .. }
+                if ensemble.is_none() =>
+            {
+                clients.change_own_key(cx, pipeline, choice);
+            }
             Event::Stopping
             | Event::Stopped
             | Event::LogStuck
@@ -209,6 +215,7 @@ impl Replica {
         with_server(cx, pipeline, ensemble, |server| {
             clients.continue_listing(server);
             clients.continue_reads(server);
+            clients.move_to_current_key(server);
         });
         if let Some(ensemble) = ensemble {
             ensemble.step(cx, pipeline, clients, Event::Tick);

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use zk_wire::Zxid;
 
-use super::Replica;
 use super::clients::{ConnStatus, ServerStats};
 use super::ensemble::{DataProblem, EnsembleMember, EnsembleOverview, ServerRole, ZabPhase};
+use super::{PasswordState, Replica};
 use crate::config::Config;
 use crate::ids::ConnId;
 use crate::leader_command::LeaderCommandResult;
@@ -102,7 +102,25 @@ impl Replica {
         if self.config.linearizable_reads {
             warnings.extend(ensemble.stale_read_warning(&self.clients));
         }
+        let keys = self.clients.passwords.keys;
+        if self.config.may_use_session_key && self.clients.are_served() && !keys.current.is_secret()
+        {
+            let remedy = if now.wall_ms < keys.formula_until_ms {
+                "this was chosen for a rollback; to cancel it, run `zkctl cluster passwords new-key`"
+            } else {
+                "this ends once all members are up, run this release and authenticate each other"
+            };
+            warnings.push(format!(
+                "session passwords follow ZooKeeper's formula, so a client that knows a session's \
+                 ID can take it over; {remedy}"
+            ));
+        }
         warnings
+    }
+
+    /// Returns the keys for session passwords, and the state of their transition.
+    pub fn passwords(&self) -> &PasswordState {
+        &self.clients.passwords
     }
 
     /// Returns the leader's answer to a recent operator command. No answer arrives if there is no

@@ -3,9 +3,8 @@
 //! As in ZooKeeper, the top byte identifies the server. The other 56 bits are a keyed hash of a
 //! counter. The counter starts at the wall clock, so the same key can be used after a restart.
 
-use std::hash::Hasher;
-
 use crate::config::Config;
+use crate::session_key::keyed_hash;
 use crate::time::Now;
 use crate::tree::ZnodeKind;
 
@@ -20,18 +19,15 @@ pub struct SessionIdGenerator {
 impl SessionIdGenerator {
     pub fn new(config: &Config, now: Now) -> SessionIdGenerator {
         let counter = (now.wall_ms as u64) << 16;
-        SessionIdGenerator { tag: config.session_tag, key: config.session_id_key, counter }
+        SessionIdGenerator { tag: config.session_tag, key: config.startup_secret, counter }
     }
 
     /// Returns the next ID for which `is_used` is false.
     pub fn allocate(&mut self, is_used: impl Fn(i64) -> bool) -> i64 {
         loop {
             self.counter = self.counter.wrapping_add(1);
-            #[expect(deprecated, reason = "its successor does not accept a key")]
-            let mut hasher =
-                std::hash::SipHasher::new_with_keys((self.key >> 64) as u64, self.key as u64);
-            hasher.write(&self.counter.to_le_bytes());
-            let id = (u64::from(self.tag) << 56 | hasher.finish() >> 8) as i64;
+            let hash = keyed_hash(self.key, &[self.counter as i64]);
+            let id = (u64::from(self.tag) << 56 | hash >> 8) as i64;
             // Some values of a znode's owner field mean that it is persistent, a container or a TTL
             // znode.
             if ZnodeKind::from_owner(id, false) == ZnodeKind::Ephemeral(id) && !is_used(id) {
@@ -47,8 +43,8 @@ mod tests {
 
     use super::*;
 
-    fn generator(session_tag: u8, session_id_key: u128) -> SessionIdGenerator {
-        let config = Config { session_tag, session_id_key, ..Config::default() };
+    fn generator(session_tag: u8, startup_secret: u128) -> SessionIdGenerator {
+        let config = Config { session_tag, startup_secret, ..Config::default() };
         SessionIdGenerator::new(&config, Now::default())
     }
 

@@ -42,6 +42,11 @@ impl LocalSessionTable {
         self.table.find(session).is_some() || self.upgrading.contains_key(&session)
     }
 
+    /// Iterates over the sessions that are local or being upgraded.
+    pub fn ids(&self) -> impl Iterator<Item = i64> {
+        self.table.iter().map(|(id, _)| id).chain(self.upgrading.keys().copied())
+    }
+
     /// Returns the connection that most recently opened or resumed a session.
     pub fn owner(&self, session: i64) -> Option<ConnId> {
         let upgrading = self.upgrading.get(&session).map(|client| client.conn);

@@ -122,6 +122,10 @@ impl SessionTable {
             .map(|(id, session)| (id, session.logged_timeout_ms))
     }
 
+    pub fn clock_ms(&self) -> i64 {
+        self.clock_ms
+    }
+
     /// Advances the table's clock, limiting the effect of a stall.
     pub fn advance(&mut self, now: Now) {
         let last = self.last_mono_ms.replace(now.mono_ms).unwrap_or(now.mono_ms);

@@ -14,6 +14,7 @@ use crate::members::Sid;
 use crate::provenance::{
     LearnerDataClaim, Lineage, LineageBranch, LineagePosition, ProcessIdentity, SyncVerdict,
 };
+use crate::session_key::{KeyChoice, KeyProgress, KeyVersion, SessionKey, SessionKeys};
 
 const VERDICTS: [SyncVerdict; 4] = [
     SyncVerdict::Continues,
@@ -168,6 +169,11 @@ pub enum ExtensionMessage {
     /// Tells the leader the time on the learner's clock, and the active sessions with their
     /// timeouts.
     Active(i64, Vec<(i64, i32)>),
+    /// Tells a learner the session keys, and whether a quorum has stored them. A learner sends its
+    /// own keys right before its promise.
+    SessionKeys(SessionKeys, bool),
+    /// Tells the leader which keys the learner has stored, and which sessions have moved to them.
+    KeyProgress(KeyProgress),
 }
 
 impl ExtensionMessage {
@@ -211,6 +217,17 @@ impl ExtensionMessage {
                 let pairs =
                     sessions.iter().flat_map(|(id, timeout_ms)| [*id, i64::from(*timeout_ms)]);
                 (12, false, "", std::iter::once(*at_ms).chain(pairs).collect())
+            }
+            ExtensionMessage::SessionKeys(keys, is_confirmed) => {
+                let head = [keys.version.epoch, keys.version.counter, keys.formula_until_ms];
+                let halves = keys.accepted().flat_map(|key| [(key.0 >> 64) as i64, key.0 as i64]);
+                (13, *is_confirmed, "", head.into_iter().chain(halves).collect())
+            }
+            ExtensionMessage::KeyProgress(KeyProgress { version, moved, is_done }) => {
+                (14, *is_done, "", [&[version.epoch, version.counter], &moved[..]].concat())
+            }
+            ExtensionMessage::Command(number, LeaderCommand::ChangeSessionKey(choice)) => {
+                (15, *choice == KeyChoice::NewKey, "", vec![*number])
             }
         };
 
@@ -264,6 +281,27 @@ impl ExtensionMessage {
                 *at_ms,
                 pairs.chunks(2).map(|pair| (pair[0], pair[1] as i32)).collect(),
             ),
+            (13, &[epoch, counter, formula_until_ms, high, low, ref previous @ ..]) => {
+                let key = |[high, low]: [i64; 2]| {
+                    SessionKey(u128::from(high as u64) << 64 | u128::from(low as u64))
+                };
+                let keys = SessionKeys {
+                    version: KeyVersion { epoch, counter },
+                    current: key([high, low]),
+                    previous: previous.first_chunk().copied().map(key),
+                    formula_until_ms,
+                };
+                ExtensionMessage::SessionKeys(keys, flag)
+            }
+            (14, &[epoch, counter, ref moved @ ..]) => ExtensionMessage::KeyProgress(KeyProgress {
+                version: KeyVersion { epoch, counter },
+                moved: moved.to_vec(),
+                is_done: flag,
+            }),
+            (15, &[number]) => {
+                let choice = if flag { KeyChoice::NewKey } else { KeyChoice::Formula };
+                ExtensionMessage::Command(number, LeaderCommand::ChangeSessionKey(choice))
+            }
             _ => return Err(invalid("Message.kind", kind)),
         })
     }

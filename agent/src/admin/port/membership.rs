@@ -19,13 +19,13 @@ use crate::json::{Json, object};
 /// How long to wait for the leader's reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for a change to take effect, including any election that it causes.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 static NEXT_REQUEST_NUMBER: AtomicI64 = AtomicI64::new(1);
 
 /// Repeats `query` until it returns a value. Returns `None` on timeout.
-fn wait_for<T: Send + 'static>(
+pub(super) fn wait_for<T: Send + 'static>(
     shared: &AdminState,
     timeout: Duration,
     query: impl Fn(&mut ServerView<'_>) -> Option<T> + Clone + Send + 'static,
@@ -45,7 +45,7 @@ fn serving_overview(view: &mut ServerView<'_>) -> Option<EnsembleOverview> {
 }
 
 /// Sends a request to the leader. Returns `None` if there is no leader or it does not reply.
-fn ask_leader(
+pub(super) fn ask_leader(
     shared: &AdminState,
     command: LeaderCommand,
 ) -> HandlerResult<Option<LeaderCommandResult>> {
@@ -80,6 +80,11 @@ fn describe(view: &mut ServerView<'_>) -> Json {
     let groups = lines.filter(|line| line.starts_with("group.") || line.starts_with("weight."));
     let failures = view.peers.iter().flat_map(|peers| peers.reachability.failures(view.core));
     let unreachable = Json::list(failures.map(|(id, cause)| object! { "id": id, "cause": cause }));
+    let passwords = match view.core.passwords() {
+        state if state.is_changing() => "changing",
+        state if state.keys.current.is_secret() => "key",
+        _ => "formula",
+    };
 
     object! {
         "id": overview.map_or(0, |overview| overview.me),
@@ -94,6 +99,7 @@ fn describe(view: &mut ServerView<'_>) -> Json {
         "members": Json::list(members),
         "groups": Json::list(groups),
         "unreachable": unreachable,
+        "passwords": passwords,
         "trouble": view.core.data_problem().map(|(_, text)| text),
         "warnings": Json::list(view.warnings()),
         "self": member_status::from_view(view).to_string(),
@@ -162,6 +168,10 @@ fn check_caller(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<()> 
     Ok(())
 }
 
+pub(super) fn unavailable(reason: &str) -> HttpResponse {
+    HttpResponse::error(503, format!("{reason}; see zkctl cluster status, and try again"))
+}
+
 /// Asks the leader for a change and waits until `is_done` returns true. Nothing is sent if the
 /// change is already in effect.
 fn apply_change(
@@ -171,9 +181,6 @@ fn apply_change(
 ) -> HandlerResult<Json> {
     let done = move |view: &mut ServerView<'_>| serving_overview(view).filter(&is_done);
     if shared.queries.ask_unpaced(done.clone())?.is_none() {
-        let unavailable = |reason| {
-            HttpResponse::error(503, format!("{reason}; see zkctl cluster status, and try again"))
-        };
         let answer =
             ask_leader(shared, command)?.ok_or_else(|| unavailable("no leader responded"))?;
         answer.map_err(|reason| HttpResponse::error(409, reason))?;

@@ -17,6 +17,7 @@ mod ensemble;
 mod commands;
 mod members;
 mod membership;
+mod passwords;
 mod status;
 mod tree;
 mod history;

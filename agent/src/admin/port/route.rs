@@ -8,7 +8,9 @@ use super::access::{
 };
 use super::origin::CallerOrigin;
 use super::shared::{AdminState, HandlerResult};
-use super::{clients, commands, history, members, membership, sessions, status, tree, writes};
+use super::{
+    clients, commands, history, members, membership, passwords, sessions, status, tree, writes,
+};
 use crate::admin::directory_id::APPLIED_ZXID_PATH;
 use crate::admin::four_letter::record_backup;
 use crate::admin::health;
@@ -29,12 +31,13 @@ pub const REQUEST_COST: Duration = Duration::from_millis(4);
 /// The time that a metrics scrape reserves. It is higher because a scrape formats about 40 KB.
 const SCRAPE_COST: Duration = Duration::from_millis(40);
 const METHODS: &str = "GET, HEAD, POST, OPTIONS";
-const API_PATHS: [&str; 23] = [
+const API_PATHS: [&str; 24] = [
     "/api/status",
     "/api/members",
     "/api/ensemble",
     "/api/ensemble/members",
     "/api/ensemble/leader",
+    "/api/ensemble/passwords",
     "/api/whoami",
     "/api/clients",
     "/api/sessions",
@@ -358,6 +361,7 @@ fn api(
         "ensemble" => membership::show(shared),
         "ensemble/members" => membership::change_members(shared, caller, request, body),
         "ensemble/leader" => membership::move_leader(shared, caller, request),
+        "ensemble/passwords" => passwords::change(shared, caller, request),
         "slow" => status::slow(shared, caller),
         "top" => status::top(shared, caller),
         "settings" => {

@@ -7,6 +7,7 @@
 //!     lock                locked while a process uses the directory
 //!     identity, epochs    see `identity`
 //!     extent              see `log_extent`, which also describes the log's `generation` file
+//!     session-keys        see `session_keys`
 //!     snapshot-<zxid>     16 hex digits
 //! <dataLogDir>/           defaults to dataDir
 //!   zk-agent/

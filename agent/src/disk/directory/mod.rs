@@ -3,6 +3,7 @@
 pub mod paths;
 pub mod identity;
 pub mod provenance;
+pub mod session_keys;
 pub mod log_extent;
 pub mod completeness;
 pub mod set_aside;

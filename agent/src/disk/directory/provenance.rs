@@ -61,7 +61,7 @@ pub fn save(dir: &Path, provenance: &Provenance) -> Result<()> {
     replace_file(&dir.join(name), &bytes)
 }
 
-fn read<T>(
+pub(super) fn read<T>(
     dir: &Path,
     name: &str,
     decode: fn(&MetadataFields<'_>) -> Result<T>,
@@ -82,7 +82,7 @@ fn read<T>(
     decode(&fields).map(Some)
 }
 
-fn encode(name: &'static str, fields: &[(&str, Option<String>)]) -> EncodedFile {
+pub(super) fn encode(name: &'static str, fields: &[(&str, Option<String>)]) -> EncodedFile {
     let lines =
         fields.iter().filter_map(|(key, value)| Some(format!("{key}={}\n", value.as_ref()?)));
     (

@@ -1,16 +1,17 @@
-//! Implements the rare storage operations that block the event loop: saving the ensemble ID,
-//! reloading the state, and replacing all data with a received snapshot.
+//! Implements the rare storage operations that block the event loop: saving the ensemble ID or the
+//! session keys, reloading the state, and replacing all data with a received snapshot.
 
 use std::time::Instant;
 
 use zk_core::provenance::Provenance;
+use zk_core::session_key::SessionKeys;
 use zk_core::zab::epoch::first_zxid;
 use zk_core::{EnsembleId, LoadedState};
 use zk_wire::Zxid;
 
 use super::snapshotter::SnapshotWriter;
 use super::{BlockingTask, DiskService, DiskServiceEvent, LogState};
-use crate::disk::directory::provenance;
+use crate::disk::directory::{provenance, session_keys};
 use crate::disk::error::{DiskError, IoErrorContext};
 use crate::disk::log::allocator::DISK_FULL_RETRY;
 use crate::disk::log::discarded_tail;
@@ -25,6 +26,16 @@ impl DiskService {
         // The new ID supersedes any ID that is still waiting for disk space.
         self.retries.retain(|(task, _)| !matches!(task, BlockingTask::SaveEnsembleId(_)));
         self.perform(BlockingTask::SaveEnsembleId(cluster), false);
+    }
+
+    /// Saves the session keys, which rarely change. On a full disk, the write is retried later,
+    /// because losing the keys would only cost the clients their sessions.
+    pub fn save_session_keys(&mut self, keys: &SessionKeys) -> Result<(), DiskError> {
+        self.provenance.save(session_keys::encode(keys), false);
+        match self.provenance.flush() {
+            Err(error) if error.is_full() => Ok(()),
+            other => other,
+        }
     }
 
     /// Reloads the state, after truncating the log if `cut` is set. This blocks, but no clients are

@@ -8,6 +8,7 @@ use zk_core::Now;
 use crate::disk::directory::log_extent::{EXTENT, GENERATION};
 use crate::disk::directory::paths::{DataPaths, EPOCHS, IDENTITY, LOCK};
 use crate::disk::directory::provenance::{MEMBERS, PROVENANCE};
+use crate::disk::directory::session_keys::SESSION_KEYS;
 use crate::disk::snapshots::purge::{FreeSpaceAssumption, PurgeOutcome, RetentionPolicy};
 use crate::log_events::{FILES_REMOVED, HISTORY_SHORTENED};
 use crate::sys::clock;
@@ -58,8 +59,8 @@ pub struct DirectoryHousekeeper {
 
 impl DirectoryHousekeeper {
     pub fn new(paths: &DataPaths, retention: RetentionPolicy) -> DirectoryHousekeeper {
-        let data_files =
-            [IDENTITY, EPOCHS, LOCK, EXTENT, PROVENANCE, MEMBERS].map(|name| paths.data.join(name));
+        let data_files = [IDENTITY, EPOCHS, LOCK, EXTENT, PROVENANCE, MEMBERS, SESSION_KEYS]
+            .map(|name| paths.data.join(name));
         let log_files = [IDENTITY, LOCK, GENERATION].map(|name| paths.logs.join(name));
         DirectoryHousekeeper {
             retention,

@@ -1,14 +1,15 @@
-//! Writes the `provenance` and `members` files on a background thread, retrying every second while
-//! the disk is full.
+//! Writes the `provenance`, `members` and `session-keys` files on a background thread, retrying
+//! every second while the disk is full.
 
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use crate::disk::directory::identity::replace_file;
 use crate::disk::directory::provenance::{EncodedFile, MEMBERS, PROVENANCE};
+use crate::disk::directory::session_keys::SESSION_KEYS;
 use crate::disk::error::{IoErrorContext, Result};
-use crate::disk::files::exists;
+use crate::disk::files::{exists, write_with_mode};
 use crate::disk::log::allocator::DISK_FULL_RETRY;
 use crate::worker::{WakeFn, WorkerTask, WorkerThread};
 
@@ -25,7 +26,10 @@ struct ProvenanceTask(PathBuf);
 
 impl ProvenanceTask {
     fn write(&self, files: &PendingFiles) -> Result<()> {
-        files.contents.iter().try_for_each(|(name, bytes)| replace_file(&self.0.join(name), bytes))
+        files.contents.iter().try_for_each(|(name, bytes)| {
+            let mode = if *name == SESSION_KEYS { 0o600 } else { 0o666 };
+            write_with_mode(&self.0.join(name), mode, |file| file.write_all(bytes))
+        })
     }
 }
 
@@ -38,7 +42,7 @@ impl WorkerTask for ProvenanceTask {
     }
 }
 
-/// The event loop's handle to the thread that writes the `provenance` and `members` files.
+/// The event loop's handle to the thread that writes the files.
 pub struct ProvenanceWriter {
     task: ProvenanceTask,
     /// The worker thread, started on the first write.
@@ -46,7 +50,7 @@ pub struct ProvenanceWriter {
     wake: WakeFn,
     running: Option<PendingFiles>,
     waiting: Option<PendingFiles>,
-    /// The latest contents of both files, kept so that the files can be recreated.
+    /// The latest contents of each file, kept so that it can be recreated.
     newest: BTreeMap<&'static str, Vec<u8>>,
     /// The time of the next attempt, set while the disk is full.
     retry_at: Option<Instant>,
@@ -56,7 +60,7 @@ impl ProvenanceWriter {
     /// Creates a writer for the files in `dir`. `wake` is called when a write has finished.
     pub fn new(dir: PathBuf, wake: WakeFn) -> Result<ProvenanceWriter> {
         let mut newest = BTreeMap::new();
-        for name in [PROVENANCE, MEMBERS] {
+        for name in [PROVENANCE, MEMBERS, SESSION_KEYS] {
             let path = dir.join(name);
             if exists(&path)? {
                 newest.insert(name, std::fs::read(&path).context("read", &path)?);
@@ -73,7 +77,7 @@ impl ProvenanceWriter {
         })
     }
 
-    /// Queues both files again, because another program may have removed them.
+    /// Queues all files again, because another program may have removed them.
     pub(super) fn restore_removed_files(&mut self) {
         self.waiting.get_or_insert_default().contents.clone_from(&self.newest);
     }

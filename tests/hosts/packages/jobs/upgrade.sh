@@ -2,7 +2,7 @@
 # The upgrade run of jobs.sh, which sources this file after recommended.sh.
 #
 # Goal: `zkctl ensemble upgrade` takes a secured ensemble from the previous release to this one, back, and forward again,
-# without losing an acknowledged write, a TLS connection or a lock. The previous release's certificates can then be revoked.
+# without losing an acknowledged write, a session or a lock. The previous release's certificates can then be revoked.
 # Method: the previous zkctl creates the ensemble and its applications. One application holds a lock and writes over TLS
 # until it is revoked at the end.
 : "${work:?}" "${three:?}" "${debs:?}"
@@ -24,21 +24,15 @@ copy_packages() { # copy_packages DIRECTORY: replaces the package files on the a
     host_copy "$1"/zk-agent_*.deb "$1"/zkctl_*.deb admin:/srv
 }
 
-# Prints both addresses of the lock holder's TLS connection.
-holder_connection() {
-    try admin "ss -Htnp state established dport = 2281 | grep pid=\$(systemctl show -P MainPID writer)," | awk '{ print $3, $4 }'
-}
-
 change_release() { # change_release DIRECTORY
-    local connection
-    connection=$(holder_connection)
     copy_packages "$1"
     job 'Rolling upgrade'
     runs_packages "$1"
+    if [ "$1" = "$debs" ]; then
+        wait_for try zk1 'zkctl cluster passwords | grep -w key' || fail 'the session passwords have no key'
+    fi
     on admin 'zkctl ensemble status'
     check_writer
-    [ "$(holder_connection)" = "$connection" ] || fail "the TLS connection $connection was closed"
-    say "the TLS connection $connection is still open"
 }
 
 create_with_previous_release() {

@@ -53,6 +53,7 @@ impl SimWorld {
         if !disk.is_damaged {
             self.on_tree_loaded(server, &mut recovered.tree);
         }
+        self.configure_keys(server, &mut config);
         Ok((config, recovered))
     }
 

@@ -130,7 +130,7 @@ impl SimWorld {
         true
     }
 
-    pub(super) fn order(&mut self, server: usize, order: &LeaderCommand) {
+    pub(in crate::sim) fn order(&mut self, server: usize, order: &LeaderCommand) {
         self.note(|| format!("S{} gets {order:?}", server + 1));
         self.operator.orders += 1;
         self.step(server, Event::LeaderCommand { number: self.operator.orders, order });

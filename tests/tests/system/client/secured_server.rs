@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use zk_tests::credentials::TestCredentials;
 use zk_tests::fixture::RawSession;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tunnel::{self, TlsTunnel};
 use zk_tests::wait;
 use zk_wire::connect::ConnectResponse;
 use zkclient::{Acl, Client, Mode, Op, Settings, Tls, perms};
@@ -61,9 +62,12 @@ impl SecuredServer {
             password: identity.password,
             read_only: Some(false),
         };
+        // A session that began with a certificate can only be resumed with one.
+        let tls = tunnel::settings(self.files.ca.as_ref(), Some(self.files.client.as_ref()));
+        let tunnel = TlsTunnel::new(self.tls_address, &tls);
         // The client may take its session back before the close arrives.
         wait::until("the session is replaced", || {
-            if let Some(mut second) = RawSession::reattach(self.process.address(), &old, 30_000) {
+            if let Some(mut second) = RawSession::reattach(tunnel.address(), &old, 30_000) {
                 second.send(Op::CLOSE_SESSION, &[]);
                 while second.receive_or_end().is_some() {}
             }

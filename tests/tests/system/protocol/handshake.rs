@@ -135,14 +135,6 @@ fn a_client_that_has_seen_a_newer_zxid_is_disconnected() {
     assert!(RawSession::with_handshake(server.address(), &with(i64::MAX)).is_none());
 }
 
-/// A12: the password is derived from the session ID in the same way as in ZooKeeper.
-#[test]
-fn the_password_is_derived_from_the_id() {
-    let server = fixture::server();
-    let conn = RawSession::open(server.address());
-    assert_eq!(conn.session.password, session_password(conn.session.session_id));
-}
-
 /// A13, A17: a reattach keeps the id and negotiates the timeout again.
 #[test]
 fn a_reattach_keeps_the_session() {

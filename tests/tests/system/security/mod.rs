@@ -11,6 +11,7 @@ mod listeners;
 mod metrics;
 mod reconnect;
 mod separate_stores;
+mod session_passwords;
 mod session_ports;
 mod stores;
 mod tls_families;

@@ -39,6 +39,9 @@ pub enum ClusterCommand {
     Recover(RecoverArgs),
     /// Transfer leadership to another member
     MoveLeader(MoveLeaderArgs),
+    /// Show or change what session passwords are derived from. After a change, each client
+    /// reconnects once
+    Passwords(PasswordsArgs),
     /// Move this host's data aside, and start over as an empty standalone server
     Reset(ClusterResetArgs),
     /// Show the members, and whether each one can be stopped safely
@@ -213,6 +216,23 @@ pub struct RecoverArgs {
 pub struct MoveLeaderArgs {
     /// The ID of the new leader
     pub id: i64,
+}
+
+/// The arguments of `cluster passwords`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct PasswordsArgs {
+    /// What to derive the passwords from (default: only show the current source)
+    #[arg(value_name = "SOURCE")]
+    pub choice: Option<PasswordChoice>,
+}
+
+/// What session passwords are derived from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum PasswordChoice {
+    /// A new random key.
+    NewKey,
+    /// ZooKeeper's formula, which is not secret. It stays for an hour, so that you can roll back.
+    Formula,
 }
 
 /// The arguments of `cluster reset`.

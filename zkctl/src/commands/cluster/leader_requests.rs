@@ -30,13 +30,18 @@ fn socket_report(ctx: &mut CommandContext<'_>) -> Result<Option<(AdminClient, En
     Ok(local_report(ctx)?.or_else(|| demo_server::report(ctx)))
 }
 
-/// Returns the local member's admin client, its status and the active membership.
-fn local_member(ctx: &mut CommandContext<'_>) -> Result<(AdminClient, EnsembleReport, Ensemble)> {
-    let Some((client, report)) = socket_report(ctx)? else {
+/// Returns the local server's admin client and its status.
+pub fn local_admin(ctx: &mut CommandContext<'_>) -> Result<(AdminClient, EnsembleReport)> {
+    socket_report(ctx)?.ok_or_else(|| {
         let message = demo_server::socket_problem(ctx)
             .unwrap_or_else(|| format!("no server answers on the local admin socket; {AS_ROOT}"));
-        return Err(CommandFailure::new(exit::NO_AUTH, message));
-    };
+        CommandFailure::new(exit::NO_AUTH, message)
+    })
+}
+
+/// Returns the local member's admin client, its status and the active membership.
+fn local_member(ctx: &mut CommandContext<'_>) -> Result<(AdminClient, EnsembleReport, Ensemble)> {
+    let (client, report) = local_admin(ctx)?;
     let membership = report.membership.clone().ok_or_else(|| standalone_failure(ctx))?;
     Ok((client, report, membership))
 }

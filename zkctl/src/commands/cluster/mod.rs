@@ -13,12 +13,14 @@ mod security_check;
 mod init;
 mod save_membership;
 mod leader_requests;
+mod passwords;
 mod join;
 mod recover;
 mod clear_data;
 
-pub use args::{ClusterCommand, DEFAULT_DATA_DIR};
+pub use args::{ClusterCommand, DEFAULT_DATA_DIR, PasswordChoice};
 pub use local_server::{StoredDataSummary, is_loopback};
+pub use passwords::change_passwords;
 pub use peers::RECOVERY_EPOCH_INCREASE;
 
 use crate::base::failure::{Result, exit};
@@ -61,6 +63,7 @@ fn dispatch(ctx: &mut CommandContext<'_>, command: &ClusterCommand) -> Result<()
         ClusterCommand::MoveLeader(args) => {
             ("move-leader", leader_requests::move_leader(ctx, args))
         }
+        ClusterCommand::Passwords(args) => ("passwords", passwords::passwords(ctx, args)),
         ClusterCommand::Reset(args) => ("reset", clear_data::reset(ctx, args)),
         ClusterCommand::Status => return status::status(ctx),
     };

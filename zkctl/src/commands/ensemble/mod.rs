@@ -8,6 +8,7 @@ mod args;
 mod job;
 mod members;
 mod checks;
+mod session_passwords;
 mod saved_context;
 mod rolling_change;
 mod restart;

@@ -19,6 +19,7 @@ use super::issued_record::IssuedRecord;
 use super::job::EnsembleJob;
 use super::members::{self, ManagedMember};
 use super::revocation::administrator;
+use super::session_passwords;
 use super::stores::{self, KEY_STORE, TRUST_STORE, decode_certificates, encode_pem};
 use crate::base::durable_file::create_dirs;
 use crate::base::failure::{Result, refuse};
@@ -266,6 +267,7 @@ fn finish(
     }
     checks::confirm_in_sync(job, members)?;
     clients.confirm_gone(job);
+    session_passwords::replace_key(job, members)?;
     // The rotation stays unfinished if any work is left, so that the job can be repeated.
     job.check_complete()?;
     let dir = issuer.dir.display().to_string();

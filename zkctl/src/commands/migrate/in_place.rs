@@ -22,6 +22,7 @@ use super::newest_data::{MigrationDataDirs, ServerProgram};
 use super::plan::SettingDisposition;
 use super::process::agent_options;
 use super::rollback_warnings;
+use super::session_passwords;
 use super::steps::{self, print_progress};
 use super::systemd_units::SystemdUnit;
 use super::undo::UndoStack;
@@ -112,6 +113,7 @@ pub fn run(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<()> {
         return Ok(());
     }
 
+    session_passwords::use_formula(ctx, &member.old)?;
     let mut undo = UndoStack::default();
     let stopped = stop(ctx, args, &member, &mut undo);
     let has_started = stopped.is_ok();

@@ -26,6 +26,7 @@ mod directories;
 mod copy_check;
 mod undo;
 mod steps;
+mod session_passwords;
 mod in_place;
 
 use std::path::Path;
@@ -299,6 +300,7 @@ fn back_to_zookeeper(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -
     let question = format!("stop zk-agent and start {} again?", conf.display());
     confirm_stop(ctx, &source, common, before.is_some(), &question)?;
     let baseline = AccessBaseline { required, ..source.access_baseline(ctx, &conf) };
+    session_passwords::use_formula(ctx, &source)?;
     let exported = PreparedData::prepare(ServerProgram::ZooKeeper, |undo| {
         steps::stop_and_export(ctx, &source, args, undo)
     })?;

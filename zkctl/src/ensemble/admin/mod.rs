@@ -8,4 +8,4 @@ pub mod client;
 pub mod report;
 
 pub use client::AdminClient;
-pub use report::{EnsembleReport, local_report};
+pub use report::{EnsembleReport, SessionPasswords, local_report};

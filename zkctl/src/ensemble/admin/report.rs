@@ -31,6 +31,15 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The time after which the user is told why a change is delayed. A normal election takes less.
 const NOTICE_DELAY: Duration = Duration::from_secs(3);
 
+/// What a server derives session passwords from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SessionPasswords {
+    Formula,
+    Key,
+    /// The sessions are moving to new passwords.
+    Changing,
+}
+
 /// A server's view of its ensemble.
 #[derive(Clone, Debug)]
 pub struct EnsembleReport {
@@ -50,6 +59,8 @@ pub struct EnsembleReport {
     pub warnings: Vec<String>,
     /// The voters that the server cannot connect to, with the cause.
     pub unreachable: BTreeMap<i64, String>,
+    /// The source of session passwords, or `None` if the server's release has only the formula.
+    pub passwords: Option<SessionPasswords>,
     /// The server's response to `self`.
     pub own_status: MemberStatus,
 }
@@ -82,6 +93,11 @@ impl EnsembleReport {
                 .filter_map(|peer| Some((peer["id"].as_i64()?, printable(peer["cause"].as_str()?))))
                 .collect(),
             warnings: items("warnings").filter_map(Value::as_str).map(printable).collect(),
+            passwords: json["passwords"].as_str().map(|name| match name {
+                "formula" => SessionPasswords::Formula,
+                "key" => SessionPasswords::Key,
+                _ => SessionPasswords::Changing,
+            }),
             own_status: MemberStatus::parse(json["self"].as_str()?)?,
         })
     }
@@ -196,6 +212,11 @@ impl AdminClient {
     /// Asks the leader to transfer leadership to server `id`.
     pub fn set_leader(&self, id: i64, limit: Duration) -> Result<EnsembleReport> {
         self.request_change(&format!("{PATH}/leader?id={id}"), "", limit)
+    }
+
+    /// Asks for a transition to `formula` or to a `new-key`, and returns once it has begun.
+    pub fn set_passwords(&self, choice: &str, limit: Duration) -> Result<EnsembleReport> {
+        self.request_change(&format!("{PATH}/passwords?use={choice}"), "", limit)
     }
 
     /// Sends a change request, and retries while its outcome is unknown, such as during an

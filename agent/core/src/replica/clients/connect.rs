@@ -7,27 +7,21 @@
 
 use std::borrow::Cow;
 
-use zk_wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_BYTES, session_password};
+use zk_wire::connect::{ConnectRequest, ConnectResponse, PASSWORD_BYTES};
 use zk_wire::jute::Reader;
 use zk_wire::{Zxid, frame, keeper};
 
 use super::ClientManager;
+use super::passwords::{KeySource, PasswordVerdict};
 use super::upstream::ClientEventContext;
 use crate::bugs::{self, PlantedBug};
-use crate::conn::{ConnPhase, HandshakeState};
+use crate::conn::{ConnPhase, HandshakeState, ResumeClaim};
 use crate::effect::Effect;
 use crate::ids::{ClientHandle, ConnId};
 use crate::refusal::RefusalCause;
 use crate::replica::context::StepContext;
 use crate::replica::pipeline::{CommitPipeline, TxnRole};
-use crate::session::auth::constant_time_eq;
 use crate::session::table::ENDING_TIMEOUT_MS;
-
-/// Returns whether a handshake asks for a new session, or has the password of the one it resumes.
-fn has_valid_password(request: &ConnectRequest<'_>) -> bool {
-    let password = request.password.unwrap_or(&[]);
-    request.session_id == 0 || constant_time_eq(password, &session_password(request.session_id))
-}
 
 fn unsupported_option_reason(option: &str, has_keeper_features: bool) -> String {
     let problem = if option == keeper::WIDE_XID_OPTION && !has_keeper_features {
@@ -58,11 +52,17 @@ impl ClientManager {
         }
 
         let decoded = ConnectRequest::decode(&mut Reader::new(bytes));
+        let is_acceptable = |request: &ConnectRequest<'_>| {
+            let password = request.password.unwrap_or_default();
+            request.session_id == 0
+                || self.passwords.judge(request.session_id, password, true)
+                    == PasswordVerdict::Valid
+        };
         // ZooKeeper ignores the protocol version. ClickHouse's additional fields shift the later
         // ones, however, so that its handshake looks malformed or seems to have a wrong password.
         // If the server offers 64-bit xids, the shell has already converted such a handshake.
         if let Some(option) = keeper::handshake_option(bytes)
-            && (server.cx.config.keeper_features || !decoded.as_ref().is_ok_and(has_valid_password))
+            && (server.cx.config.keeper_features || !decoded.as_ref().is_ok_and(is_acceptable))
         {
             let reason = unsupported_option_reason(option, server.cx.config.keeper_features);
             self.reject(server.cx, id, RefusalCause::Malformed, reason);
@@ -89,6 +89,7 @@ impl ClientManager {
             return;
         }
 
+        self.create_own_key(server.cx, server.pipeline);
         let conn = &mut self.conns[id];
         conn.has_read_only_flag = request.read_only.is_some();
         conn.timeout_ms = request
@@ -152,15 +153,69 @@ impl ClientManager {
             return;
         }
 
-        // Unlike in ZooKeeper, a wrong password does not close the owner's connection.
-        if !has_valid_password(request) {
-            let reason =
-                format!("the client sent the wrong password for session {session:#x}").into();
-            server.cx.push(Effect::ClientRefused { conn: id, cause: RefusalCause::Auth, reason });
-            self.answer_expired(server.cx, id);
+        let password = request.password.and_then(|bytes| bytes.try_into().ok());
+        let resume = ResumeClaim { session, password: password.unwrap_or_default() };
+        let conn = &mut self.conns[id];
+        let verdict = self.passwords.judge(session, &resume.password, conn.has_certificate);
+        if verdict == PasswordVerdict::Valid
+            || is_local
+            || self.passwords.source == KeySource::Own
+            || bugs::on(PlantedBug::PasswordJudgedEarly)
+        {
+            self.decide_resume(server, id, &resume);
             return;
         }
+        // A newer key may be on its way from the leader, or the leader may have been replaced.
+        conn.phase = ConnPhase::Opening;
+        conn.doubtful_resume = Some(Box::new(resume));
+        self.begin_own_sync(server, id);
+        self.release_syncs(server);
+    }
 
+    /// Resumes a session if the password is right. Unlike in ZooKeeper, a wrong one has no effect
+    /// on the session or on its owner's connection.
+    fn decide_resume(
+        &mut self,
+        server: &mut ClientEventContext,
+        id: ConnId,
+        &ResumeClaim { session, password }: &ResumeClaim,
+    ) {
+        let cx = &mut *server.cx;
+        match self.passwords.judge(session, &password, self.conns[id].has_certificate) {
+            PasswordVerdict::Valid => self.resume_with_valid_password(server, id, session),
+            _ if !self.knows_session(server.pipeline, session) => self.answer_expired(cx, id),
+            // In these two cases, another server or port may still accept the client.
+            PasswordVerdict::NeedsCertificate => {
+                let reason = format!(
+                    "session {session:#x} was opened with a certificate, and can only be resumed \
+                     with one"
+                );
+                self.reject(cx, id, RefusalCause::Auth, reason);
+            }
+            PasswordVerdict::Wrong if self.passwords.source == KeySource::Withheld => {
+                let reason = "this server cannot check session passwords, because unlike its \
+                    leader it does not require the members to authenticate";
+                self.reject(cx, id, RefusalCause::Unavailable, reason);
+            }
+            PasswordVerdict::Wrong => {
+                if bugs::on(PlantedBug::WrongPasswordCloses) {
+                    self.close_owner(cx, server.pipeline, session);
+                }
+                let reason =
+                    format!("the client sent the wrong password for session {session:#x}").into();
+                cx.push(Effect::ClientRefused { conn: id, cause: RefusalCause::Auth, reason });
+                self.answer_expired(cx, id);
+            }
+        }
+    }
+
+    fn resume_with_valid_password(
+        &mut self,
+        server: &mut ClientEventContext,
+        id: ConnId,
+        session: i64,
+    ) {
+        let is_local = self.locals.table.find(session).is_some();
         let existing = server.pipeline.sessions().find(session);
         let owner =
             existing.and_then(|existing| existing.owner).or_else(|| self.local_owner(session));
@@ -323,6 +378,10 @@ impl ClientManager {
 
     /// Completes the handshake and handles any requests that arrived during it.
     pub(super) fn on_session_ready(&mut self, server: &mut ClientEventContext, id: ConnId) {
+        if let Some(resume) = self.conns[id].doubtful_resume.take() {
+            self.decide_resume(server, id, &resume);
+            return;
+        }
         if !self.touch(server.pipeline, id) {
             // The session ended during the handshake.
             self.close(server.cx, id);
@@ -388,12 +447,10 @@ impl ClientManager {
     /// password.
     pub(super) fn answer_connect(&mut self, cx: &mut StepContext, id: ConnId, alive: bool) {
         let read_only = self.are_read_only();
+        let password =
+            if alive { self.issue_password(id, cx.now.mono_ms) } else { [0; PASSWORD_BYTES] };
         let conn = &mut self.conns[id];
-        let (session_id, timeout_ms, password) = if alive {
-            (conn.session, conn.timeout_ms, session_password(conn.session))
-        } else {
-            (0, 0, [0; PASSWORD_BYTES])
-        };
+        let (session_id, timeout_ms) = if alive { (conn.session, conn.timeout_ms) } else { (0, 0) };
         let response = ConnectResponse {
             protocol_version: 0,
             timeout_ms,

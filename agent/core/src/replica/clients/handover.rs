@@ -3,8 +3,10 @@
 //! ```text
 //! connection = session, timeout, address, the readOnly byte, established, received, sent,
 //!              identities, watches (path, marks), kept output, parked frames,
-//!              true (only for a Keeper connection)                                    all as jute
+//!              is a Keeper connection, the ID of the password's key                   all as jute
 //! ```
+//!
+//! Release 0.4.0 writes the Boolean only if it is true. It writes no key ID, and ignores ours.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,7 +19,7 @@ use super::forwarded::ForwardedWrites;
 use super::hold::{HeldConnection, LeaderContact, hold_deadline_ms};
 use crate::bugs::{self, PlantedBug};
 use crate::config::Config;
-use crate::conn::{ClientConn, ConnPhase, HandshakeState, QueuedRequest};
+use crate::conn::{ClientConn, ConnPhase, HandshakeState, IssuedPassword, QueuedRequest};
 use crate::effect::Effect;
 use crate::ids::ConnId;
 use crate::replica::context::StepContext;
@@ -97,9 +99,8 @@ impl ClientManager {
         for frame in frames {
             out.put_buffer(Some(frame));
         }
-        if conn.is_keeper && !bugs::on(PlantedBug::KeeperNotHandedOver) {
-            out.put_boolean(true);
-        }
+        out.put_boolean(conn.is_keeper && !bugs::on(PlantedBug::KeeperNotHandedOver));
+        out.put_long(conn.password.map_or(0, |password| password.key_id) as i64);
         Ok(due_ms)
     }
 
@@ -115,7 +116,7 @@ impl ClientManager {
         let mut adopted = BTreeMap::new();
         let mut parked = Vec::new();
         for (id, bytes) in conns {
-            match self.adopt_one(pipeline, *id, &mut Reader::new(bytes)) {
+            match self.adopt_one(cx, pipeline, *id, &mut Reader::new(bytes)) {
                 Ok((held, frames)) => {
                     adopted.insert(*id, held);
                     parked.extend(frames.into_iter().map(|frame| (*id, frame)));
@@ -135,6 +136,7 @@ impl ClientManager {
     /// hold.
     fn adopt_one<'a>(
         &mut self,
+        cx: &mut StepContext,
         pipeline: &mut CommitPipeline,
         id: ConnId,
         reader: &mut Reader<'a>,
@@ -158,6 +160,12 @@ impl ClientManager {
         let frame = |reader: &mut Reader<'a>| Ok(reader.buffer("Conn.frame")?.unwrap_or_default());
         let frames = decode_list(reader, "Conn.parked", frame)?;
         let is_keeper = !reader.is_empty() && reader.boolean("Conn.keeper")?;
+        let key_id = if reader.is_empty() {
+            self.readmit_formula(cx);
+            0
+        } else {
+            reader.long("Conn.key")? as u64
+        };
 
         let sessions = pipeline.sessions_mut();
         let is_free =
@@ -176,6 +184,11 @@ impl ClientManager {
         conn.handshake = HandshakeState::Answered;
         conn.has_read_only_flag = says_read_only;
         conn.is_keeper = is_keeper;
+        // The client first gets what it has been waiting for, and an upgrade that is reverted at
+        // once costs no session.
+        let kept_until_ms = cx.now.mono_ms + i64::from(timeout_ms / 3);
+        conn.password =
+            Some(IssuedPassword { key_id, sent_ms: i64::MIN, kept_until_ms, is_reported: false });
         conn.stats.received = received.max(0) as u64;
         conn.stats.sent = sent.max(0) as u64;
         for (path, marks) in &watches {

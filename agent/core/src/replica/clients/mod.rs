@@ -11,6 +11,7 @@ mod upstream;
 mod pause;
 mod write_window;
 pub mod forwarded;
+mod passwords;
 mod connect;
 mod auth;
 mod request;
@@ -52,6 +53,7 @@ use crate::time::Now;
 use crate::tree::WatchTable;
 
 pub use hold::LeaderContact;
+pub use passwords::{KeySource, PasswordState};
 pub use request::is_write;
 pub use saved_identities::saved_identities;
 use table::ConnTable;
@@ -91,6 +93,7 @@ pub struct ClientManager {
     /// The local sessions. There are none while the service is off.
     locals: LocalSessionTable,
     session_ids: SessionIdGenerator,
+    pub passwords: PasswordState,
     /// The requests that are waiting in the throttle. The queue is empty whenever no transaction is
     /// pending.
     throttled: throttle::ThrottleQueue,
@@ -127,6 +130,7 @@ impl ClientManager {
             watches: WatchTable::new(config.seed.rotate_left(32)),
             locals: LocalSessionTable::new(config.tick_ms),
             session_ids: SessionIdGenerator::new(config, now),
+            passwords: PasswordState::new(config),
             throttled: throttle::ThrottleQueue::default(),
             write_window: write_window::WriteWindow::new(),
             large_readers: Vec::new(),
@@ -245,6 +249,7 @@ impl ClientManager {
         self.read_only_at_ms()
             .min(expiry_ms)
             .min(hold_ms)
+            .min(self.password_deadline_ms())
             .min(self.delayed.deadline_ms())
             .min(locals.clock_update_due_ms().unwrap_or(i64::MAX))
     }
@@ -273,6 +278,7 @@ impl ClientManager {
         certificate: Option<&str>,
     ) {
         let conn = self.conns.open(id, |client| ClientConn::new(client, peer, cx.now.wall_ms));
+        conn.has_certificate = certificate.is_some();
         if let Some(subject) = certificate {
             conn.ids.splice(..0, certificate_identities(cx.config, subject));
         }

@@ -6,6 +6,7 @@ use crate::ids::{ClientHandle, PeerId};
 use crate::pending::UnappliedWrite;
 use crate::replica::context::StepContext;
 use crate::replica::pipeline::{CommitPipeline, TxnRole, TxnSequencer};
+use crate::session_key::KeyProgress;
 use crate::txn::TxnHeader;
 
 /// The role-specific handling of client writes, syncs and sessions.
@@ -43,6 +44,9 @@ pub trait UpstreamRole: TxnSequencer {
     /// Reports active sessions and their timeouts to the leader, followed by a sync that confirms
     /// the report's arrival.
     fn report_and_sync(&mut self, _: &mut StepContext, _active: Vec<(i64, i32)>) {}
+
+    /// Tells the leader which keys this learner has stored, and which sessions have moved to them.
+    fn report_key_progress(&mut self, _: &mut StepContext, _: KeyProgress) {}
 
     /// Returns the latest time at which this leader is known to have had a quorum.
     fn quorum_confirmed_ms(&self, _now_ms: i64) -> Option<i64> {

@@ -24,7 +24,7 @@ use crate::replica::clients::LeaderContact;
 use crate::replica::clients::forwarded::ForwardedWrites;
 use crate::replica::pipeline::{CommitPipeline, TreePresence};
 use crate::zab::election::{ElectionCandidate, ElectionState};
-use crate::zab::message::{ExtensionMessage, ListStatus};
+use crate::zab::message::ListStatus;
 use crate::zab::notification::{self, NotificationTrailer};
 
 /// The maximum number of quorum port connections that can wait for this server to become the
@@ -132,11 +132,7 @@ impl MemberRole {
                     replica.peers.store_command_result(number, answer)
                 }),
             MemberRole::Learning(learner) if learner.serves() => {
-                if !learner.send_message(replica, &ExtensionMessage::Command(number, order.clone()))
-                {
-                    let reason = "the leader runs ZooKeeper; migrate it first";
-                    replica.peers.store_command_result(number, Err(reason.to_owned()));
-                }
+                learner.forward_command(replica, number, order);
                 Ok(())
             }
             _ => Ok(()),

@@ -145,7 +145,7 @@ fn an_unanswered_read_is_handed_to_the_next_process() {
     bed.replica(FOLLOWER).hand_over_conn(now, CONN, &mut state).unwrap();
     let mut body = Vec::new();
     encode_path_watch(&mut body, "/a", false);
-    assert!(state.ends_with(&body));
+    assert!(state.windows(body.len()).any(|bytes| bytes == body));
 }
 
 /// Goal: waiting reads count with their replies, and one burst of confirmations is answered in

@@ -408,6 +408,7 @@ impl TestEnsemble {
                 node.epochs = epochs;
                 done.push_back(EffectCompletion::Epochs(epochs));
             }
+            Effect::SaveSessionKeys { keys } => node.config.session_keys = *keys,
             Effect::SaveEnsembleId { cluster } => node.stored().ensemble_id = cluster,
             Effect::SaveMembership { list } => node.stored().stored_membership = Some(*list),
             Effect::SaveProvenance { provenance, .. } => node.stored().provenance = *provenance,

@@ -44,6 +44,7 @@ impl Leader {
                 self.request_membership(replica, text, *version)
             }
             LeaderCommand::TransferLeadership(sid) => self.check_successor(replica, *sid),
+            LeaderCommand::ChangeSessionKey(choice) => self.change_session_key(replica, *choice),
         };
         let is_accepted = outcome.is_ok();
         let mut healthy = self.ids_with_leader(|learner| is_healthy(replica, learner));

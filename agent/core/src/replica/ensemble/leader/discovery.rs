@@ -18,7 +18,7 @@ use crate::log_events::LEADING;
 use crate::members::{Electorate, KnownMemberships, Sid};
 use crate::replica::ensemble::context::{PacketResult, RoleContext, RoleResult, leave, refuse};
 use crate::zab::epoch::{first_zxid, is_plausible};
-use crate::zab::extension::Marker;
+use crate::zab::extension::{self, Marker};
 use crate::zab::message::read_claim;
 use crate::zab::packet::{PROTOCOL, QuorumPacket, kind};
 
@@ -290,6 +290,7 @@ impl Leader {
                     self.resumes.is_logging(),
                 );
                 self.enter(replica, LeaderPhase::Entering);
+                self.choose_session_keys(replica);
                 replica.store_membership();
                 replica.peers.provenance.set_lineage(&mut replica.cx, lineage);
                 replica.save_epochs(epoch, epoch);
@@ -386,7 +387,10 @@ impl Leader {
         learner.membership_version = membership_version;
         learner.observer = packet.kind == kind::OBSERVERINFO;
         learner.stage = LearnerStage::Introduced;
+        learner.keys.is_shared = replica.cx.config.may_use_session_key
+            && marker.is_some_and(|marker| marker.has(extension::SESSION_KEYS));
         self.register_session_owner(peer);
+        self.advance_session_keys(replica);
 
         if self.has_quorum_connected(replica) {
             self.deadlines.deserted_ms = None;
@@ -520,6 +524,7 @@ impl Leader {
         replica.cx.log(LogLevel::Info, format!("{LEADING} epoch={epoch} history={history_end}"));
 
         let remains_leader = self.activate_inherited(replica);
+        self.advance_session_keys(replica);
         for peer in self.peers_where(|learner| learner.stage == LearnerStage::Synced) {
             self.send_up_to_date(replica, peer);
         }

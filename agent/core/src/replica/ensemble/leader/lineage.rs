@@ -115,7 +115,8 @@ impl Leader {
     ) -> Vec<u8> {
         let mut data = PROTOCOL.to_be_bytes().to_vec();
         if learner.runs_agent {
-            let flags = if self.resumes.is_logging() { extension::RESUMES } else { 0 };
+            let resumes = if self.resumes.is_logging() { extension::RESUMES } else { 0 };
+            let flags = resumes | extension::flags_of(replica.cx.config);
             extension::put_marker_with(flags, replica.peers.id, &mut data);
             let is_binding = replica.peers.members.legacy_voter().is_none();
             let membership = is_binding.then(|| replica.peers.known().committed.text.clone());

@@ -11,6 +11,7 @@ mod broadcast;
 mod pings;
 mod admission;
 mod lineage;
+mod session_keys;
 mod discovery;
 mod synchronize;
 mod sync_from_log;
@@ -120,6 +121,7 @@ pub struct LearnerHandler {
     file: file_edits::ReportedMembership,
     digest: digests::DigestCheck,
     resumes: session_resumption::SessionResumeState,
+    keys: session_keys::LearnerKeyState,
 }
 
 impl LearnerHandler {
@@ -146,6 +148,7 @@ impl LearnerHandler {
             file: file_edits::ReportedMembership::default(),
             digest: digests::DigestCheck::default(),
             resumes: session_resumption::SessionResumeState::default(),
+            keys: session_keys::LearnerKeyState::default(),
         }
     }
 }
@@ -388,6 +391,11 @@ impl Leader {
             (LearnerStage::Connected, kind::FOLLOWERINFO | kind::OBSERVERINFO) => {
                 self.on_introduction(replica, peer, packet)
             }
+            (LearnerStage::EpochSent, kind::MESSAGE) => self.on_keys_reported(
+                replica,
+                peer,
+                ExtensionMessage::decode(packet.data.unwrap_or_default())?,
+            ),
             (LearnerStage::EpochSent, kind::ACKEPOCH) => self.on_promise(replica, peer, packet),
             (LearnerStage::Offered, kind::ACK) => Ok(self.on_synced(replica, peer, packet.zxid)?),
             (stage, kind::PING) if stage >= LearnerStage::Promised && !learner.serves() => {
@@ -442,6 +450,9 @@ impl Leader {
             }
             ExtensionMessage::Active(at_ms, sessions) => {
                 self.on_active(replica, peer, at_ms, sessions)
+            }
+            ExtensionMessage::KeyProgress(progress) => {
+                self.on_key_progress(replica, peer, &progress)
             }
             _ => return refuse("the learner sent a message that only a leader may send"),
         }

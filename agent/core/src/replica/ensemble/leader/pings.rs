@@ -224,6 +224,7 @@ impl Leader {
                 self.send_confirmations(replica);
                 self.renew_revalidating_sessions(replica);
                 self.agree_on_id(replica);
+                self.advance_session_keys(replica);
                 self.warn_of_empty_quorum(replica);
                 self.apply_file_edits(replica);
                 self.yield_to_serving_voter(replica)?;

@@ -163,6 +163,7 @@ impl Leader {
         let was_database = self.learners[&peer].stage == LearnerStage::SendingDatabase;
         let from = if was_database { resume_after_snapshot(from, target) } else { from };
 
+        self.send_session_keys(replica, peer);
         // A serving leader sends a proposed membership later, with its transaction after UPTODATE.
         let known = replica.peers.known();
         let members = if self.serves() { &known.committed } else { known.newest() };
@@ -292,6 +293,8 @@ impl Leader {
             return;
         }
 
+        // The keys may have changed since NEWLEADER.
+        self.send_session_keys(replica, peer);
         let txns = txns_after(replica.peers, replica.pipeline, position);
         let committed = replica.pipeline.committed();
         replica.cx.send_peer(peer, |out| {

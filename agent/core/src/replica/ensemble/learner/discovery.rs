@@ -7,6 +7,7 @@ use crate::effect::Effect;
 use crate::ids::PeerPort;
 use crate::members::Sid;
 use crate::provenance::{LearnerDataClaim, SyncVerdict};
+use crate::replica::clients::KeySource;
 use crate::replica::ensemble::context::{
     PacketResult, RoleContext, RoleResult, duplicate_id_message, leave, leave_routinely, refuse,
     wrong_address_message,
@@ -14,7 +15,7 @@ use crate::replica::ensemble::context::{
 use crate::replica::ensemble::peers::PeerState;
 use crate::zab::epoch::first_zxid;
 use crate::zab::extension::{self, Marker, MarkerError};
-use crate::zab::message::{JoinTerms, put_claim};
+use crate::zab::message::{ExtensionMessage, JoinTerms, put_claim};
 use crate::zab::packet::{PROTOCOL, QuorumPacket, kind};
 
 /// The maximum number of attempts to connect to a leader before starting another election.
@@ -105,7 +106,11 @@ impl Learner {
         info.put_int(PROTOCOL);
         let members = &replica.peers.known().committed;
         info.put_long(replica.peers.members.for_legacy_peer(members).version);
-        extension::put_marker(replica.peers.id, &mut info);
+        extension::put_marker_with(
+            extension::flags_of(replica.cx.config),
+            replica.peers.id,
+            &mut info,
+        );
         put_claim(members.version, &claim(replica), &mut info);
         let kind = if self.observer { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
         replica.cx.send_packet(
@@ -201,6 +206,7 @@ impl Learner {
             self.terms.as_ref().and_then(|terms| terms.lineage.epoch_before(epoch));
         replica.clients.on_epoch(&mut replica.cx, epoch, previous_epoch, self.logs_resumes);
         replica.clients.on_leader_keeper_support(self.leader_runs_agent());
+        self.report_session_keys(replica, marker);
 
         if epoch > saved.accepted {
             self.phase = LearnerPhase::Promising;
@@ -211,6 +217,21 @@ impl Learner {
             self.promise(replica, -1);
         }
         Ok(())
+    }
+
+    /// Sends this server's keys to a leader that shares them, or else goes back to the formula.
+    fn report_session_keys(&self, replica: &mut RoleContext, marker: Option<Marker<'_>>) {
+        let passwords = &mut replica.clients.passwords;
+        if !marker.is_some_and(|marker| marker.has(extension::SESSION_KEYS)) {
+            passwords.stop_sharing(&mut replica.cx, KeySource::Own, self.epoch);
+        } else if !replica.cx.config.may_use_session_key {
+            passwords.stop_sharing(&mut replica.cx, KeySource::Withheld, self.epoch);
+        } else {
+            passwords.source = KeySource::Following;
+            replica
+                .cx
+                .send_message(self.peer, &ExtensionMessage::SessionKeys(passwords.keys, false));
+        }
     }
 
     /// Returns the marker in a LEADERINFO packet, or `None` if the leader runs ZooKeeper.

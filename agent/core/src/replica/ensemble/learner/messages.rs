@@ -4,6 +4,8 @@ use zk_wire::Zxid;
 
 use super::Learner;
 use crate::bugs::{self, PlantedBug};
+use crate::leader_command::LeaderCommand;
+use crate::replica::clients::KeySource;
 use crate::replica::ensemble::context::{
     PacketResult, RoleContext, leave, leave_routinely, refuse,
 };
@@ -17,14 +19,27 @@ pub(super) struct RepairProgress {
 }
 
 impl Learner {
-    /// Sends a message to the leader. Returns false if this server is not serving yet or the leader
-    /// runs ZooKeeper.
-    pub fn send_message(&self, replica: &mut RoleContext, message: &ExtensionMessage) -> bool {
-        let can_send = self.serves() && self.leader_runs_agent();
-        if can_send {
+    /// Sends a message to the leader, unless this server is not serving yet or the leader runs
+    /// ZooKeeper.
+    fn send_message(&self, replica: &mut RoleContext, message: &ExtensionMessage) {
+        if self.serves() && self.leader_runs_agent() {
             replica.cx.send_message(self.peer, message);
         }
-        can_send
+    }
+
+    /// Forwards an operator's command, or answers it here if the leader would not understand it.
+    pub fn forward_command(&self, replica: &mut RoleContext, number: i64, command: &LeaderCommand) {
+        let reason = if !self.leader_runs_agent() {
+            "the leader runs ZooKeeper; migrate it first"
+        } else if matches!(command, LeaderCommand::ChangeSessionKey(_))
+            && replica.clients.passwords.source != KeySource::Following
+        {
+            "the leader needs an upgrade, or the members do not all authenticate each other"
+        } else {
+            self.send_message(replica, &ExtensionMessage::Command(number, command.clone()));
+            return;
+        };
+        replica.peers.store_command_result(number, Err(reason.to_owned()));
     }
 
     /// Sends the membership from the configuration file to the leader. The first such message also
@@ -58,6 +73,12 @@ impl Learner {
                 replica.clients.on_session_moved(&mut replica.cx, replica.pipeline, session);
             }
             ExtensionMessage::Confirmed(at_ms) => self.on_confirmed(replica, at_ms),
+            ExtensionMessage::SessionKeys(keys, is_confirmed) => {
+                if replica.clients.passwords.source != KeySource::Following {
+                    return refuse("the leader sent session keys that it has not announced");
+                }
+                replica.clients.passwords.set(&mut replica.cx, keys, is_confirmed);
+            }
             ExtensionMessage::Compare => self.send_comparison(replica),
             ExtensionMessage::Repair if replica.peers.provenance.may_repair(&replica.cx) => {
                 replica.peers.provenance.repair_tree(&mut replica.cx);
@@ -74,6 +95,7 @@ impl Learner {
             ExtensionMessage::ConfiguredMembership(..)
             | ExtensionMessage::Command(..)
             | ExtensionMessage::Compared(..)
+            | ExtensionMessage::KeyProgress(..)
             | ExtensionMessage::Active(..) => {
                 return refuse("the leader sent a message that only a learner may send");
             }

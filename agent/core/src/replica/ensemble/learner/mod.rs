@@ -27,7 +27,7 @@ use crate::event::Event;
 use crate::ids::PeerId;
 use crate::members::Sid;
 use crate::replica::clients::ClientEventContext;
-use crate::zab::message::JoinTerms;
+use crate::zab::message::{ExtensionMessage, JoinTerms};
 use crate::zab::packet::{QuorumPacket, kind};
 use crate::zab::snapshot_stream::SnapshotReceiver;
 
@@ -348,6 +348,14 @@ impl Learner {
             }
             (_, kind::COMMIT | kind::COMMITANDACTIVATE) if is_syncing => {
                 self.on_commit(replica, packet)
+            }
+            (_, kind::MESSAGE) if is_syncing => {
+                match ExtensionMessage::decode(packet.data.unwrap_or_default())? {
+                    message @ ExtensionMessage::SessionKeys(..) => {
+                        self.on_message(replica, message)
+                    }
+                    _ => refuse("the leader sent an unexpected message during synchronization"),
+                }
             }
             (LearnerPhase::Syncing, kind::NEWLEADER) => self.on_new_leader(replica, packet),
             (LearnerPhase::Offered, kind::UPTODATE) => self.on_up_to_date(replica),

@@ -17,6 +17,7 @@ use crate::replica::clients::{ClientEventContext, LeaderContact, UpstreamRole};
 use crate::replica::context::StepContext;
 use crate::replica::ensemble::context::{PacketResult, RoleContext};
 use crate::replica::pipeline::{CommitPipeline, TxnRole, TxnSequencer};
+use crate::session_key::KeyProgress;
 use crate::txn::{TxnBody, TxnHeader};
 use crate::zab::extension;
 use crate::zab::message::ExtensionMessage;
@@ -117,6 +118,10 @@ impl UpstreamRole for LearnerHandle<'_> {
         let mut path = Vec::new();
         path.put_string("/");
         self.forward(cx, request, 0, &[], &path);
+    }
+
+    fn report_key_progress(&mut self, cx: &mut StepContext, progress: KeyProgress) {
+        cx.send_message(self.learner.peer, &ExtensionMessage::KeyProgress(progress));
     }
 
     fn leader_runs_agent(&self) -> bool {

@@ -1,0 +1,76 @@
+//! Implements `cluster passwords`, which moves all sessions to new passwords.
+
+use std::time::{Duration, Instant};
+
+use serde_json::Map;
+
+use super::args::{PasswordChoice, PasswordsArgs};
+use super::change::print_progress;
+use super::leader_requests::local_admin;
+use super::local_server::wait_timeout;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::ensemble::admin::{AdminClient, SessionPasswords};
+use crate::output::printer::print_notice;
+use crate::session::context::CommandContext;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The time after which the user is told what the command is waiting for.
+const NOTICE_DELAY: Duration = Duration::from_secs(3);
+
+pub fn passwords(ctx: &mut CommandContext<'_>, args: &PasswordsArgs) -> Result<()> {
+    let (client, report) = local_admin(ctx)?;
+    let Some(choice) = args.choice else {
+        let state = match report.passwords {
+            None | Some(SessionPasswords::Formula) => "formula",
+            Some(SessionPasswords::Key) => "key",
+            Some(SessionPasswords::Changing) => "changing",
+        };
+        return ctx.printer.record(Map::from_iter([("passwords".to_owned(), state.into())]));
+    };
+    change_passwords(ctx, &client, choice)?;
+    let source = match choice {
+        PasswordChoice::Formula => "ZooKeeper's formula",
+        PasswordChoice::NewKey => "a new key",
+    };
+    print_progress(ctx, &format!("session passwords are now derived from {source}"));
+    Ok(())
+}
+
+/// Changes the passwords through a server's local socket, and waits until the old ones are refused.
+pub fn change_passwords(
+    ctx: &CommandContext<'_>,
+    client: &AdminClient,
+    choice: PasswordChoice,
+) -> Result<()> {
+    wait_for_transition(ctx, client)?;
+    let name = match choice {
+        PasswordChoice::Formula => "formula",
+        PasswordChoice::NewKey => "new-key",
+    };
+    client.set_passwords(name, wait_timeout(ctx))?;
+    wait_for_transition(ctx, client)
+}
+
+/// A leader ends every transition in time, so only the time without a leader is limited.
+fn wait_for_transition(ctx: &CommandContext<'_>, client: &AdminClient) -> Result<()> {
+    let mut notice_at = Some(Instant::now() + NOTICE_DELAY);
+    let mut served_at = Instant::now();
+    while let Some(report) = client.report()?
+        && report.passwords == Some(SessionPasswords::Changing)
+    {
+        if report.is_serving {
+            served_at = Instant::now();
+        } else if served_at.elapsed() > wait_timeout(ctx) {
+            let message = "the server has no leader; see zkctl cluster status, and try again";
+            return Err(CommandFailure::new(exit::TIMEOUT, message));
+        }
+        if notice_at.take_if(|at| Instant::now() > *at).is_some() {
+            print_notice(
+                "waiting until each client has reconnected once, for up to three session timeouts",
+            );
+        }
+        ctx.check_interrupt()?;
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}

@@ -1,0 +1,48 @@
+//! Moves the sessions to passwords that ZooKeeper accepts, before a rollback stops zk-agent.
+
+use zk_wire::status::ServerMode;
+
+use super::installation::ServerInstallation;
+use super::newest_data::ServerProgram;
+use super::steps::print_progress;
+use crate::base::failure::Result;
+use crate::commands::cluster::{PasswordChoice, change_passwords};
+use crate::ensemble::admin::{AdminClient, SessionPasswords};
+use crate::ensemble::servers::request_timeout;
+use crate::session::context::CommandContext;
+
+/// A failure is only a warning, because a rollback must remain possible if zk-agent does not work.
+pub fn use_formula(ctx: &CommandContext<'_>, server: &ServerInstallation) -> Result<()> {
+    let status = server.srvr(ctx).filter(|status| status.program == ServerProgram::ZkAgent);
+    let Some(status) = status else { return Ok(()) };
+    let settings = server.settings.effective_settings(ServerProgram::ZkAgent);
+    let configured = settings.get("agent.adminSocket").filter(|path| path.starts_with('/'));
+    let client = match configured {
+        Some(path) => Some(AdminClient::for_socket(path.as_ref(), request_timeout(ctx))),
+        None => AdminClient::local_at(ctx, &server.address),
+    };
+
+    let is_on = |key: &str| settings.get(key).is_some_and(|value| value == "true");
+    let problem = match client.and_then(|client| Some((client.report().ok()??, client))) {
+        Some((report, _)) if report.passwords.is_none_or(|it| it == SessionPasswords::Formula) => {
+            return Ok(());
+        }
+        Some((_, client)) => {
+            print_progress(ctx, "giving each session a password that ZooKeeper accepts");
+            let Err(failure) = change_passwords(ctx, &client, PasswordChoice::Formula) else {
+                return Ok(());
+            };
+            ctx.check_interrupt()?;
+            failure.message
+        }
+        None if status.mode == ServerMode::Standalone
+            || is_on("sslQuorum")
+            || is_on("quorum.auth.serverRequireSasl") =>
+        {
+            "no server answers on the admin socket (agent.adminSocket)".to_owned()
+        }
+        None => return Ok(()),
+    };
+    eprintln!("zkctl: warning: ZooKeeper may refuse the passwords of existing sessions: {problem}");
+    Ok(())
+}
