@@ -339,10 +339,10 @@ fn a_reload_takes_new_users() {
     wait::until("the reload", || server.output().contains("reloaded users of SASL"));
     client(&server, &ANN);
     assert_eq!(respond(&mut RawSession::open(server.address()), &BOB), (Code::AUTH_FAILED, None));
-    // A client that had begun before is verified by the users of that time.
+    // The removal also affects a login in progress, and one that is complete.
     let response = BOB.text(&challenge.expect("a challenge"));
-    assert_eq!(token(&mut late, response.as_bytes()).0, Code::OK);
-    assert_eq!(identities(&mut bob), ["ip:127.0.0.1", "sasl:bob"]);
+    assert_eq!(token(&mut late, response.as_bytes()).0, Code::AUTH_FAILED);
+    assert_eq!(bob.receive_or_end(), None);
     assert!(!server.output().contains("secret"), "{}", server.output());
 }
 

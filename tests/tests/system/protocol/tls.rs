@@ -294,6 +294,7 @@ fn new_certificates_are_taken_while_it_runs() {
     std::fs::write(secured.folder.path().join("zk1.pem"), "nothing").unwrap();
     server.wait_line("certificates: refused");
     assert!(secured.connects(&secured.settings(Some(&ann))).is_ok(), "the old one is in use");
+    before.ok(Op::EXISTS, &record::path_watch("/", false));
     // Another CA for everything: the old clients are strangers from now on.
     let folder = ScratchDir::new("tls-reload-new");
     let other = TestAuthority::new(folder.path(), "ca");
@@ -308,7 +309,7 @@ fn new_certificates_are_taken_while_it_runs() {
     let new = settings(&other.path(), Some(&other.issue_client("new")));
     assert!(secured.connects(&new).is_ok());
     assert!(secured.connects(&settings(&other.path(), Some(&ann))).is_err());
-    before.ok(Op::EXISTS, &record::path_watch("/", false));
+    assert_eq!(before.receive_or_end(), None);
 }
 
 /// A certificate has to name the host of its client where the settings ask for that. An Apache server refuses every client

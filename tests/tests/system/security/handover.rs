@@ -415,21 +415,6 @@ fn a_handshake_that_began_before_the_withdrawal_is_refused() {
 }
 
 #[test]
-fn a_login_that_began_before_the_removal_is_refused() {
-    let secured = SecuredServer::start(&[]);
-    let mut conn = secured.connect_without_tls();
-    let challenge = conn.ok(Op::SASL, &[0; 4]);
-    secured.set_users("bob:secret\n");
-
-    let mut client = DigestClient::new("ann", "secret", [1; 30], CLIENTS);
-    client.step(&[]);
-    let ClientStep::Continue(token) = client.step(&challenge[4..]) else { panic!("no response") };
-    let mut request = Vec::new();
-    request.put_buffer(Some(&token));
-    assert_eq!(conn.call(Op::SASL, &request).header.code, Code::AUTH_FAILED);
-}
-
-#[test]
 fn a_withdrawal_also_ends_an_open_connection_to_the_admin_port() {
     withdraw_an_administrator(REVOCATION, false);
     withdraw_an_administrator(REVOCATION, true);
