@@ -248,6 +248,8 @@ fn finish(
     IssuedRecord::merged(&next_dir, members)?.publish(job, &next_dir, members)?;
     let mut list = CrlFile::open(&next)?;
     let clients = announce_old_clients(job, &issuer.dir, &old_info.subject, members)?;
+    // A finished rotation cannot be repeated, so stop here if the clients could not be listed.
+    job.check_complete()?;
     // Each member closes the links that were opened with old certificates. If the followers rejoin
     // one at a time and the leader comes last, no election is needed.
     let mut ordered = Vec::from_iter(members);
@@ -268,8 +270,6 @@ fn finish(
     checks::confirm_in_sync(job, members)?;
     clients.confirm_gone(job);
     session_passwords::replace_key(job, members)?;
-    // The rotation stays unfinished if any work is left, so that the job can be repeated.
-    job.check_complete()?;
     let dir = issuer.dir.display().to_string();
     job.step(&dir, "replace the old CA and certificates", |_| promote(&next_dir, &issuer.dir))?;
     job.finish(&format!(
