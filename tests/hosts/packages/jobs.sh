@@ -71,7 +71,8 @@ awk -v work="$work" '
         for (rest = $0; match(rest, /`zkctl [^`]*`/); rest = substr(rest, RSTART + RLENGTH))
             print substr(rest, RSTART + 1, RLENGTH - 2) > (work "/checks/" heading)
     }
-' "$top"/docs/{getting-started,guides}/*.md "$top"/docs/reference/{administration-without-ssh,manual-security-setup}.md
+' "$top"/docs/{getting-started,guides}/*.md "$top"/docs/reference/{administration-without-ssh,manual-security-setup}.md \
+    "$top"/docs/concepts/locks-and-fencing-tokens.md
 # tests/hosts/deploy/migrate.sh runs this section.
 rm "$work/commands/Migrate the servers"
 
