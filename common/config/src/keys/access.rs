@@ -33,7 +33,7 @@ pub const ACCESS: &[SettingKey] = &[
          that scheme with an `authProvider.*` setting"),
     switch("audit.enable").always_printed().decides(Access)
         .binds_connections(false).help(
-        "Writes an [audit log](audit-log.md) entry for each change"),
+        "Writes an [audit log](../guides/set-up-monitoring.md#audit-log) entry for each change"),
     text("4lw.commands.whitelist").default("srvr").reloads().decides(Access)
         .binds_connections(false).permissive().help(
         "A comma-separated list of the allowed four-letter words (diagnostic commands such as \
