@@ -2,7 +2,7 @@
 //!
 //! Each connection runs on its own low-priority thread. These threads access the server only
 //! through a [`QueryHandle`](crate::admin::queries::QueryHandle), so slow callers, TLS and
-//! formatting never delay the event loop. See `docs/reference/admin-api.md` for the API.
+//! formatting never delay the event loop. See `docs/reference/admin-port.md` for the API.
 
 mod origin;
 mod shared;
