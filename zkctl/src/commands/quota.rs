@@ -12,6 +12,7 @@ use crate::base::failure::{CommandFailure, Result};
 use crate::base::parallel::in_parallel;
 use crate::ensemble::diagnostics;
 use crate::ensemble::servers::servers;
+use crate::output::acl_text;
 use crate::output::printer::{OutputFormat, print_notice};
 use crate::session::client_session::ClientSession;
 use crate::session::context::{CommandContext, child};
@@ -285,16 +286,16 @@ pub fn write_limits(
     let limits_path = child(base, LIMITS);
     let usage_path = child(base, USAGE);
     let mut merged = limits.clone();
-    let open = Acl::open();
+    let acl = protect(conn, base)?;
     if conn.exists(&limits_path, false)?.is_some() {
         merged = QuotaRecord::parse(&conn.get(&limits_path, false)?.0.unwrap_or_default());
         merged.merge(limits);
         conn.set(&limits_path, Some(merged.to_string().as_bytes()), -1)?;
     } else {
         let text = merged.to_string();
-        conn.create(&limits_path, Some(text.as_bytes()), &open, Mode::Persistent)?;
+        conn.create(&limits_path, Some(text.as_bytes()), &acl, Mode::Persistent)?;
         let zero = QuotaRecord { count: 0, bytes: 0, ..QuotaRecord::none() };
-        conn.create(&usage_path, Some(zero.to_string().as_bytes()), &open, Mode::Persistent)?;
+        conn.create(&usage_path, Some(zero.to_string().as_bytes()), &acl, Mode::Persistent)?;
     }
 
     let usage = QuotaRecord::parse(&conn.get(&usage_path, false)?.0.unwrap_or_default());
@@ -308,6 +309,27 @@ pub fn write_limits(
         exceeded.push(("bytes", usage.bytes));
     }
     Ok(exceeded)
+}
+
+/// Gives the open znodes of the quota in `base` the ACL of [`ROOT`], so that only those who may set
+/// a quota can change it. Returns the ACL for new znodes.
+fn protect(conn: &ClientSession, base: &str) -> Result<Vec<Acl>> {
+    let acl = conn.get_acl(ROOT)?.0;
+    // A hidden hash cannot be copied.
+    if acl.is_empty() || acl == Acl::open() || acl_text::has_masked_digest(&acl) {
+        return Ok(Acl::open());
+    }
+    let files = [LIMITS, USAGE].map(|name| child(base, name));
+    let directories = std::iter::successors(Some(base), |path| zk_wire::path::parent(path));
+    let directories = directories.take_while(|path| path.len() > ROOT.len());
+    for path in files.iter().map(String::as_str).chain(directories) {
+        match conn.get_acl(path) {
+            Ok((current, _)) if current == Acl::open() => _ = conn.set_acl(path, &acl, -1)?,
+            Err(failure) if !failure.is_no_node() => return Err(failure),
+            _ => {}
+        }
+    }
+    Ok(acl)
 }
 
 /// Returns an ancestor or descendant of `path` that already has a quota.
