@@ -147,6 +147,7 @@ fn run_history(options: &history::HistoryOptions) -> ExitCode {
             core: Default::default(),
             port: None,
             admin_socket: None,
+            application_record: None,
         }),
         // The client port is optional here, and a user who cannot read `myid` cannot determine it.
         None => load_offline(config.clone(), Vec::new(), true)

@@ -7,6 +7,7 @@ pub mod tools;
 mod server_query;
 pub mod history;
 pub mod backup;
+mod restored_access;
 pub mod recover;
 pub mod offline;
 pub mod container;

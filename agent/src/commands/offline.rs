@@ -41,7 +41,9 @@ pub fn run(job: &DataDirCommand, settings: &OfflineToolSettings) -> Result<Strin
     let log = log_dir.display();
     Ok(match job {
         DataDirCommand::Backup { to, keep, before } => backup::run(settings, to, *keep, *before)?,
-        DataDirCommand::Recover(options) => recover::run(&paths, core, options)?,
+        DataDirCommand::Recover(options) => {
+            recover::run(&paths, core, settings.application_record.as_deref(), options)?
+        }
         DataDirCommand::SetAside => match set_aside(data_dir, Some(log_dir), clock::now().wall_ms)?
         {
             Some(aside) => {

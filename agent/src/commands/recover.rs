@@ -13,6 +13,7 @@ use zk_core::{Config, EnsembleId, LoadedState, StoredEpochs};
 use zk_wire::tool_output::ASIDE_DIRECTORY;
 use zk_wire::{Reader, Zxid};
 
+use super::restored_access::close_open_znodes;
 use super::tools::backup_writer::snapshot_bytes;
 use super::tools::stored_state::{self, StoredState};
 use super::tools::txn_format::format_utc;
@@ -81,12 +82,18 @@ pub struct RecoverOptions {
     pub json: bool,
 }
 
-/// Recovers the data and returns the text to print.
+/// Recovers the data and returns the text to print. With an `application_record`, a backup does not
+/// open the root or the recorded paths.
 ///
 /// # Errors
 /// Fails if a server is using the directory, the source cannot be loaded, or the requested epoch is
 /// out of range.
-pub fn run(configured: &DataPaths, config: &Config, options: &RecoverOptions) -> Result<String> {
+pub fn run(
+    configured: &DataPaths,
+    config: &Config,
+    application_record: Option<&Path>,
+    options: &RecoverOptions,
+) -> Result<String> {
     let mut _locks = Vec::new();
     let mut finished_view = None;
     if options.dry_run {
@@ -111,9 +118,6 @@ pub fn run(configured: &DataPaths, config: &Config, options: &RecoverOptions) ->
         warnings
             .extend(StorageVolumes::measure_without_spares(configured).set_aside_warning(bytes));
     }
-    for warning in &warnings {
-        print_message(&format!("warning: {warning}"));
-    }
     let (members, old_cluster) = membership(paths);
     let all_znodes = recovered.tree.len();
     let found_znodes = count_client_znodes(&recovered.tree);
@@ -125,11 +129,17 @@ pub fn run(configured: &DataPaths, config: &Config, options: &RecoverOptions) ->
     let new_epoch = options.epoch.unwrap_or(epoch + EPOCH_INCREMENT);
     check_epoch(paths, epoch, new_epoch)?;
     begin_epoch(&mut recovered, new_epoch);
+    let now_ms = clock::now().wall_ms;
+    if let Some(record) = application_record.filter(|_| options.from.is_some()) {
+        warnings.extend(close_open_znodes(&mut recovered.tree, record, now_ms)?);
+    }
+    for warning in &warnings {
+        print_message(&format!("warning: {warning}"));
+    }
     let tree = &recovered.tree;
     let reserved = tree.find("/zookeeper").map_or(0, |number| 1 + tree.descendants(number));
     let znodes = tree.len() as u64 - 1 - reserved;
 
-    let now_ms = clock::now().wall_ms;
     let aside = if options.dry_run {
         None
     } else {

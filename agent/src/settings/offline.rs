@@ -6,6 +6,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use zk_config::applications::enforced_record;
 use zk_config::membership::DynamicFileLookup;
 use zk_config::packaged_unit::PackagedUnit;
 use zk_config::shared_options::skip_unusable;
@@ -28,6 +29,8 @@ pub struct OfflineToolSettings {
     pub port: Option<(SocketAddr, Option<ClientTlsSettings>)>,
     /// The path of the admin socket, if it is known.
     pub admin_socket: Option<PathBuf>,
+    /// The record of the applications' paths, if the server has the secured setup.
+    pub application_record: Option<PathBuf>,
 }
 
 /// Loads the offline settings. If `needs_port` is true, also determines the client port, which may
@@ -72,5 +75,7 @@ fn assemble(
             source.file.as_deref().and_then(PackagedUnit::of_config).map(|unit| unit.admin_socket)
         }
     };
-    Ok(OfflineToolSettings { data_dir, log_dir, core, port, admin_socket })
+    let application_record =
+        source.file.as_deref().and_then(|file| enforced_record(file, |key| values.flag(key)));
+    Ok(OfflineToolSettings { data_dir, log_dir, core, port, admin_socket, application_record })
 }

@@ -7,6 +7,7 @@
 pub mod text;
 pub mod keys;
 pub mod names;
+pub mod applications;
 pub mod password;
 pub mod hosts;
 pub mod unknown_keys;

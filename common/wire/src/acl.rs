@@ -88,6 +88,18 @@ impl Acl {
         vec![Acl::new(perms::ALL, "world", "anyone")]
     }
 
+    /// Returns whether this is a `world:anyone` entry.
+    pub fn is_for_anyone(&self) -> bool {
+        self.id.scheme() == "world" && self.id.id() == "anyone"
+    }
+
+    /// Returns the permissions that an ACL grants to every client. As in ZooKeeper, an empty ACL
+    /// grants all of them.
+    pub fn granted_to_anyone(list: &[Acl]) -> i32 {
+        let initial = if list.is_empty() { perms::ALL } else { 0 };
+        list.iter().filter(|acl| acl.is_for_anyone()).fold(initial, |all, acl| all | acl.perms)
+    }
+
     /// Decodes a single entry from its wire format.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Acl> {
         Ok(Acl { perms: reader.int("ACL.perms")?, id: Id::decode(reader)? })

@@ -16,7 +16,7 @@ use crate::ensemble::admin::client::escape_strings;
 use crate::ensemble::connections::{FIELDS, from_admin_port, from_client_port};
 use crate::ensemble::diagnostics;
 use crate::ensemble::servers::servers;
-use crate::output::printer::{OutputFormat, cell, hex, print_error, print_notice};
+use crate::output::printer::{OutputFormat, cell, date, hex, print_error, print_notice};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{FourLetterResponse, ask, ephemerals, forbidden_message};
 
@@ -68,6 +68,10 @@ pub struct SessionsArgs {
     /// through the admin port of any member
     #[arg(long, value_name = "SESSION", conflicts_with = "all")]
     pub end: Option<String>,
+    /// List the addresses whose connections without TLS have ended since the server started. A
+    /// server keeps this list only if it offers TLS
+    #[arg(long, conflicts_with_all = ["all", "end"])]
+    pub plaintext: bool,
 }
 
 /// Arranges a row's cells, or the column names, in display order.
@@ -194,7 +198,31 @@ fn end_session(ctx: &mut CommandContext<'_>, id: i64) -> Result<()> {
     result
 }
 
+fn list_plaintext_use(ctx: &mut CommandContext<'_>) -> Result<()> {
+    let client = match AdminClient::local(ctx)? {
+        Some(client) => client,
+        None => AdminClient::for_command(ctx, false)?.swap_remove(0),
+    };
+    let details = query_details(&client)?;
+    let Some(addresses) = details["plaintext"].as_array() else {
+        return Err(CommandFailure::new(exit::FAILED, diagnostics::UNSUPPORTED));
+    };
+    let is_json = ctx.printer.is_json();
+    let time = |ms: &Value| match ms.as_i64() {
+        Some(ms) if !is_json => json!(date(ms)),
+        _ => ms.clone(),
+    };
+    let rows = addresses.iter().map(|row| {
+        let address = escape_strings(row["address"].clone());
+        vec![address, time(&row["last_session_ms"]), time(&row["last_connection_ms"])]
+    });
+    ctx.printer.rows(&["address", "last_session", "last_connection"], rows.collect())
+}
+
 pub fn sessions(ctx: &mut CommandContext<'_>, args: &SessionsArgs) -> Result<()> {
+    if args.plaintext {
+        return list_plaintext_use(ctx);
+    }
     if let Some(id) = &args.end {
         return end_session(ctx, parse_session_id(id)?);
     }

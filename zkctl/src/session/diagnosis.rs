@@ -3,7 +3,7 @@
 //! The extra queries are read-only and are sent only after a failure. If they fail too, the generic
 //! message is used.
 
-use zk_wire::{Acl, Code};
+use zk_wire::{Acl, Code, perms};
 use zkclient::{Client, Error, calls};
 
 use crate::base::error_messages::{self, REQUEST_BYTES_MAX};
@@ -73,14 +73,7 @@ pub fn explain(
         (Some(Code::NO_AUTH), _) => {
             let uses_parent_acl = matches!(operation, "create" | "delete");
             let acl_path = if uses_parent_acl { error_messages::parent(path) } else { path };
-            let entries = |(acl, _): (Vec<Acl>, _)| acl.iter().map(acl_text::entry).collect();
-            let acl: Option<Vec<String>> =
-                interruptible::read(client, calls::get_acl(acl_path), None).ok().map(entries);
-            Some(error_messages::not_permitted(
-                acl_path,
-                acl.map(|acl| acl.join(",")).as_deref(),
-                users,
-            ))
+            Some(explain_denial(client, acl_path, users))
         }
         (Some(Code::INVALID_ACL), _) => error_messages::explain_invalid_acl(acl),
         (Some(code), _) => ttl_ms.and_then(|ms| error_messages::explain_ttl_error(ms, code)),
@@ -91,4 +84,24 @@ pub fn explain(
         Some(reason) => failure.with_reason(operation, path, &reason),
         None => failure,
     }
+}
+
+/// Names the ACL that has denied a request. With `agent.privateSubtrees`, that can be the ACL of an
+/// ancestor of `path`.
+fn explain_denial(client: &Client, path: &str, users: &[String]) -> String {
+    let acl_of = |path| interruptible::read(client, calls::get_acl(path), None).map(|(acl, _)| acl);
+    let parent = error_messages::parent(path);
+    let (holder, acl) = match acl_of(path) {
+        Ok(acl) if Acl::granted_to_anyone(&acl) == perms::ALL => {
+            (format!("an ancestor of {path}"), None)
+        }
+        Ok(acl) => {
+            (path.to_owned(), Some(Vec::from_iter(acl.iter().map(acl_text::entry)).join(",")))
+        }
+        Err(_) if parent != "/" && acl_of(parent).is_err() => {
+            (format!("{path} or of an ancestor"), None)
+        }
+        Err(_) => (path.to_owned(), None),
+    };
+    error_messages::not_permitted(&holder, acl.as_deref(), users)
 }

@@ -1,6 +1,7 @@
 //! Operations on znodes and subtrees that several commands share.
 
 pub mod walk;
+pub mod private_subtrees;
 pub mod znode;
 pub mod create_mode;
 pub mod listing;

@@ -108,6 +108,16 @@ pub fn create_parents(
     Ok(())
 }
 
+/// Makes znodes read-only for everyone but the administrators, unless they are already restricted.
+pub fn protect(conn: &crate::session::client_session::ClientSession, paths: &[&str]) -> Result<()> {
+    for path in paths {
+        if let Some(acl) = zk_config::applications::protected_acl(&conn.get_acl(path)?.0) {
+            conn.set_acl(path, &acl, -1)?;
+        }
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

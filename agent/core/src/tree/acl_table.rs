@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use zk_wire::Acl;
 use zk_wire::jute::Reader;
-use zk_wire::{Acl, perms};
 
 use super::permission_index::PermissionIndex;
 
@@ -77,11 +77,7 @@ impl AclTable {
         let list = list.unwrap_or_default();
         let grants =
             (list.len() > UNINDEXED_ENTRIES_MAX).then(|| Box::new(PermissionIndex::new(&list)));
-        let for_anyone =
-            list.iter().filter(|acl| acl.id.scheme() == "world" && acl.id.id() == "anyone");
-        // As in ZooKeeper, an empty ACL is open.
-        let initial = if list.is_empty() { perms::ALL } else { 0 };
-        let granted_to_anyone = for_anyone.fold(initial, |all, acl| all | acl.perms);
+        let granted_to_anyone = Acl::granted_to_anyone(&list);
         let entry = InternedAcl { bytes: bytes.into(), list, grants, granted_to_anyone, uses: 0 };
         let number = match self.free.pop() {
             Some(number) => {

@@ -110,7 +110,15 @@ pub fn list(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
             });
         }
     })?;
-    Ok(object! { "clients": Json::List(rows) })
+    let addresses = shared.queries.ask(|view| Vec::from_iter(view.clients.plaintext_use.iter()))?;
+    let plaintext = addresses.into_iter().map(|(address, last)| {
+        object! {
+            "address": address.to_string(),
+            "last_session_ms": last.session_ms,
+            "last_connection_ms": last.connection_ms,
+        }
+    });
+    Ok(object! { "clients": Json::List(rows), "plaintext": Json::list(plaintext) })
 }
 
 /// Ranks the active clients by their share of the requests or of the bytes, whichever is larger.

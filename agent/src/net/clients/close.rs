@@ -7,10 +7,11 @@ use zk_core::refusal::RefusalCause;
 use super::ClientTable;
 use super::threads::find_connection;
 use crate::net::clients::batch::VISIT_COST;
-use crate::net::clients::conn::{ClientConnection, SocketOwner};
+use crate::net::clients::conn::{ClientConnection, HandshakeStage, SocketOwner};
 use crate::net::clients::io_thread::IoThreadCommand;
 use crate::net::clients::pause::ReadPauseReason;
 use crate::net::stream::reset_on_close;
+use crate::sys::clock;
 
 /// The number of hangups handled in one turn. Handling thousands at once would delay other clients.
 const HANGUPS_PER_TURN: usize = 64;
@@ -93,6 +94,10 @@ impl ClientTable {
         self.large_bytes -= conn.large_bytes as usize;
         self.open_count -= 1;
         let ip = conn.peer.ip();
+        let is_plaintext = conn.stage == HandshakeStage::Done && conn.owner.tls_version().is_none();
+        if self.tls.is_some() && is_plaintext && !conn.is_internal {
+            self.plaintext_use.add(ip, conn.frames_received > 1, clock::now().wall_ms);
+        }
         if let Some(count) = self.per_ip.get_mut(&ip) {
             *count -= 1;
             if *count == 0 {

@@ -9,6 +9,7 @@ pub mod wide_xids;
 pub mod batch;
 pub mod throttle;
 pub mod refusals;
+pub mod plaintext_use;
 pub mod queue;
 pub mod mailbox;
 pub mod io_thread;
@@ -104,6 +105,7 @@ pub struct ClientTable {
     tls: Option<Box<ClientHandshakes>>,
     pub certificates: client_certificates::ClientCertificates,
     pub refusals: RefusalLog,
+    pub plaintext_use: plaintext_use::PlaintextUse,
     /// The network threads, or `None` if the event loop performs all socket I/O.
     pub threads: Option<Box<NetworkThreads>>,
     pub counters: ConnectionCounters,
@@ -145,6 +147,7 @@ impl ClientTable {
             certificates: client_certificates::ClientCertificates::default(),
             threads: None,
             refusals: RefusalLog::default(),
+            plaintext_use: plaintext_use::PlaintextUse::default(),
             counters: ConnectionCounters::default(),
             drop_probability: 0.0,
         }

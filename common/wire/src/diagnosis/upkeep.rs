@@ -90,7 +90,37 @@ fn open_access(facts: &EnsembleFacts) -> Vec<Finding> {
              administrator",
         ));
     }
+    if facts.hosts().next().is_some() && reports.iter().any(|(_, report)| report.requires_login) {
+        findings.extend(open_subtrees(facts));
+    }
     findings
+}
+
+/// Reports the members that let every client use the open znodes below a private one.
+fn open_subtrees(facts: &EnsembleFacts) -> Option<Finding> {
+    const KEY: &str = "agent.privateSubtrees";
+    // A release without the setting does not report it.
+    let has_value = |member: &MemberFacts, value: Option<&str>| {
+        member.diagnostics().is_some_and(|own| own.settings.get(KEY).map(String::as_str) == value)
+    };
+    let lacking = facts
+        .comparable()
+        .filter(|member| has_value(member, None) || has_value(member, Some("false")));
+    let lacking = Vec::from_iter(lacking);
+    if lacking.is_empty() {
+        return None;
+    }
+    let cause = format!(
+        "{} without {KEY}, so every application can use another's znodes that have the open ACL",
+        subject(&lacking, "runs", "run")
+    );
+    let is_outdated = lacking.iter().any(|member| has_value(member, None));
+    let remedy = format!(
+        "run {}zkctl ensemble secure finish, which first names the logins that lose access. With \
+         your own setup, run zkctl ensemble restart --set {KEY}=true",
+        if is_outdated { "zkctl ensemble upgrade, and then " } else { "" }
+    );
+    Some(Finding::warning(FindingKind::Access, &lacking, cause, remedy))
 }
 
 fn missing_backup(facts: &EnsembleFacts) -> Option<Finding> {

@@ -13,7 +13,7 @@ host_states() {
     local host
     for host in $three zk4; do try "$host" 'sha256sum /etc/zk-agent/*; systemctl show -P InvocationID zk-agent'; done
 }
-server_states() { host_states | grep -v issued-certificates; }
+server_states() { host_states | grep -v -e issued-certificates -e application-paths; }
 all_states() {
     host_states
     try admin 'find zk-tls ~/.config -type f -exec sha256sum {} + 2> /dev/null | sort'

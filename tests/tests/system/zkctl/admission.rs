@@ -256,6 +256,8 @@ fn a_rollback_keeps_settings_that_changed_since_the_migration() {
         host.call(&[&words, more].concat())
     };
     says(&back("snapCount=7\nadmin.trustedUsers=root\n", &[]), 0, &[]);
+    let private = back("agent.privateSubtrees=true\n", &["--timeout=1"]);
+    says(&private, 0, &["ZooKeeper has no agent.privateSubtrees, so every client could use"]);
     says(&back("sslQuorum=true\n", &[]), 10, &["no sslQuorum instead of sslQuorum=true"]);
     says(&back("sslQuorum=true\n", &["--start", "false"]), 0, &["unless --start"]);
     says(&back("sslQuorum=true\n", &["--options-taken"]), 0, &[]);

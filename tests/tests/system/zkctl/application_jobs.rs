@@ -36,12 +36,11 @@ fn an_existing_application_keeps_its_acls_and_is_told_to_keep_its_root() {
 
     let output = hosts.job(0, "add-app shop");
     has(&output, keep_root);
-    has(&output, "zkctl acl set -R /shop x509:CN=shop:cdrwa");
+    has(&output, "end that with: zkctl ensemble secure finish");
     hosts.ok("zkctl acl get /shop > acl && grep anyone acl && ! grep x509 acl");
     has(&settings("shop", "kazoo_client.py"), "\n    # default_acl=");
     has(&settings("shop", "libzkclient.cpp"), "\n// options.default_acl");
     has(&settings("shop", "clickhouse.xml"), "</identity> -->");
-    has(&settings("shop", "java.options"), "only after all instances");
 
     // Another copy of the directory has begun a rotation.
     hosts.ok("zkctl tls init --dir newer localhost && cat newer/ca.pem >> @2/etc/ca.pem");

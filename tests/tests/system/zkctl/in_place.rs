@@ -73,6 +73,8 @@ fn a_refusal_changes_nothing() {
     member.is_refused("sideways", &[force], "to-zk-agent");
     member.is_refused("to-apache", &[force, "--zk-agent=./no-agent"], "no-agent");
     member.is_refused("to-apache", &[], "is not serving");
+    member.configure("agent.privateSubtrees=true\n");
+    member.is_refused("to-apache", &[force, "--timeout=1"], "has no agent.privateSubtrees");
     member.configure("dataDir=none\n");
     member.is_refused("to-apache", &[force], "dataDir none");
     member.configure("tickTime=2s\n");

@@ -28,6 +28,7 @@ mod jobs;
 mod keeper_source;
 mod maintenance_jobs;
 mod messages;
+mod private_subtrees;
 mod recipes;
 mod safe;
 mod screens;

@@ -64,13 +64,15 @@ fn a_running_ensemble_is_secured_in_two_phases() {
         hosts.spawn(&format!("exec timeout 600 {}", as_anyone(2, "lock /shop -- sleep 600")));
     wait::until("the lock is held", || hosts.ok("zkctl ls /shop").contains("lock"));
     has(&hosts.job(10, "secure finish --yes --wait 1"), "uses the plaintext port");
-    has(&hosts.job(0, "add-app idle"), "zkctl acl set /idle world:anyone:cdrwa");
+    hosts.job(0, "add-app idle");
+    hosts.ok(&as_anyone(1, "lock /idle/nightly -- true"));
     signal(&client, "TERM");
     super::finish(client);
     hosts.ok("zkctl create --container /recipe && zkctl create /recipe/lock");
     let question = hosts.job(9, "secure finish");
     has(&question, "close port");
-    has(&question, "/recipe: Curator's recipes");
+    has(&question, "close /idle to other applications");
+    has(&question, "127.0.0.1: had a session on the plaintext port until");
 
     hosts.search_every_nth_failure(
         STRIDE,
@@ -79,6 +81,7 @@ fn a_running_ensemble_is_secured_in_two_phases() {
             if round > 0 {
                 restore(&hosts, "started");
                 hosts.ok("zkctl acl set / world:anyone:cdrwa");
+                hosts.ok("zkctl ensemble add-app idle && zkctl acl set /idle world:anyone:cdrwa");
             }
             "secure finish --yes".to_owned()
         },
@@ -91,6 +94,8 @@ fn a_running_ensemble_is_secured_in_two_phases() {
                 hosts.ok(&format!("{with_tls} --user admin --password-file zk-tls/admin.pw ls /"));
             }
             hosts.ok("zkctl acl get / > acl && ! grep cdrwa acl");
+            hosts.ok("zkctl acl get /idle > acl && ! grep anyone acl");
+            hosts.on_all("grep -x agent.privateSubtrees=true etc/zoo.cfg");
         },
     );
     let output = hosts.job(0, "secure finish");
@@ -106,6 +111,12 @@ fn a_running_ensemble_is_secured_in_two_phases() {
     hosts.ok("sed -i \"/^server.3=/s/$/;@3:$PORT/\" @3/etc/zoo.cfg");
     assert_eq!(hosts.job(0, "secure finish --yes").matches(", restart").count(), 1);
     hosts.ok("! grep -e ';' -e ^clientPort @3/etc/zoo.cfg");
+
+    // This is how the guide undoes the phase. The addresses keep the hosts' ports apart.
+    hosts.each(|n| hosts.ok(&format!("echo clientPortAddress=@{n} >> @{n}/etc/zoo.cfg")));
+    hosts.job(0, "restart --set clientPort=$PORT --unset enforce.auth.enabled --yes");
+    hosts.ok("zkctl acl set /idle world:anyone:cdrwa");
+    hosts.each(|n| hosts.ok(&as_anyone(n, "lock /idle/nightly -- true")));
 }
 
 #[test]

@@ -98,7 +98,7 @@ secureClientPort=PORT\nsecureClientPortAddress=HOST\nsslQuorum=true\nssl.clientA
 ssl.keyStore.location=HOME/etc/HOST.pem\nssl.quorum.keyStore.location=HOME/etc/HOST.pem
 ssl.trustStore.location=HOME/etc/ca.pem\nssl.quorum.trustStore.location=HOME/etc/ca.pem
 ssl.crlFile=HOME/etc/revoked.crl\nssl.quorum.crlFile=HOME/etc/revoked.crl
-enforce.auth.enabled=true\nenforce.auth.schemes=sasl,x509
+enforce.auth.enabled=true\nenforce.auth.schemes=sasl,x509\nagent.privateSubtrees=true
 X509AuthenticationProvider.superUser=CN=admin\n";
 
 const UNSECURED_SETTINGS: &str = "tickTime=500\ninitLimit=40\nsyncLimit=20\nforceSync=no

@@ -12,6 +12,7 @@ use super::args::ClusterInitArgs;
 use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, print_progress};
 use super::local_server::{LocalServerConfig, StoredDataSummary};
 use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer, is_just_recovered};
+use super::secured_root;
 use super::security_check::check_against_peers;
 use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::zoo_cfg;
@@ -95,6 +96,9 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
     }
 
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
+    if has_standalone_data && stored.znodes <= 0 {
+        secured_root::protect_if_new(ctx, &local, &membership, &peers)?;
+    }
     let contribution =
         if has_standalone_data && change.data == DataDirAction::Keep && stored.znodes > 0 {
             format!(" with its {} znodes", stored.znodes)

@@ -10,6 +10,7 @@ mod local_server;
 mod change;
 mod peers;
 mod security_check;
+mod secured_root;
 mod init;
 mod save_membership;
 mod leader_requests;

@@ -15,6 +15,7 @@ use zk_wire::diagnosis::compare_users;
 use zk_wire::properties::PropertiesDocument;
 use zkclient::Sasl;
 
+use super::application_record::{self, ApplicationRecord};
 use super::args::AddMemberArgs;
 use super::credentials::host_subject;
 use super::issued_record::IssuedRecord;
@@ -161,12 +162,16 @@ fn set_up(
     };
     let next = settings_like(model)?;
     new_host::check(conf, &next)?;
+    if application_record::has_private_subtrees(&model.conf)? {
+        application_record::check_support(conf, "upgrade its packages")?;
+    }
     new_host::check_ports(conf, &next, model.listed.peer_ports)?;
     shared_files(model)?;
     confirm_users(job, &args.host, model, others)?;
 
     let has_key_store = !stores::paths(&model.conf, KEY_STORE).is_empty();
     let record = has_key_store.then(|| issue_certificate(job, args, model, others)).transpose()?;
+    let applications = ApplicationRecord::merged(others)?;
     let description = format!("install the users and settings of {}", model.name());
     job.step(&args.host, &description, |job| {
         // Merging the revocation lists may have changed the files and the settings.
@@ -178,6 +183,9 @@ fn set_up(
             let own = host::read(&args.issuer.dir.join(format!("{}.pem", args.host)))?;
             conf.remote.install(&key_store, own.as_bytes())?;
             record.install(conf)?;
+        }
+        if applications.exists() {
+            application_record::install(conf, &applications.paths)?;
         }
         new_host::configure(conf, &settings_like(&model)?)
     })

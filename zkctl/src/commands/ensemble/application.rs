@@ -1,13 +1,16 @@
 //! Implements `ensemble add-app`. An application logs in with a certificate, so no server reloads.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::{fs, io};
 
-use zk_wire::acl::perms;
+use zk_config::applications::{ApplicationPaths, is_writable_by_anyone, owner_entry, parse_path};
+use zk_config::names::{LOGIN_REQUIREMENTS, PRIVATE_SUBTREES, REQUIRE_SASL};
+use zk_wire::Acl;
 use zk_wire::ensemble::HostPort;
-use zk_wire::{Acl, Id};
 use zkclient::calls::Mode;
 
+use super::application_record::{ApplicationRecord, has_private_subtrees};
 use super::args::AddApplicationArgs;
 use super::certificates::{X509_SUPERUSER, check_no_rotation, with_installed_revocations};
 use super::client_settings::{
@@ -20,7 +23,7 @@ use super::job::EnsembleJob;
 use super::members::{self, ManagedMember};
 use super::server_lists::{has_generated_list, known_servers};
 use super::{checks, expiry, newer_ca, stores};
-use crate::base::failure::{Result, refuse};
+use crate::base::failure::{CommandFailure, Result, refuse};
 use crate::base::host;
 use crate::commands::quota::{self, QuotaRecord};
 use crate::commands::tls::authority::{self, CertificateAuthority, KEY_MODE};
@@ -31,6 +34,7 @@ use crate::output::acl_text;
 use crate::output::printer::print_notice;
 use crate::session::client_session::ClientSession;
 use crate::session::context::child;
+use crate::tree::znode::protect;
 
 /// The subdirectory of the CA's directory that has one directory of settings for each application.
 pub const APPS_DIR: &str = "apps";
@@ -39,7 +43,7 @@ const CLICKHOUSE_FILE: &str = "clickhouse.xml";
 pub const SETTINGS_FILES: [&str; 4] =
     [CLICKHOUSE_FILE, "java.options", "kazoo_client.py", "libzkclient.cpp"];
 
-/// Creates an application's subtree, certificate and settings, keeping those that already exist.
+/// Creates an application's subtrees, certificate and settings, keeping those that already exist.
 pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<()> {
     let name = &args.name;
     let dir = &args.issuer.dir;
@@ -64,12 +68,11 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
     if job.ctx.target.servers.contains('/') {
         return refuse("the subtree belongs below the real root; use a context without a chroot");
     }
-    let path = format!("/{name}");
-    let acl_entry = format!("x509:CN={name}:cdrwa");
+    let mut applications = ApplicationRecord::merged(&members)?;
+    let paths = choose_paths(args, &applications.paths)?;
+    applications.paths.set(name, &paths);
     let session = job.ctx.conn()?;
-    session.sync("/")?;
-    let exists = session.exists(&path, false)?.is_some();
-    let is_existing_application = exists && check_subtree(&session, &path, &acl_entry)?;
+    let subtrees = Subtrees::check(&session, name, &paths, &members)?;
     let is_revoked = has_revoked_certificate(&authority, &record, name, &members)?;
     if is_revoked {
         job.confirm(&format!(
@@ -78,44 +81,37 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
         ))?;
     }
     warn_of_rotation(&members, &authority, name);
-    if !is_existing_application && session.get_acl("/")?.0 == Acl::open() {
-        print_notice(&format!(
-            "any client can delete {path} while it is empty; restrict the ACL of /, as zkctl \
-             ensemble secure finish does"
-        ));
-    }
-    warn_of_lockouts(&members, name, exists);
+    warn_of_gaps(&session, &members, &paths, &subtrees)?;
 
-    if !exists {
-        job.step(&path, &format!("create with the ACL {acl_entry}"), |_| {
-            session
-                .create(&path, Some(b""), &acl_text::parse(&acl_entry)?, Mode::Persistent)
-                .map(drop)
-        })?;
-    }
+    applications.publish(job)?;
+    subtrees.create_missing(job, &session, &applications.paths)?;
     if args.hard_count.is_some() || args.hard_bytes.is_some() {
-        job.step(&path, "set the quota", |_| set_quota(&session, &path, args))?;
+        for path in &paths {
+            job.step(path, "set the quota", |_| set_quota(&session, path, args))?;
+        }
         if !members.iter().all(|member| member.conf.document.is_on("enforceQuota")) {
             print_notice(
                 "to enforce the quota, run: zkctl ensemble restart --set enforceQuota=true",
             );
         }
     }
+    let root = if let [only] = &paths[..] { only } else { "/" };
     let settings_dir = dir.join(APPS_DIR).join(name);
     // A ClickHouse that uses the existing file would not find its tables with another root.
     let has_unrooted_clickhouse = match lacks_clickhouse_root(&settings_dir) {
         Some(lacks_root) => lacks_root,
-        None if has_unrooted_clickhouse(&session, &path)? => {
-            print_notice(&format!("ClickHouse already uses {path}, so it gets no root"));
+        None if has_unrooted_clickhouse(&session, root)? => {
+            print_notice(&format!("ClickHouse already uses {root}, so it gets no root"));
             true
         }
         None => false,
     };
     let settings = ClientSettings {
         name,
+        root,
         servers: &servers,
         has_unrooted_clickhouse,
-        is_existing_application,
+        is_existing_application: !subtrees.open.is_empty(),
     };
     let dir = dir.display().to_string();
     job.step(&dir, "write the certificate and the client settings", |_| {
@@ -136,71 +132,151 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
         expiry::reminder(&authority.file_of(name), &format!("zkctl ensemble renew {name}"));
     job.finish(&format!(
         "{reminder}Copy {dir}/ca.pem and {dir}/{name}.pem to {CERTIFICATE_DIR} on the application's hosts.\n\
-         Connect to {} with the settings in {}.\n\
-         {}",
+         Connect to {} with the settings in {}.{}",
         settings.connection_string(),
         settings_dir.display(),
-        describe_root_and_acl(name, is_existing_application)
+        subtrees.describe_next_steps(root)
     ))
 }
 
-/// Fails if the subtree `path` has another owner. Returns whether anyone can still write to it,
-/// which is how an application that has no certificate yet is recognized.
-fn check_subtree(session: &ClientSession, path: &str, acl_entry: &str) -> Result<bool> {
-    let acl = session.get_acl(path)?.0;
-    let is_open = is_writable_by_anyone(&acl);
-    if !is_open && !acl.contains(&acl_text::parse(acl_entry)?[0]) {
-        return refuse(format!(
-            "{path} exists and belongs to someone else; choose another name, or add {acl_entry} \
-             to its ACL with zkctl acl set, keeping the entries that its current users need"
-        ));
+/// Returns the paths from the command line, or else the recorded ones, or else `/NAME`.
+fn choose_paths(args: &AddApplicationArgs, record: &ApplicationPaths) -> Result<Vec<String>> {
+    if !args.paths.is_empty() {
+        return Ok(Vec::from_iter(BTreeSet::from_iter(args.paths.iter().cloned())));
     }
-    Ok(is_open)
-}
-
-/// Returns whether an ACL lets every client change a znode or create its children.
-pub fn is_writable_by_anyone(acl: &[Acl]) -> bool {
-    let anyone = Id::new("world", "anyone");
-    acl.iter().any(|entry| entry.id == anyone && entry.perms & (perms::WRITE | perms::CREATE) != 0)
-}
-
-fn describe_root_and_acl(name: &str, is_existing_application: bool) -> String {
-    let root = format!(
-        "An existing application must keep its present root: replace /{name} with its chroot, or \
-         remove /{name} if it has none."
-    );
-    if !is_existing_application {
-        return format!(
-            "{root}\nJava code must create znodes with CREATOR_ALL_ACL, or other applications can \
-             change them."
-        );
+    if let Some(recorded) = record.paths_of(&args.name) {
+        return Ok(recorded.to_vec());
     }
-    format!(
-        "{root}\n\
-         Anyone can still write to /{name}, and its ACLs are unchanged. To make it private:\n\
-         1. Move all instances to the certificate, but keep their default ACL.\n\
-         2. Then turn on the private default ACL, as the settings describe.\n\
-         3. Then run: zkctl acl set -R /{name} x509:CN={name}:cdrwa"
-    )
+    let path = format!("/{}", args.name);
+    let path = parse_path(&path).map_err(|error| CommandFailure::usage(format!("{path}: {error}")));
+    Ok(vec![path?])
 }
 
-/// Warns if the generated settings are not enough to log in, or if a new subtree could exclude
-/// instances that are already running.
-fn warn_of_lockouts(members: &[ManagedMember], name: &str, subtree_exists: bool) {
-    if members.iter().any(|member| member.conf.document.is_on("sessionRequireClientSASLAuth")) {
+/// The state of an application's top-level znodes before the job.
+struct Subtrees<'a> {
+    missing: Vec<&'a str>,
+    /// The paths that anyone can write to after the job. Instances without a certificate may be
+    /// using them, even if they are missing at the moment, as the parents of a free lock are.
+    open: Vec<&'a str>,
+}
+
+impl<'a> Subtrees<'a> {
+    /// Fails if one of the `paths` has another owner, or cannot hold a subtree.
+    fn check(
+        session: &ClientSession,
+        name: &str,
+        paths: &'a [String],
+        members: &[ManagedMember],
+    ) -> Result<Subtrees<'a>> {
+        let admits_anonymous = members.iter().any(|member| {
+            member.endpoints.plain.is_some()
+                && !LOGIN_REQUIREMENTS.iter().any(|key| member.conf.document.is_on(key))
+        });
+        let owner = owner_entry(name);
+        let mut subtrees = Subtrees { missing: Vec::new(), open: Vec::new() };
+        session.sync("/")?;
+        for path in paths {
+            let (acl, stat) = match session.get_acl(path) {
+                Err(failure) if failure.is_no_node() => {
+                    subtrees.missing.push(path);
+                    subtrees.open.extend(admits_anonymous.then_some(path.as_str()));
+                    continue;
+                }
+                result => result?,
+            };
+            if stat.ephemeral_owner != 0 {
+                return refuse(format!(
+                    "{path} is ephemeral, and a persistent znode in its place would break the \
+                     application; leave this path out"
+                ));
+            }
+            if is_writable_by_anyone(&acl) {
+                subtrees.open.push(path);
+            } else if !acl.contains(&owner) {
+                return refuse(format!(
+                    "{path} exists and belongs to someone else; choose another path, or add {} to \
+                     its ACL with zkctl acl set, keeping the entries that its current users need",
+                    acl_text::entry(&owner)
+                ));
+            }
+        }
+        Ok(subtrees)
+    }
+
+    fn create_missing(
+        &self,
+        job: &mut EnsembleJob<'_, '_>,
+        session: &ClientSession,
+        record: &ApplicationPaths,
+    ) -> Result<()> {
+        let private_acls = record.private_acls();
+        for path in &self.missing {
+            let acl = if self.open.contains(path) { &Acl::open() } else { &private_acls[path] };
+            let text = Vec::from_iter(acl.iter().map(acl_text::entry)).join(",");
+            job.step(path, &format!("create with the ACL {text}"), |_| {
+                session.create(path, Some(b""), acl, Mode::Persistent).map(drop)
+            })?;
+        }
+        Ok(())
+    }
+
+    fn describe_next_steps(&self, root: &str) -> String {
+        let mut text = String::new();
+        if root != "/" {
+            text += &format!(
+                "\nAn existing application must keep its present root: replace {root} with its \
+                 chroot, or remove {root} if it has none."
+            );
+        }
+        if !self.open.is_empty() {
+            text += &format!(
+                "\nAnyone can still write to {}. Once all instances use the certificate, end that \
+                 with: zkctl ensemble secure finish",
+                self.open.join(", ")
+            );
+        }
+        text
+    }
+}
+
+/// Warns if the generated settings are not enough to log in, or if the servers would not keep the
+/// application's paths.
+fn warn_of_gaps(
+    session: &ClientSession,
+    members: &[ManagedMember],
+    paths: &[String],
+    subtrees: &Subtrees<'_>,
+) -> Result<()> {
+    if members.iter().any(|member| member.conf.document.is_on(REQUIRE_SASL)) {
         print_notice("the members require SASL, so the application also needs a user");
     }
-
-    let is_open_to_all = |member: &ManagedMember| {
-        member.endpoints.plain.is_some() && !member.conf.document.is_on("enforce.auth.enabled")
-    };
-    if !subtree_exists && members.iter().all(is_open_to_all) {
+    if subtrees.open.is_empty() && session.get_acl("/")?.0 == Acl::open() {
         print_notice(&format!(
-            "/{name} does not exist, so it will be private; if instances without a certificate use \
-             it now and then, as Curator's locks do, run zkctl acl set /{name} world:anyone:cdrwa, \
-             delete {APPS_DIR}/{name} in the CA's directory, and repeat this job"
+            "any client can delete {} while it is empty; restrict the ACL of /, as zkctl ensemble \
+             secure finish does",
+            paths.join(" or ")
         ));
     }
+    for member in members {
+        if has_private_subtrees(&member.conf)? {
+            continue;
+        }
+        let mut notice = format!(
+            "until zkctl ensemble secure finish has turned on {PRIVATE_SUBTREES}, other \
+             applications can use the znodes that have the open ACL"
+        );
+        let existing = paths.iter().filter(|path| !subtrees.missing.contains(&path.as_str()));
+        let existing = Vec::from_iter(existing.map(String::as_str)).join(" or ");
+        if !existing.is_empty() {
+            notice += &format!(
+                "; if {existing} is a container and disappears before then, that job creates it \
+                 again"
+            );
+        }
+        print_notice(&notice);
+        break;
+    }
+    Ok(())
 }
 
 /// Warns if another copy of the directory may be replacing the CA, without knowing this client.
@@ -257,14 +333,6 @@ fn check_name(member: &ManagedMember, name: &str) -> Result<()> {
     refuse(format!("{name} is the name of {holder}; choose another name"))
 }
 
-/// Makes a znode read-only for everyone but the administrators, unless it is already restricted.
-pub fn protect(session: &ClientSession, path: &str) -> Result<()> {
-    if session.get_acl(path)?.0 == Acl::open() {
-        session.set_acl(path, &acl_text::parse("world:anyone:r")?, -1)?;
-    }
-    Ok(())
-}
-
 /// Sets a quota that the application cannot change.
 fn set_quota(session: &ClientSession, path: &str, args: &AddApplicationArgs) -> Result<()> {
     let mut limits = QuotaRecord::none();
@@ -277,10 +345,9 @@ fn set_quota(session: &ClientSession, path: &str, args: &AddApplicationArgs) -> 
     for warning in quota::set_limits(session, path, &limits)? {
         print_notice(&warning);
     }
+    // The quota root, whose ACL the quota has copied, is open until the ensemble is secured.
     let base = quota::quota_path(path);
-    protect(session, &base)?;
-    protect(session, &child(&base, quota::LIMITS))?;
-    protect(session, &child(&base, quota::USAGE))
+    protect(session, &[&child(&base, quota::LIMITS), &child(&base, quota::USAGE), &base])
 }
 
 /// Writes or updates the settings. `known` are the servers that a generated list can contain.

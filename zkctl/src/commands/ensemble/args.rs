@@ -194,13 +194,16 @@ pub struct RemoveHostArgs {
 /// The arguments of `ensemble add-app`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct AddApplicationArgs {
-    /// The application's name. Its identity in ACLs is x509:CN=NAME, and its subtree is /NAME
+    /// The application's name. Its identity in ACLs is x509:CN=NAME
     #[arg(value_parser = parse_user_name)]
     pub name: String,
-    /// Limit the number of znodes in the subtree
+    /// The application's top-level znodes (default: those from the last run, or /NAME)
+    #[arg(value_name = "PATH", value_parser = zk_config::applications::parse_path)]
+    pub paths: Vec<String>,
+    /// Limit the number of znodes in each subtree
     #[arg(long, value_name = "N", value_parser = value_parser!(i32).range(1..))]
     pub hard_count: Option<i32>,
-    /// Limit the total data size of the subtree
+    /// Limit the total data size of each subtree
     #[arg(long, value_name = "BYTES", value_parser = value_parser!(i64).range(0..))]
     pub hard_bytes: Option<i64>,
     #[command(flatten)]

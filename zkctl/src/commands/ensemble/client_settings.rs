@@ -17,6 +17,8 @@ pub const EDITED_SERVERS_WARNING: &str =
 /// The details that a client needs. The names contain no characters that need escaping.
 pub struct ClientSettings<'a> {
     pub name: &'a str,
+    /// The chroot, which is `/` for an application with several top-level znodes.
+    pub root: &'a str,
     pub servers: &'a [HostPort],
     /// Whether the subtree holds the data of a ClickHouse that has no `root` element.
     pub has_unrooted_clickhouse: bool,
@@ -115,16 +117,21 @@ fn clickhouse_nodes(servers: &[HostPort]) -> String {
 impl ClientSettings<'_> {
     /// Returns the connection string, with the application's subtree as its chroot.
     pub fn connection_string(&self) -> String {
-        format!("{}/{}", server_list(self.servers), self.name)
+        format!("{}{}", server_list(self.servers), self.root)
     }
 
     /// Returns the comment about the chroot, in which each line begins with `marker`.
     fn root_comment(&self, marker: &str) -> String {
-        let name = self.name;
+        let root = self.root;
+        if root == "/" {
+            return format!(
+                "{marker} The application has several top-level znodes, so it has no chroot."
+            );
+        }
         format!(
-            "{marker} An existing application must keep its present root: replace /{name} with its \
+            "{marker} An existing application must keep its present root: replace {root} with its \
              chroot,
-{marker} or remove /{name} if it has none. With another root, it misses its data and its locks."
+{marker} or remove {root} if it has none. With another root, it misses its data and its locks."
         )
     }
 
@@ -136,7 +143,7 @@ impl ClientSettings<'_> {
         let code = statement.trim_start();
         let indent = &statement[..statement.len() - code.len()];
         format!(
-            "{indent}{marker} Turn on the next line only after all instances use the certificate.
+            "{indent}{marker} Optional: use the next line once all instances have the certificate.
 {indent}{marker} Instances without it cannot read private znodes, or wait for a private lock.
 {indent}{marker} {code}"
         )
@@ -147,17 +154,11 @@ impl ClientSettings<'_> {
         let name = self.name;
         let servers = self.connection_string();
         let root = self.root_comment("#");
-        let postponement = if self.is_existing_application {
-            "\n# Change the ACL only after all instances use the certificate. Instances without it
-# cannot read private znodes, or wait for a private lock."
-        } else {
-            ""
-        };
         format!(
             "# Start the application with java @java.options, and connect to {servers}
 {root}
-# No option sets a default ACL. Create znodes with ZooDefs.Ids.CREATOR_ALL_ACL, or return it from
-# Curator's ACLProvider. Otherwise, other applications can read and change them.{postponement}
+# The application can keep its ACLs. With agent.privateSubtrees on the servers, a private top-level
+# znode also protects the open znodes below it.
 -Dzookeeper.client.secure=true
 -Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty
 -Dzookeeper.ssl.keyStore.location={CERTIFICATE_DIR}/{name}.pem
@@ -170,16 +171,15 @@ impl ClientSettings<'_> {
     pub fn clickhouse(&self, password: &str) -> String {
         let name = self.name;
         let nodes = clickhouse_nodes(self.servers);
-        let root = if self.has_unrooted_clickhouse {
-            "<!-- Set no root, because ClickHouse already keeps its tables here without one. -->"
-                .to_owned()
+        let root = if self.has_unrooted_clickhouse || self.root == "/" {
+            "<!-- Set no root, because ClickHouse keeps its tables here without one. -->".to_owned()
         } else {
-            format!("<root>/{name}</root>")
+            format!("<root>{}</root>", self.root)
         };
         let mut identity = format!("<identity>{name}:{password}</identity>");
         if self.is_existing_application {
             identity = format!(
-                "<!-- Add the identity only after all ClickHouse servers use the certificate.
+                "<!-- Optional: add the identity once all ClickHouse servers use the certificate.
          Servers without it cannot read private znodes.
     {identity} -->"
             );
@@ -197,7 +197,7 @@ impl ClientSettings<'_> {
   <zookeeper>
     {nodes}
     {root}
-    <!-- Keep this secret. Without an identity, ClickHouse creates znodes that are open to all. -->
+    <!-- Keep this secret. With an identity, ClickHouse gives each of its znodes a private ACL. -->
     {identity}
   </zookeeper>
   <openSSL>
@@ -271,9 +271,10 @@ auto client = zkc::Client::open(options);
 mod tests {
     use super::*;
 
-    fn settings<'a>(name: &'a str, servers: &'a [HostPort]) -> ClientSettings<'a> {
+    fn settings<'a>(root: &'a str, servers: &'a [HostPort]) -> ClientSettings<'a> {
         ClientSettings {
-            name,
+            name: &root[1..],
+            root,
             servers,
             has_unrooted_clickhouse: false,
             is_existing_application: false,
@@ -282,7 +283,7 @@ mod tests {
 
     fn clickhouse(host: &str, has_unrooted_clickhouse: bool) -> String {
         let servers = [1, 2, 3].map(|port| HostPort { host: host.to_owned(), port });
-        ClientSettings { has_unrooted_clickhouse, ..settings("clickhouse", &servers) }
+        ClientSettings { has_unrooted_clickhouse, ..settings("/clickhouse", &servers) }
             .clickhouse("PASSWORD")
     }
 
@@ -313,7 +314,7 @@ mod tests {
     fn the_example_service_uses_the_generated_settings() {
         let servers =
             ["zk1", "zk2", "zk3"].map(|host| HostPort { host: host.to_owned(), port: 2281 });
-        let generated = settings("orders", &servers).libzkclient();
+        let generated = settings("/orders", &servers).libzkclient();
         let code = &generated[generated.find("zkc::").unwrap()..];
         let service = include_str!("../../../../docs/examples/cpp/service.cpp");
         assert!(service.replace("\n  ", "\n").contains(code));
@@ -325,7 +326,7 @@ mod tests {
             hosts.iter().map(|host| HostPort { host: (*host).to_owned(), port: 1 }).collect()
         };
         let edited_files = |servers: &[HostPort]| {
-            let settings = settings("a", servers);
+            let settings = settings("/a", servers);
             let clickhouse = settings.clickhouse("PASSWORD");
             [clickhouse, settings.java(), settings.kazoo(), settings.libzkclient()]
                 .map(|text| text.replace(":1/a", ":1/edited") + "<node>another ensemble</node>")

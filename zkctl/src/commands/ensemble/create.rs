@@ -5,9 +5,11 @@
 
 use std::time::Duration;
 
-use zk_config::names::{DATA_DIR, DATA_LOG_DIR, SECURE_CLIENT_PORT};
+use zk_config::applications::ApplicationPaths;
+use zk_config::names::{DATA_DIR, DATA_LOG_DIR, PRIVATE_SUBTREES, SECURE_CLIENT_PORT};
 use zk_wire::properties::PropertiesDocument;
 
+use super::application_record;
 use super::args::{CreateEnsembleArgs, TLS_PORT};
 use super::checks;
 use super::issued_record::IssuedRecord;
@@ -84,6 +86,7 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
                 secured_setup::install_tls_file(conf, dir, ending)?;
             }
             IssuedRecord::merged(dir, &[])?.install(conf)?;
+            application_record::install(conf, &ApplicationPaths::default())?;
             secured_setup::add_administrator(&conf.remote, dir)?;
             let mut conf = conf.read_again()?;
             let next = settings(&conf);
@@ -172,6 +175,7 @@ fn check_host(
         ));
     }
     new_host::check(conf, next)?;
+    application_record::check_support(conf, "upgrade its packages")?;
     new_host::check_ports(conf, next, PEER_PORTS)?;
     let grants = secured_setup::existing_grants(conf)?;
     if grants.is_empty() {
@@ -212,6 +216,10 @@ fn secured_settings(
     }
     for (key, value) in ACCESS_SETTINGS {
         settings.set(key, value);
+    }
+    // On an existing member, only `secure finish` names the clients that would lose access.
+    if !new_host::has_membership(&settings) {
+        settings.set(PRIVATE_SUBTREES, "true");
     }
     settings
 }

@@ -10,10 +10,12 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use zk_config::applications::is_enforced;
 use zk_config::names::{DATA_DIR, LOGIN_REQUIREMENTS};
 use zk_wire::tool_output::ERROR_PREFIX;
 use zk_wire::{Acl, Zxid};
 
+use super::application_record::{ApplicationRecord, has_private_subtrees};
 use super::args::RestoreEnsembleArgs;
 use super::checks;
 use super::job::EnsembleJob;
@@ -31,7 +33,8 @@ const STOP_SOCKET: &str = "systemctl stop zk-agent.socket 2> /dev/null || true";
 /// Starts the socket unit if it is enabled. systemd refuses that while the server is running.
 const START_SOCKET: &str = "systemctl is-active --quiet zk-agent || \
     ! systemctl is-enabled --quiet zk-agent.socket || systemctl start zk-agent.socket";
-/// The job does not run these commands itself, because applications may need the open ACL.
+/// For an ensemble that requires a login but lacks the secured setup, whose applications may need
+/// the open ACL.
 const OPEN_ROOT_WARNING: &str = "warning: the backup has an open ACL on /, so every application \
     can create top-level znodes and delete empty ones; unless an application needs that, run \
     these commands with this ensemble's context: zkctl acl set / world:anyone:r && \
@@ -98,6 +101,31 @@ impl<'a> BackupSource<'a> {
             summary.warning = Some(warnings.join("; "));
         }
         Ok(summary)
+    }
+
+    /// Restores the backup, and prints any warning that the `dry_run` did not have. That run may
+    /// have seen an outdated record of the applications' paths.
+    fn restore(&self, epoch: i64, dry_run: &StoredDataSummary) -> Result<()> {
+        let warning = self.recover(&format!("--epoch {epoch}"))?.warning;
+        if let Some(warning) = warning.filter(|new| dry_run.warning.as_ref() != Some(new)) {
+            checks::warn(self.member.name(), &warning);
+        }
+        Ok(())
+    }
+
+    /// Returns whether `zk-agent recover` closes the root and the paths in its host's record.
+    fn applies_record(&self) -> Result<bool> {
+        let conf = &self.member.conf;
+        Ok(is_enforced(|key| conf.document.is_on(key)) && has_private_subtrees(conf)?)
+    }
+
+    /// Returns whether the backup gives an ensemble that requires a login an open root.
+    fn opens_root(&self) -> bool {
+        LOGIN_REQUIREMENTS.iter().any(|key| self.member.conf.document.is_on(key))
+            && self.has_open_root().unwrap_or_else(|failure| {
+                checks::warn("cannot read the backup's ACL of /", &failure.message);
+                false
+            })
     }
 
     /// Returns whether `/` has the open ACL in the backup. The job has no credentials with which it
@@ -234,12 +262,9 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
     if let Some(warning) = &backup.warning {
         checks::warn(source.member.name(), warning);
     }
-    let is_secured = LOGIN_REQUIREMENTS.iter().any(|key| source.member.conf.document.is_on(key));
-    let opens_root = is_secured
-        && source.has_open_root().unwrap_or_else(|failure| {
-            checks::warn("cannot read the backup's ACL of /", &failure.message);
-            false
-        });
+    let applications = ApplicationRecord::merged(&members)?;
+    let closes_root = applications.exists() && source.applies_record()?;
+    let opens_root = !closes_root && source.opens_root();
     let mut states = Vec::new();
     for member in &members {
         check_can_start(member, &members)?;
@@ -272,6 +297,9 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
         ))?;
     }
 
+    if closes_root {
+        applications.publish(job)?;
+    }
     for member in &outdated {
         job.step(member.name(), "stop the server", |_| stop(member))?;
     }
@@ -291,7 +319,7 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
                 .member
                 .remote()
                 .install(&progress_file, format!("{epoch}{backup_id}").as_bytes())?;
-            source.recover(&format!("--epoch {epoch}")).map(drop)
+            source.restore(epoch, &backup)
         })?;
     }
     for member in outdated.iter().filter(|member| !is_restored_on(member)) {

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use zk_config::applications::PROTECTED_ZNODES;
 use zk_config::names::{CLIENT_PORT, CLIENT_PORT_ADDRESS, ENFORCE_AUTH};
 use zkclient::Tls;
 
-use super::application::protect;
 use super::args::IssuerArgs;
 use super::certificates::X509_SUPERUSER;
 use super::credentials::{ADMINISTRATOR, client_subject, host_subject, stored_password};
@@ -16,7 +16,6 @@ use super::{expiry, users};
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::host;
 use crate::commands::context::{self, ContextOptions};
-use crate::commands::quota;
 use crate::commands::tls::authority::{
     self, CertificateAuthority, CertificateSubject, DEFAULT_DAYS,
 };
@@ -26,6 +25,7 @@ use crate::ensemble::remote::{RemoteHost, SshArgs, is_this_host};
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::four_letter;
+use crate::tree::znode::protect;
 
 /// The endings of the keys whose files a host gets from the CA's directory.
 pub const TLS_FILES: [&str; 3] = [TRUST_STORE, KEY_STORE, CRL_FILE];
@@ -45,8 +45,6 @@ pub const ACCESS_SETTINGS: [(&str, &str); 7] = [
     ("admin.forceHttps", "true"),
     ("admin.needClientAuth", "true"),
 ];
-/// The znodes that only administrators may change.
-pub const PROTECTED_ZNODES: [&str; 3] = ["/", "/zookeeper", quota::ROOT];
 
 /// Returns the settings that let clients and members use TLS. `path` locates each of [`TLS_FILES`].
 pub fn tls_settings(path: impl Fn(&str) -> String) -> Vec<(String, String)> {
@@ -169,9 +167,7 @@ pub fn as_administrator(
 /// Protects each open znode in [`PROTECTED_ZNODES`], through the server at `address`.
 pub fn protect_root(job: &EnsembleJob<'_, '_>, dir: &Path, address: &str) -> Result<()> {
     let session = ClientSession::open(&as_administrator(job, dir, address)?)?;
-    for path in PROTECTED_ZNODES {
-        protect(&session, path)?;
-    }
+    protect(&session, &PROTECTED_ZNODES)?;
     session.close()
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use super::args::UpgradeArgs;
 use super::checks;
+use super::downgrade;
 use super::job::EnsembleJob;
 use super::members;
 use super::restart::{RollingRestart, SettingChanges};
@@ -74,6 +75,8 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
         }
         member.remote().run_with_files(&args.files, &trial)?;
     }
+
+    downgrade::confirm(job, args, &members)?;
 
     let mut versions = BTreeSet::new();
     let mut has_new_version = false;

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use zk_config::keys::split_arguments;
+use zk_config::names::PRIVATE_SUBTREES;
 use zk_wire::status::ServerMode;
 
 use super::access_check::{AccessBaseline, RequiredSettings, format_setting};
@@ -163,7 +164,7 @@ fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> 
     data_dirs.check_is_behind(target, srvr(&addresses[0]).map(|status| status.program))?;
     let required = match target {
         ServerProgram::ZkAgent => check_for_zk_agent(args, &old, &agent)?,
-        ServerProgram::ZooKeeper => check_for_zookeeper(args, &old)?,
+        ServerProgram::ZooKeeper => check_for_zookeeper(ctx, args, &old)?,
     };
     let mut baseline = old.access_baseline(ctx, conf);
     if let Err(failure) = baseline.anonymous.check_settings(&required.settings) {
@@ -259,7 +260,11 @@ fn check_for_zk_agent(
 
 /// Returns the zk-agent settings that ZooKeeper must match. They can be compared only after
 /// ZooKeeper has started, because its Java options are unknown until then.
-fn check_for_zookeeper(args: &InPlaceArgs, old: &ServerInstallation) -> Result<RequiredSettings> {
+fn check_for_zookeeper(
+    ctx: &CommandContext<'_>,
+    args: &InPlaceArgs,
+    old: &ServerInstallation,
+) -> Result<RequiredSettings> {
     if !args.options_taken
         && let Some(reason) = &old.inspection_error
     {
@@ -270,6 +275,13 @@ fn check_for_zookeeper(args: &InPlaceArgs, old: &ServerInstallation) -> Result<R
         let remedy = "add the users to ZooKeeper's JAAS file, then add --options-taken";
         return Err(failed(format!("sasl.users: ZooKeeper does not read this file; {remedy}")));
     }
+    if let Some(loss) = old.lost_privacy(ctx, &old.settings) {
+        if !args.options_taken {
+            return Err(failed(format!("{loss}; to accept that, add --options-taken")));
+        }
+        eprintln!("zkctl: warning: {loss}");
+    }
+    settings.remove(PRIVATE_SUBTREES);
     for (key, value) in settings.iter().filter(|(key, _)| is_ignored_in_file(key)) {
         eprintln!(
             "zkctl: ZooKeeper needs the option -D{key}={value}, because it does not read this key \

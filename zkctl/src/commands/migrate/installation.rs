@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use zk_config::keys::OPTION_VARIABLES;
 use zk_config::membership::DynamicFileLookup;
+use zk_config::names::PRIVATE_SUBTREES;
 use zk_wire::Zxid;
 use zk_wire::properties::PropertiesDocument;
 use zk_wire::status::ServerMode;
@@ -26,10 +27,11 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE};
 use crate::commands::tls;
-use crate::session::client_session::ConnectOptions;
+use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{Endpoint, FourLetterResponse, ask_uninterrupted, connect};
 use crate::session::server_condition::{ServerCondition, classify};
+use crate::tree::private_subtrees::describe_loss;
 
 /// How long to wait for a server to reply.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -359,6 +361,21 @@ impl ServerInstallation {
     pub fn srvr(&self, ctx: &CommandContext<'_>) -> Option<ServingStatus> {
         let endpoint = self.connect_options(ctx).endpoint(&self.address);
         ServingStatus::query(&Endpoint { timeout: REPLY_TIMEOUT, ..endpoint })
+    }
+
+    /// Describes what ZooKeeper would open, if the settings `agent` turn on private subtrees.
+    pub fn lost_privacy(
+        &self,
+        ctx: &CommandContext<'_>,
+        agent: &DiscoveredSettings,
+    ) -> Option<String> {
+        let settings = agent.effective_settings(ServerProgram::ZkAgent);
+        settings.get(PRIVATE_SUBTREES).filter(|value| value.eq_ignore_ascii_case("true"))?;
+        let session = ClientSession::open(&self.connect_options(ctx));
+        let loss = describe_loss(session.as_ref().map_err(Clone::clone), "ZooKeeper");
+        // If closing fails, the session expires on its own.
+        let _ = session.and_then(ClientSession::close);
+        Some(loss)
     }
 
     fn connect_options(&self, ctx: &CommandContext<'_>) -> ConnectOptions {

@@ -33,6 +33,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use zk_config::keys::{self, SettingRiskArea};
+use zk_config::names::PRIVATE_SUBTREES;
 use zk_wire::properties::is_secret;
 
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -227,9 +228,11 @@ fn required_for_rollback(
         unchanged(failure)
     })?;
     let settings = agent.settings.effective_settings(ServerProgram::ZkAgent);
-    // Each program has its own directories, and ZooKeeper's admin port follows different rules.
+    // Each program has its own directories, and ZooKeeper's admin port follows different rules. The
+    // operator confirms the loss of private subtrees, which no setting of ZooKeeper can replace.
     let is_program_specific = |key: &&String| {
         key.starts_with("admin.")
+            || *key == PRIVATE_SUBTREES
             || keys::find(key).is_some_and(|row| row.decides == Some(SettingRiskArea::Data))
     };
     let required = RequiredSettings {
@@ -283,6 +286,10 @@ fn back_to_zookeeper(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -
     if let Some(warning) = request_limit::warning(&agent, &source.settings) {
         eprintln!("zkctl: {warning}");
     }
+    let lost_privacy = source.lost_privacy(ctx, &agent);
+    if let Some(loss) = &lost_privacy {
+        eprintln!("zkctl: warning: {loss}");
+    }
     let required = if args.options_taken { None } else { required_for_rollback(&source, common)? };
 
     let [data, _] = steps::configured_dirs(common);
@@ -297,7 +304,8 @@ fn back_to_zookeeper(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -
         return Ok(());
     }
 
-    let question = format!("stop zk-agent and start {} again?", conf.display());
+    let consequence = if lost_privacy.is_some() { ", which opens those znodes" } else { "" };
+    let question = format!("stop zk-agent and start {} again{consequence}?", conf.display());
     confirm_stop(ctx, &source, common, before.is_some(), &question)?;
     let baseline = AccessBaseline { required, ..source.access_baseline(ctx, &conf) };
     session_passwords::use_formula(ctx, &source)?;

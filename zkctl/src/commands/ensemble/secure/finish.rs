@@ -1,33 +1,35 @@
-//! Implements `ensemble secure finish`, which takes access away from anonymous clients.
+//! Implements `ensemble secure finish`, which takes access away from anonymous clients, and makes
+//! the applications' subtrees private.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use zk_config::applications::{PROTECTED_ZNODES, is_writable_by_anyone};
+use zk_config::names::PRIVATE_SUBTREES;
+use zk_wire::Acl;
 use zk_wire::acl::perms;
 use zk_wire::properties::PropertiesDocument;
-use zk_wire::{Acl, Code};
 
+use super::subtrees::{self, TopLevelZnodes};
 use super::{advertised, lockouts, preconditions, start};
 use crate::base::failure::{Result, refuse};
+use crate::commands::ensemble::application_record::{self, ApplicationRecord};
 use crate::commands::ensemble::args::SecureEnsembleArgs;
+use crate::commands::ensemble::checks;
 use crate::commands::ensemble::credentials::ADMINISTRATOR;
 use crate::commands::ensemble::job::EnsembleJob;
 use crate::commands::ensemble::members::ManagedMember;
 use crate::commands::ensemble::new_host::{self, ADMIN_ADDRESS, ADMIN_SWITCH};
 use crate::commands::ensemble::restart::{RollingRestart, SettingChanges};
-use crate::commands::ensemble::rolling_change::{RollingChange, members_to_advance};
-use crate::commands::ensemble::secured_setup::{
-    self, ACCESS_SETTINGS, PLAINTEXT_KEYS, PROTECTED_ZNODES,
-};
-use crate::commands::ensemble::{application, checks};
+use crate::commands::ensemble::rolling_change::{RollingChange, SettingsEdit, members_to_advance};
+use crate::commands::ensemble::secured_setup::{self, ACCESS_SETTINGS, PLAINTEXT_KEYS};
 use crate::output::printer::printable;
 use crate::session::client_session::ClientSession;
-use crate::session::context::child;
 
 /// The settings of the admin port that keep their values, because they may restrict access to it.
 const KEPT_KEYS: [&str; 2] = [ADMIN_SWITCH, ADMIN_ADDRESS];
-/// The number of top-level znodes that are examined for the job's warnings. The rest are skipped.
-const TOP_LEVEL_ZNODES_MAX: usize = 100;
+/// The number of open or ephemeral top-level znodes that the job names. The rest are skipped.
+const NAMED_ZNODES_MAX: usize = 100;
 
 pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result<()> {
     let dir = &args.issuer.dir;
@@ -37,48 +39,85 @@ pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Resul
     }
     let servers: Vec<_> = members.iter().map(|member| member.client_address(true)).collect();
     job.ctx.target = secured_setup::as_administrator(job, dir, &servers.join(","))?;
-    let outdated = outdated_members(&members)?;
-    let session = ClientSession::open(&job.ctx.target)?;
-    let tree = TreeAccess::read(&session)?;
-    session.close()?;
-
-    if !outdated.is_empty() {
+    let outdated = outdated_members(&members, &with_private_subtrees)?;
+    let unsecured = outdated_members(&members, &with_access_control)?;
+    for member in &members {
+        application_record::check_support(&member.conf, "first run zkctl ensemble upgrade")?;
+    }
+    if !unsecured.is_empty() {
         lockouts::check(job, &members)?;
-        check_hosts(&outdated)?;
+        lockouts::warn_of_plaintext_use(&members);
+        check_hosts(&unsecured)?;
     }
-    if !outdated.is_empty() || tree.needs_protection {
-        confirm(job, &outdated, &tree)?;
+
+    let mut record = ApplicationRecord::merged(&members)?;
+    let session = ClientSession::open(&job.ctx.target)?;
+    let top_level = TopLevelZnodes::read(&session)?;
+    top_level.adopt_applications(dir, &mut record.paths);
+    let root = RootAccess::read(&session)?;
+    let mut changes = describe_restart(&unsecured);
+    changes.extend(root.describe_change(&top_level));
+    let to_close = Vec::from_iter(top_level.to_close(&record.paths).into_keys());
+    if !to_close.is_empty() {
+        changes.push(format!("close {} to other applications", to_close.join(", ")));
     }
+    let enables_setting =
+        members.iter().any(|member| !member.conf.document.is_on(PRIVATE_SUBTREES));
+    if enables_setting {
+        changes.push(format!("make each top-level znode protect its subtree ({PRIVATE_SUBTREES})"));
+    }
+    if enables_setting || !to_close.is_empty() {
+        let logins = subtrees::known_logins(dir, &members)?;
+        top_level.warn_of_losses(&session, &record.paths, &logins, enables_setting);
+    }
+    session.close()?;
+    if !changes.is_empty() {
+        let blind_spot = "cannot see all probes or clients that connect only occasionally, and it ";
+        let blind_spot = if unsecured.is_empty() { "" } else { blind_spot };
+        job.confirm(&format!("the job {blind_spot}will {}", changes.join("; ")))?;
+    }
+
+    record.publish(job)?;
     if !outdated.is_empty() {
-        close_plaintext_ports(job, dir, &servers, &members, &outdated)?;
+        restart_secured(job, dir, &servers, &members, &outdated)?;
     }
-    let has_own_acl = tree.root_acl != Acl::open()
-        && tree.root_acl.iter().any(|entry| entry.perms != perms::READ);
     let description =
-        if has_own_acl { "keep its own ACL" } else { "allow only administrators to write" };
+        if root.has_own_acl() { "keep its own ACL" } else { "allow only administrators to write" };
     job.step("/", description, |job| {
         job.retry("/", |job| secured_setup::protect_root(job, dir, &servers.join(",")))
     })?;
+    // Until now, a container could disappear, and a client could create a top-level znode.
+    let session = ClientSession::open(&job.ctx.target)?;
+    let top_level = TopLevelZnodes::read(&session)?;
+    top_level.close(job, &session, &record.paths)?;
+    session.close()?;
+    job.finish(&summary(&root, &top_level.unclaimed(&record.paths)))
+}
 
+fn summary(root: &RootAccess, open_subtrees: &[&str]) -> String {
     let mut summary = "The ensemble is secured.".to_owned();
-    if has_own_acl && application::is_writable_by_anyone(&tree.root_acl) {
+    if root.has_own_acl() && is_writable_by_anyone(&root.acl) {
         summary += "\nEvery client that can log in can still create top-level znodes. To end that, \
                     run: zkctl acl set / world:anyone:r";
     }
-    if !tree.open_subtrees.is_empty() {
+    if !open_subtrees.is_empty() {
+        let named = &open_subtrees[..open_subtrees.len().min(NAMED_ZNODES_MAX)];
         summary += &format!(
             "\nEvery client that can log in can still write to {}.\n\
-             Once all instances of an application create private znodes, run: zkctl acl set -R \
-             PATH x509:CN=NAME:cdrwa",
-            printable(&tree.open_subtrees.join(", "))
+             To give such a znode to an application, run zkctl ensemble add-app NAME with all of \
+             its paths, and repeat this job.",
+            printable(&named.join(", "))
         );
     }
-    job.finish(&summary)
+    summary
 }
 
 /// Returns the members that need a restart. A plaintext port may be defined only in the membership.
-fn outdated_members(members: &[ManagedMember]) -> Result<Vec<&ManagedMember>> {
-    let changed = members_to_advance(members, &with_access_control)?;
+fn outdated_members<'a>(
+    members: &'a [ManagedMember],
+    edit: SettingsEdit<'_, ManagedMember>,
+) -> Result<Vec<&'a ManagedMember>> {
+    let changed = members_to_advance(members, edit)?;
     let is_changed = |id| changed.iter().any(|member| member.listed.id == id);
     let outdated = members
         .iter()
@@ -86,46 +125,40 @@ fn outdated_members(members: &[ManagedMember]) -> Result<Vec<&ManagedMember>> {
     Ok(outdated.collect())
 }
 
-/// Who can write to the top of the tree.
-#[derive(Default)]
-struct TreeAccess {
+/// Who can write to the root.
+struct RootAccess {
+    acl: Vec<Acl>,
     /// Whether the job would change the ACL of `/` or of a znode of the servers.
     needs_protection: bool,
-    root_acl: Vec<Acl>,
-    /// The top-level znodes that could be containers. Servers do not tell clients which ones are.
-    possible_containers: Vec<String>,
-    open_subtrees: Vec<String>,
-    /// The ephemeral top-level znodes, which their owners could not create again.
-    ephemerals: Vec<String>,
 }
 
-impl TreeAccess {
-    fn read(session: &ClientSession) -> Result<TreeAccess> {
-        session.sync("/")?;
-        let mut tree = TreeAccess { root_acl: session.get_acl("/")?.0, ..TreeAccess::default() };
+impl RootAccess {
+    fn read(session: &ClientSession) -> Result<RootAccess> {
+        let mut root = RootAccess { acl: session.get_acl("/")?.0, needs_protection: false };
         for path in PROTECTED_ZNODES {
-            tree.needs_protection |= session.get_acl(path)?.0 == Acl::open();
+            root.needs_protection |= session.get_acl(path)?.0 == Acl::open();
         }
-        let names = BTreeSet::from_iter(session.children("/", false)?.0);
-        for name in names.iter().filter(|name| *name != "zookeeper").take(TOP_LEVEL_ZNODES_MAX) {
-            let path = child("/", name);
-            let (acl, stat) = match session.get_acl(&path) {
-                Err(failure) if failure.code == Some(Code::NO_NODE) => continue,
-                result => result?,
-            };
-            if stat.ephemeral_owner != 0 {
-                tree.ephemerals.push(path);
-                continue;
-            }
-            // The server deletes a container once its last child is gone.
-            if stat.num_children > 0 && stat.data_length == 0 {
-                tree.possible_containers.push(path.clone());
-            }
-            if application::is_writable_by_anyone(&acl) {
-                tree.open_subtrees.push(path);
-            }
+        Ok(root)
+    }
+
+    fn has_own_acl(&self) -> bool {
+        self.acl != Acl::open() && self.acl.iter().any(|entry| entry.perms != perms::READ)
+    }
+
+    /// Describes the change for the confirmation, and warns about the znodes that it affects.
+    fn describe_change(&self, top_level: &TopLevelZnodes) -> Option<String> {
+        if self.acl != Acl::open() {
+            return self.needs_protection.then(|| "protect /zookeeper".to_owned());
         }
-        Ok(tree)
+        for path in top_level.ephemerals().take(NAMED_ZNODES_MAX) {
+            let warning = "its owner cannot create this ephemeral znode again below a protected \
+                           root; to keep that possible, first give / its own ACL with zkctl \
+                           acl set";
+            checks::warn(&printable(path), warning);
+        }
+        let change = "protect the root, so that only administrators can create or delete a \
+                      top-level znode";
+        Some(change.to_owned())
     }
 }
 
@@ -155,12 +188,8 @@ fn check_hosts(members: &[&ManagedMember]) -> Result<()> {
     Ok(())
 }
 
-/// Asks before the changes, because a client that is not connected right now cannot be seen.
-fn confirm(
-    job: &EnsembleJob<'_, '_>,
-    outdated: &[&ManagedMember],
-    tree: &TreeAccess,
-) -> Result<()> {
+/// Describes the changes to the members that still admit anonymous clients.
+fn describe_restart(outdated: &[&ManagedMember]) -> Vec<String> {
     let mut changes = Vec::new();
     let plain = outdated.iter().filter_map(|member| member.endpoints.plain.as_ref());
     for port in BTreeSet::from_iter(plain.map(|endpoint| endpoint.port)) {
@@ -178,36 +207,11 @@ fn confirm(
         );
         changes.push("enforce quotas, even exceeded ones (see zkctl quota list)".to_owned());
     }
-    if tree.needs_protection && tree.root_acl != Acl::open() {
-        changes.push("protect /zookeeper".to_owned());
-    } else if tree.needs_protection {
-        changes.push(
-            "protect the root, so that creating or deleting a top-level znode fails with NoAuth, \
-             even if the znode exists"
-                .to_owned(),
-        );
-        for path in &tree.ephemerals {
-            let warning = "its owner cannot create this ephemeral znode again below a protected \
-                           root; to keep that possible, first give / its own ACL with zkctl \
-                           acl set";
-            checks::warn(&printable(path), warning);
-        }
-        if !tree.possible_containers.is_empty() {
-            let warning = "Curator's recipes create their parents as containers, which disappear \
-                           when they are empty and cannot be created again below a protected \
-                           root; if that applies, first run zkctl create PATH/keep, or, if PATH \
-                           itself is the lock, run zkctl create PATH once it has disappeared";
-            checks::warn(&printable(&tree.possible_containers.join(", ")), warning);
-        }
-    }
-    job.confirm(&format!(
-        "the job cannot see probes or clients that connect only occasionally, and it will {}",
-        changes.join("; ")
-    ))
+    changes
 }
 
 /// Adds the administrator's user, and restarts the `outdated` members without a plaintext port.
-fn close_plaintext_ports(
+fn restart_secured(
     job: &mut EnsembleJob<'_, '_>,
     dir: &Path,
     servers: &[String],
@@ -223,8 +227,23 @@ fn close_plaintext_ports(
     }
     // A member's line may have been given its port again since the first phase.
     advertised::withdraw(job, members, dir, servers)?;
-    let description = "accept only TLS clients that log in, restart";
-    restart.apply(job, outdated.to_vec(), description, &with_access_control)
+    let description = if outdated.iter().any(|member| member.endpoints.plain.is_some()) {
+        "accept only TLS clients that log in, restart"
+    } else {
+        "apply the settings of the secured setup, restart"
+    };
+    restart.apply(job, outdated.to_vec(), description, &with_private_subtrees)
+}
+
+fn with_private_subtrees(
+    member: &ManagedMember,
+    settings: &PropertiesDocument,
+) -> PropertiesDocument {
+    let mut next = with_access_control(member, settings);
+    if !next.is_on(PRIVATE_SUBTREES) {
+        next.set(PRIVATE_SUBTREES, "true");
+    }
+    next
 }
 
 fn with_access_control(_: &ManagedMember, settings: &PropertiesDocument) -> PropertiesDocument {

@@ -1,14 +1,16 @@
-//! Finds the connected clients that a secured ensemble would reject.
+//! Finds the connected and the recent clients that a secured ensemble would reject.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::base::failure::{Result, refuse};
 use crate::base::host;
+use crate::commands::ensemble::checks;
 use crate::commands::ensemble::job::EnsembleJob;
 use crate::commands::ensemble::members::{ManagedMember, query, zkctl};
-use crate::output::printer::{cell, printable};
+use crate::output::printer::{cell, date, printable};
 
 /// How long a client may take to complete its login, or to disconnect.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,6 +39,33 @@ pub fn check(job: &mut EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result
         "this would lock out {count} of the connected clients; stop them, or move them to TLS with \
          the settings from zkctl ensemble add-app"
     ))
+}
+
+/// Lists the addresses that have used the plaintext ports, as far as the members remember.
+pub fn warn_of_plaintext_use(members: &[ManagedMember]) {
+    // The times of each address's last session and last connection.
+    let mut addresses = BTreeMap::<String, [Option<i64>; 2]>::new();
+    for member in members.iter().filter(|member| member.endpoints.plain.is_some()) {
+        let script = zkctl(&["sessions", "--plaintext"]);
+        match query(member.remote(), &script, |rows| rows.as_array().cloned()) {
+            Ok(rows) => {
+                for row in rows {
+                    let [session, connection] = addresses.entry(cell(&row["address"])).or_default();
+                    *session = row["last_session"].as_i64().max(*session);
+                    *connection = row["last_connection"].as_i64().max(*connection);
+                }
+            }
+            Err(failure) => checks::warn("cannot list the earlier clients", &failure.message),
+        }
+    }
+    for (address, times) in addresses {
+        let warning = match times {
+            [Some(ms), _] => format!("had a session on the plaintext port until {}", date(ms)),
+            [None, Some(ms)] => format!("last probed the plaintext port at {}", date(ms)),
+            [None, None] => continue,
+        };
+        checks::warn(&printable(&address), &warning);
+    }
 }
 
 /// Describes a row of `zkctl sessions`, unless its client has TLS and a verified login.

@@ -1,13 +1,14 @@
 //! Implements `ensemble secure`, which gives a running ensemble the setup of `ensemble create`.
 //!
 //! `start` only adds access, and `finish` takes it away from anonymous clients. Neither phase
-//! loosens a protection, or changes an application's znodes. The members' configuration files hold
-//! all progress, so a repeated phase restarts only the members that still need it.
+//! loosens a protection, or changes an ACL below an application's top-level znodes. The members'
+//! files hold all progress, so a repeated phase restarts only the members that still need it.
 
 mod preconditions;
 mod advertised;
 mod start;
 mod lockouts;
+mod subtrees;
 mod finish;
 
 use super::args::{SecureEnsembleArgs, SecuringPhase};

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use zk_config::applications::is_writable_by_anyone;
 use zk_secure::certificate::CertificateInfo;
 use zk_wire::diagnosis::{EnsembleFacts, MemberState, Rejection};
 
 use super::host_of;
 use crate::base::failure::Result;
 use crate::base::parallel::in_parallel;
-use crate::commands::ensemble::application::is_writable_by_anyone;
 use crate::commands::ensemble::certificates::{next_ca_dir, with_installed_revocations};
 use crate::commands::ensemble::issued_record::IssuedRecord;
 use crate::commands::ensemble::members::ManagedMember;

@@ -76,6 +76,9 @@ fn every_recorded_sickness_is_named_and_no_healthy_member_is_blamed() {
             !matches!(finding.kind, ServerWarning | Backup) || finding.to_string().contains(words)
         });
 
+        // The recorded release has no private subtrees.
+        findings.retain(|finding| !finding.cause.contains("without agent.privateSubtrees"));
+
         assert_eq!(
             Vec::from_iter(findings.iter().map(|finding| finding.kind)),
             kinds,
