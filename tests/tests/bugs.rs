@@ -87,9 +87,6 @@ const FOUND: &[(&str, &str)] = &[
     ("wrong-password-closes", "i58_guesses_have_no_effect"),
     ("formula-kept", "i58_guesses_have_no_effect"),
     ("key-issued-early", "i59_passwords_stay_valid"),
-    ("keys-not-adopted", "i59_passwords_stay_valid"),
-    ("moved-at-answer", "i59_passwords_stay_valid"),
-    ("password-judged-early", "i59_passwords_stay_valid"),
 ];
 
 /// The bugs that [`SimWorld::client_moves_unseen`] finds, with its argument and the invariant.
@@ -160,11 +157,7 @@ fn plan_for(bug: &str, seed: u64) -> SimPlan {
             faults_ms: 5_000,
             ..faulty(&[SimFault::SlowDisk])
         },
-        "formula-kept"
-        | "key-issued-early"
-        | "keys-not-adopted"
-        | "moved-at-answer"
-        | "password-judged-early" => SimPlan::changing_keys(seed),
+        "formula-kept" | "key-issued-early" => SimPlan::changing_keys(seed),
         _ if bug.starts_with("keeper-") => SimPlan::keeper_clients(seed),
         _ => SimPlan::from_seed(seed),
     }

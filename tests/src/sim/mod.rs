@@ -42,6 +42,7 @@ mod joiners;
 mod stalls;
 pub mod peer_harness;
 mod repairs;
+mod key_changes;
 pub mod scenarios;
 pub mod trial;
 

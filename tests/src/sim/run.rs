@@ -84,6 +84,7 @@ impl SimWorld {
         let result = self.i60_transitions_end();
         self.require(result);
         self.quiesce();
+        self.end_guesses();
         let result = self.i24_nothing_waits();
         self.require(result);
         let result = self.compare();

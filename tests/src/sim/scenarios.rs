@@ -8,7 +8,7 @@ use zk_wire::request::flags::EPHEMERAL;
 
 use super::disk::CrashKind;
 use super::net::SimPacket;
-use super::{SimWorld, repairs, requests};
+use super::{SimWorld, key_changes, repairs, requests};
 use crate::drive::model::TreeChange;
 use crate::drive::{DriverEvent, ReplicaDriver, chaos};
 use crate::history::RecordedRequest;
@@ -26,6 +26,18 @@ pub const SCENARIOS: &[(fn(), PlantedBug, &str)] = &[
     (lagging_learner_fails_no_create, PlantedBug::CreateFailsUnsynced, "RealTime"),
     (pending_znode_fails_no_create, PlantedBug::CreateFailsOnPending, "not durable"),
     (delete_stays_behind_a_deferred_create, PlantedBug::CreateOvertaken, "i26_"),
+    (key_changes::next_leader_learns_the_key, PlantedBug::KeysNotAdopted, "i59_"),
+    (
+        key_changes::lagging_follower_calls_no_password_wrong,
+        PlantedBug::PasswordJudgedEarly,
+        "i59_",
+    ),
+    (
+        key_changes::isolated_leader_issues_no_new_password,
+        PlantedBug::KeyIssuedEarly,
+        "without a quorum",
+    ),
+    (key_changes::lost_response_keeps_the_old_password_valid, PlantedBug::MovedAtAnswer, "i59_"),
     (flapping_link_renews_no_session, PlantedBug::HeldRenewed, "i41_"),
     (disk_stall_expires_no_waiting_client, PlantedBug::WaitCounted, "no handshake"),
     (expiring_session_creates_nothing, PlantedBug::Zk1208, "i25_"),

@@ -262,8 +262,6 @@ impl ClientManager {
                 && (conn.is_idle() || left_ms <= spread_ms / 2)
         });
         for id in outdated.into_iter().take(share) {
-            // The client gets a whole timeout to reconnect.
-            self.on_unread(server.pipeline, id);
             self.close(server.cx, id);
         }
         true
