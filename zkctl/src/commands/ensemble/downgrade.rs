@@ -1,4 +1,4 @@
-//! Recognizes an `ensemble upgrade` that installs a release without private subtrees.
+//! Prepares an `ensemble upgrade` that installs a release without private subtrees and session keys.
 
 use zk_config::names::PRIVATE_SUBTREES;
 
@@ -6,6 +6,7 @@ use super::application_record::has_private_subtrees;
 use super::args::UpgradeArgs;
 use super::job::EnsembleJob;
 use super::members::ManagedMember;
+use super::session_passwords;
 use crate::base::failure::Result;
 use crate::tree::private_subtrees::describe_loss;
 
@@ -15,7 +16,7 @@ const LAST_OLD_RELEASE: [u32; 2] = [0, 4];
 /// Returns whether the job installs a server from before private subtrees.
 ///
 /// A package file is judged by its contents, because a build may still have an older number.
-pub fn installs_old_release(args: &UpgradeArgs, member: &ManagedMember) -> Result<bool> {
+fn installs_old_release(args: &UpgradeArgs, member: &ManagedMember) -> Result<bool> {
     if args.files.is_empty() {
         return Ok(args.to.as_deref().is_some_and(is_old_version));
     }
@@ -29,25 +30,26 @@ pub fn installs_old_release(args: &UpgradeArgs, member: &ManagedMember) -> Resul
     Ok(String::from_utf8_lossy(&counts).lines().any(|count| count == "0"))
 }
 
-/// Asks before a downgrade opens the private subtrees. The setting stays in the files, where the
-/// old release ignores it, so that the next upgrade closes the subtrees again.
-pub fn confirm(
+/// Before a downgrade, asks whether it may open the private subtrees, and gives the sessions
+/// passwords that the old release accepts. The setting stays in the files, where the old release
+/// ignores it, so that the next upgrade closes the subtrees again.
+pub fn prepare(
     job: &mut EnsembleJob<'_, '_>,
     args: &UpgradeArgs,
     members: &[ManagedMember],
 ) -> Result<()> {
-    for member in members {
-        if !has_private_subtrees(&member.conf)? {
-            continue;
-        }
-        if !installs_old_release(args, member)? {
-            return Ok(());
-        }
-        let session = job.ctx.conn();
-        return job
-            .confirm(&describe_loss(session.as_deref().map_err(Clone::clone), "that release"));
+    let Some(first) = members.first() else { return Ok(()) };
+    if !installs_old_release(args, first)? {
+        return Ok(());
     }
-    Ok(())
+    for member in members {
+        if has_private_subtrees(&member.conf)? {
+            let session = job.ctx.conn();
+            job.confirm(&describe_loss(session.as_deref().map_err(Clone::clone), "that release"))?;
+            break;
+        }
+    }
+    session_passwords::use_formula(job, members)
 }
 
 fn is_old_version(version: &str) -> bool {

@@ -76,7 +76,7 @@ pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> 
         member.remote().run_with_files(&args.files, &trial)?;
     }
 
-    downgrade::confirm(job, args, &members)?;
+    downgrade::prepare(job, args, &members)?;
 
     let mut versions = BTreeSet::new();
     let mut has_new_version = false;

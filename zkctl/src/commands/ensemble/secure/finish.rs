@@ -23,6 +23,7 @@ use crate::commands::ensemble::new_host::{self, ADMIN_ADDRESS, ADMIN_SWITCH};
 use crate::commands::ensemble::restart::{RollingRestart, SettingChanges};
 use crate::commands::ensemble::rolling_change::{RollingChange, SettingsEdit, members_to_advance};
 use crate::commands::ensemble::secured_setup::{self, ACCESS_SETTINGS, PLAINTEXT_KEYS};
+use crate::commands::ensemble::session_passwords;
 use crate::output::printer::printable;
 use crate::session::client_session::ClientSession;
 
@@ -80,6 +81,11 @@ pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Resul
     record.publish(job)?;
     if !outdated.is_empty() {
         restart_secured(job, dir, &servers, &members, &outdated)?;
+    }
+    // Passwords have crossed the plaintext port. The root is protected only after this step, so an
+    // interrupted job repeats it.
+    if !unsecured.is_empty() || root.needs_protection {
+        session_passwords::replace_key(job, &members)?;
     }
     let description =
         if root.has_own_acl() { "keep its own ACL" } else { "allow only administrators to write" };
