@@ -6,6 +6,7 @@ mod check;
 mod client_expiry;
 mod expiry;
 pub mod handover;
+mod isolation;
 mod lifecycle;
 mod listeners;
 mod metrics;
