@@ -3,8 +3,8 @@
 pub mod journal;
 mod audit_backlog;
 pub mod logging;
-pub mod audit;
 pub mod systemd;
+pub mod audit;
 pub mod write_burst;
 pub mod memory;
 pub mod network_restrictions;
