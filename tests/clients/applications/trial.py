@@ -77,6 +77,7 @@ class Trial:
         lines += self.server_settings(at)
         if os.environ.get("LINEARIZABLE_READS"):
             lines.append("agent.linearizableReads=true")
+        lines.append("agent.privateSubtrees=true")
         lines.append(f"agent.adminSocket={self.home}/zk{at}.sock")
         words = [*re.findall("whitelist=(.*)", self.blocks("ini")), "cons"]
         lines.append(f"4lw.commands.whitelist={','.join(words)}")
@@ -146,6 +147,7 @@ class Trial:
         self.work(job, 2)
         [verification] = re.findall(r"To verify,.*`(zkctl .*?)`", self.section())
         assert self.shell(verification), f"{verification} lists nothing"
+        self.close_subtrees()
         owners, leader = self.owners(), self.leader()
         assert owners, f"{self.name} has not registered"
         others = {0, 1, 2} - {leader}
@@ -162,6 +164,13 @@ class Trial:
         self.leader()
         assert self.owners() == owners, "a session has ended"
         self.finish(job)
+
+    def close_subtrees(self) -> None:
+        """Protects the root, and gives the top-level znodes to the application's address."""
+        zkctl = f"zkctl -s 127.0.0.1:{self.ports[0]}"
+        for name in set(self.shell(f"{zkctl} ls /").split()) - {"zookeeper"}:
+            self.shell(f"{zkctl} acl set /{name} ip:127.0.0.1:cdrwa")
+        self.shell(f"{zkctl} acl set / world:anyone:r")
 
     def finish(self, job: subprocess.Popen[bytes]) -> None:
         job.communicate(b"end\n", timeout=PATIENCE_S)
