@@ -15,7 +15,7 @@ use crate::bugs::{self, PlantedBug};
 use crate::config::Config;
 use crate::members::EnsembleMembership;
 use crate::metrics::by_namespace;
-use crate::session::auth::{PermissionCache, expand_acl};
+use crate::session::auth::{PermissionCache, bypasses_acls, expand_acl, without_opening};
 use crate::tree::acl_table::OPEN;
 use crate::tree::digest::{crc_of, is_digested, node_digest};
 use crate::tree::quota::{QuotaVerdict, crashes_zookeeper};
@@ -442,6 +442,7 @@ impl TxnPreparer<'_> {
         let view = self.view(path).ok_or(Code::NO_NODE)?;
         self.check_permission(path, &view, perms::ADMIN)?;
         check_version(view.stat.aversion, request.version)?;
+        let acl = self.keep_private(path, view.acl, acl);
         self.check_size(out, path.len() + self.tree.acls.bytes(acl).len())?;
         self.reserve_memory(self.tree.acls.added_weight(acl))?;
 
@@ -455,6 +456,22 @@ impl TxnPreparer<'_> {
         self.outstanding.note_replaced_acl(path, self.zxid);
         self.put(path, Some(&view), after);
         Ok(())
+    }
+
+    /// Returns the ACL that a setACL stores. With private subtrees, only a superuser can open a
+    /// top-level znode further. Other clients get no error, because some applications set the open
+    /// ACL on their parent znode at every start, and stop if that fails.
+    fn keep_private(&mut self, path: &str, current: u32, requested: u32) -> u32 {
+        let acls = &mut self.tree.acls;
+        let added = acls.granted_to_anyone(requested) & !acls.granted_to_anyone(current);
+        let is_top_level = path != "/" && path::parent(path) == Some("");
+        let is_guarded = self.config.private_subtrees && is_top_level;
+        if !is_guarded || added & perms::ALL == 0 || bypasses_acls(self.config, self.ids) {
+            return requested;
+        }
+        let mut bytes = Vec::new();
+        Acl::encode_list(&without_opening(acls.list(current), acls.list(requested)), &mut bytes);
+        acls.intern(&bytes)
     }
 
     /// Prepares a version check inside a multi.

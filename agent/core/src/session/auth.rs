@@ -178,11 +178,34 @@ impl PermissionCache {
     }
 }
 
+/// Returns whether the identities have every permission on every znode.
+pub fn bypasses_acls(config: &Config, ids: &[Id]) -> bool {
+    config.skip_acl || ids.iter().any(|id| id.scheme() == "super")
+}
+
+/// Limits the `world:anyone` entries of `requested` to what `current` grants to anyone. The named
+/// entries of `current` stay, because the client may have relied on the rest for its own access.
+pub fn without_opening(current: &[Acl], requested: &[Acl]) -> Vec<Acl> {
+    let allowed = Acl::granted_to_anyone(current);
+    let limited = requested.iter().filter_map(|entry| {
+        if !entry.is_for_anyone() {
+            return Some(entry.clone());
+        }
+        let perms = entry.perms & allowed;
+        (perms != 0).then(|| Acl { perms, id: entry.id.clone() })
+    });
+    let named = current.iter().filter(|entry| !entry.is_for_anyone()).cloned();
+    let mut seen = BTreeSet::new();
+    let list = Vec::from_iter(limited.chain(named).filter(|entry| seen.insert(entry.clone())));
+    // An empty ACL would grant everything.
+    if list.is_empty() { current.to_vec() } else { list }
+}
+
 /// Returns whether the identities have one of the `wanted` permissions without the help of a
 /// `world:anyone` entry.
 #[inline(never)]
 fn permitted_by_name(config: &Config, acls: &AclTable, acl: u32, wanted: i32, ids: &[Id]) -> bool {
-    if config.skip_acl || ids.iter().any(|id| id.scheme() == "super") {
+    if bypasses_acls(config, ids) {
         return true;
     }
     let list = acls.list(acl);

@@ -12,8 +12,9 @@ pub const ACCESS: &[SettingKey] = &[
         "Makes each top-level znode protect its subtree. Below the top level, a `world:anyone` \
          entry then grants only the permissions that the client also has on the parent. A \
          top-level container is never deleted for being empty, and creating an existing top-level \
-         znode fails with `NODEEXISTS` for any client that may list the root. Set this on all \
-         members"),
+         znode fails with `NODEEXISTS` for any client that may list the root. Only a \
+         superuser can add `world:anyone` permissions to a top-level znode; for other clients, \
+         `setACL` succeeds without adding them. Set this on all members"),
     guard("enforce.auth.enabled").decides(Access).strict().help(
         "Requires every client to authenticate with one of the schemes in `enforce.auth.schemes`"),
     text("enforce.auth.schemes").decides(Access).strict().help(

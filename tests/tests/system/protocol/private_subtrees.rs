@@ -1,4 +1,4 @@
-//! The three rules of `agent.privateSubtrees`. These tests never run against ZooKeeper.
+//! The rules of `agent.privateSubtrees`. These tests never run against ZooKeeper.
 
 use std::collections::BTreeMap;
 
@@ -183,6 +183,47 @@ fn a_client_that_may_list_the_root_learns_that_its_znode_exists() {
     }
 }
 
+#[test]
+fn only_a_superuser_can_reopen_a_top_level_znode() {
+    for (setting, login, expected) in [
+        (ENABLED, "shop:secret", Code::NO_AUTH),
+        (ENABLED, "super:secret", Code::OK),
+        ("agent.privateSubtrees=false", "shop:secret", Code::OK),
+    ] {
+        let server = server(setting);
+        let mut owner = shop(&server);
+        log_in(&server, login).ok(Op::SET_ACL, &record::set_acl("/shop", &Acl::open(), 0));
+        let write = record::set_data("/shop", None, -1);
+        owner.ok(Op::SET_DATA, &write);
+        let code = log_in(&server, "other:secret").code(Op::SET_DATA, &write);
+        assert_eq!(code, expected, "{login} with {setting}");
+    }
+}
+
+#[test]
+fn a_set_acl_keeps_what_anyone_had_on_a_top_level_znode_and_the_named_entries() {
+    let server = server(ENABLED);
+    let mut session = RawSession::open(server.address());
+    let local = || Acl::new(perms::ALL, "ip", "127.0.0.0/8");
+    let other = || Acl::new(perms::READ, "ip", "127.0.0.2");
+    let (read, admin, all) = (perms::READ, perms::ADMIN, perms::ALL);
+    let cases = [
+        (vec![local(), anyone(read)], vec![anyone(all)], vec![anyone(read), local()]),
+        (vec![local()], vec![anyone(read), other(), local()], vec![other(), local()]),
+        (vec![local(), anyone(all)], vec![anyone(read)], vec![anyone(read)]),
+        // An empty ACL would be open.
+        (vec![anyone(admin)], vec![anyone(read)], vec![anyone(admin)]),
+    ];
+    for (index, (before, requested, expected)) in cases.iter().enumerate() {
+        let path = format!("/top{index}");
+        session.ok(Op::CREATE, &record::create_acl(&path, None, before, 0));
+        session.ok(Op::SET_ACL, &record::set_acl(&path, requested, 0));
+        let reply = session.ok(Op::GET_ACL, &record::path(&path));
+        let stored = Acl::decode_list(&mut zk_wire::Reader::new(&reply)).unwrap();
+        assert_eq!(stored.as_ref(), Some(expected), "{path}");
+    }
+}
+
 /// The permissions that each znode grants to the client by name, and to anyone.
 #[derive(Default)]
 struct ModelTree(BTreeMap<String, (i32, i32)>);
@@ -217,6 +258,10 @@ impl ModelTree {
             (Op::DELETE, false) => return Code::NO_NODE,
             (Op::DELETE, true) if has_child => return Code::NOT_EMPTY,
             (Op::DELETE, true) => _ = self.0.remove(path),
+            (Op::SET_ACL, _) if parent.is_empty() && acl.1 & !self.0[path].1 != 0 => {
+                let (by_name, to_anyone) = self.0[path];
+                self.0.insert(path.to_owned(), (acl.0 | by_name, acl.1 & to_anyone));
+            }
             (Op::CREATE | Op::SET_ACL, _) => _ = self.0.insert(path.to_owned(), acl),
             _ => {}
         }
