@@ -5,6 +5,7 @@
 
 use std::net::ToSocketAddrs;
 
+use zk_config::packaged_unit::SERVICE_SOCKET;
 use zk_wire::Code;
 use zk_wire::ensemble::{Ensemble, MemberSpec};
 use zk_wire::request::ReconfigRequest;
@@ -33,8 +34,13 @@ fn socket_report(ctx: &mut CommandContext<'_>) -> Result<Option<(AdminClient, En
 /// Returns the local server's admin client and its status.
 pub fn local_admin(ctx: &mut CommandContext<'_>) -> Result<(AdminClient, EnsembleReport)> {
     socket_report(ctx)?.ok_or_else(|| {
-        let message = demo_server::socket_problem(ctx)
-            .unwrap_or_else(|| format!("no server answers on the local admin socket; {AS_ROOT}"));
+        let message = demo_server::socket_problem(ctx).unwrap_or_else(|| match &ctx.context_name {
+            Some(name) if ctx.admin.is_none() => format!(
+                "the context {name} does not select a server whose local admin socket answers; \
+                 run this as root on a member's host, with --admin {SERVICE_SOCKET}"
+            ),
+            _ => format!("no server answers on the local admin socket; {AS_ROOT}"),
+        });
         CommandFailure::new(exit::NO_AUTH, message)
     })
 }
