@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use zk_config::applications::{ApplicationPaths, PROTECTED_ZNODES, closed_acl, protected_acl};
+use zk_config::applications::{ApplicationPaths, PROTECTED_ZNODES, closed_acl, read_only_acl};
 use zk_core::tree::DataTree;
 use zk_core::txn::CreateTxn;
 use zk_wire::request::AclList;
@@ -20,7 +20,7 @@ pub fn close_open_znodes(tree: &mut DataTree, record: &Path, now_ms: i64) -> Res
 
     let mut closed = Vec::new();
     for path in PROTECTED_ZNODES {
-        closed.extend(replace_acl(tree, path, protected_acl).then_some(path));
+        closed.extend(replace_acl(tree, path, read_only_acl).then_some(path));
     }
     for (path, private) in applications.private_acls() {
         if tree.find(path).is_none() {

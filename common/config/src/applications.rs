@@ -124,14 +124,19 @@ pub fn protected_acl(current: &[Acl]) -> Option<Vec<Acl>> {
     (current == Acl::open()).then(|| vec![Acl::new(perms::READ, "world", "anyone")])
 }
 
+/// Returns the new ACL for one of the [`PROTECTED_ZNODES`] in restored data, if anyone can write to
+/// it. The grants to other identities stay.
+pub fn read_only_acl(current: &[Acl]) -> Option<Vec<Acl>> {
+    let named = current.iter().filter(|entry| !entry.is_for_anyone()).cloned();
+    let readable = std::iter::once(Acl::new(perms::READ, "world", "anyone"));
+    is_writable_by_anyone(current).then(|| readable.chain(named).collect())
+}
+
 /// Returns the new ACL for an application's path, unless it is already closed. `private` takes the
 /// place of the `world:anyone` entries, and the grants to other identities stay.
-///
-/// A path that names its applications may have been made readable on purpose, and stays so.
 pub fn closed_acl(current: &[Acl], private: &[Acl]) -> Option<Vec<Acl>> {
-    let missing = Vec::from_iter(private.iter().filter(|entry| !current.contains(entry)));
-    let is_open = is_writable_by_anyone(current)
-        || (Acl::granted_to_anyone(current) != 0 && !missing.is_empty());
+    let missing = private.iter().filter(|entry| !current.contains(entry));
+    let is_open = current.is_empty() || current.iter().any(Acl::is_for_anyone);
     let kept = current.iter().filter(|entry| !entry.is_for_anyone());
     is_open.then(|| kept.chain(missing).cloned().collect())
 }
@@ -160,7 +165,7 @@ mod tests {
             (vec![anyone(perms::ALL), reader.clone()], Some(vec![&reader, &owner])),
             (vec![anyone(perms::DELETE), owner.clone()], Some(vec![&owner])),
             (vec![anyone(perms::READ)], Some(vec![&owner])),
-            (vec![anyone(perms::READ), owner.clone()], None),
+            (vec![anyone(perms::READ), owner.clone()], Some(vec![&owner])),
             (vec![reader.clone()], None),
         ] {
             let closed = closed_acl(&current, std::slice::from_ref(&owner));

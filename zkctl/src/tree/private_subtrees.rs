@@ -127,8 +127,12 @@ fn protected_subtrees(conn: &ClientSession) -> Result<Vec<String>> {
     Ok(paths)
 }
 
-fn identity(entry: &Acl) -> String {
-    format!("{}:{}", entry.id.scheme(), entry.id.id())
+/// Returns an entry's `scheme:id`, without a hash that could be used to guess a password.
+pub fn identity(entry: &Acl) -> String {
+    match (entry.id.scheme(), entry.id.id().split_once(':')) {
+        ("digest", Some((user, _))) => format!("digest:{user}"),
+        (scheme, _) => format!("{scheme}:{}", entry.id.id()),
+    }
 }
 
 /// Passes the path, depth and ACL of each znode in a subtree to `visitor`, parents first.

@@ -31,7 +31,7 @@ fn an_existing_application_keeps_its_acls_and_is_told_to_keep_its_root() {
     let hosts = SshHosts::secured(2);
     let keep_root = "existing application must keep its present root";
     let settings = |name: &str, file: &str| hosts.read(&format!("zk-tls/apps/{name}/{file}"));
-    hosts.ok("zkctl create /shop && zkctl create /foreign --acl world:anyone:r,sasl:bob:cdrwa");
+    hosts.ok("zkctl create /shop x && zkctl create /foreign --acl world:anyone:r,sasl:bob:cdrwa");
     has(&hosts.job(10, "add-app foreign"), "belongs to someone else");
 
     let output = hosts.job(0, "add-app shop");

@@ -93,6 +93,7 @@ fn an_application_gets_all_of_its_paths_and_cannot_lift_its_quota() {
 #[test]
 fn neither_a_restore_nor_a_reset_opens_the_root_or_a_recorded_path() {
     let hosts = hosts(2);
+    hosts.ok("zkctl acl set / world:anyone:cdrwa,sasl:bob:cdrwa");
     hosts.ok("zkctl create -p /shop/old && ./ssh @2 'zkctl --timeout 60 wait --synced'");
     hosts.ok("bin/zk-agent backup --config @2/etc/zoo.cfg --to - > open.backup");
     hosts.ok("zkctl ensemble add-app shop /shop /locks && zkctl ensemble add-app billing");
@@ -102,6 +103,7 @@ fn neither_a_restore_nor_a_reset_opens_the_root_or_a_recorded_path() {
     let output = hosts.job(0, "restore open.backup --yes");
     has(&output, "the backup leaves /, /shop, /zookeeper, /zookeeper/quota open");
     check_closed(&hosts, &["/shop", "/shop/old", "/locks"]);
+    has(&hosts.ok("zkctl acl get /"), "bob");
     hosts.ok(&as_application("shop", "create /locks/a"));
     hosts.ok(&as_application("shop", "create /shop/old/a"));
 
@@ -117,6 +119,52 @@ fn neither_a_restore_nor_a_reset_opens_the_root_or_a_recorded_path() {
     check_closed(&hosts, &[]);
     has(&hosts.job(0, "secure finish"), "/locks: create with the ACL x509:CN=shop:cdrwa");
     check_closed(&hosts, &["/shop", "/locks"]);
+}
+
+#[test]
+fn finish_closes_a_readable_path_and_names_who_keeps_access() {
+    let hosts = hosts(2);
+    hosts.ok("zkctl ensemble add-app shop && zkctl ensemble add-app billing");
+    hosts.ok("zkctl acl set /shop x509:CN=shop:cdrwa,world:anyone:r,x509:CN=billing:cdrwa");
+    hosts.ok("zkctl create /shop/a --acl ip:127.0.0.9:r,digest:bob:c2VjcmV0c2VjcmV0c2VjcmV0MTI=:r");
+    let crowd = Vec::from_iter((10..33).map(|n| format!("sasl:u{n}:r"))).join(",");
+    hosts.ok(&format!("zkctl create /billing/a --acl {crowd}"));
+    let question = hosts.job(9, "secure finish");
+    has(&question, "close /shop to other applications");
+    has(&question, "entries that name digest:bob, ip:127.0.0.9, x509:CN=billing still apply");
+    has(&question, "sasl:u29 and 3 more still apply");
+    assert!(!question.contains("c2VjcmV0"), "{question}");
+    hosts.job(0, "secure finish --yes");
+    hosts.ok("zkctl acl get /shop > acl && grep billing acl && ! grep anyone acl");
+}
+
+#[test]
+fn a_new_application_gets_a_private_default_acl_while_anonymous_clients_are_admitted() {
+    let hosts = hosts(2);
+    let port = hosts.port() + 3;
+    hosts.on_all(&format!("sed -i s/^enforce.auth.enabled=.*/clientPort={port}/ etc/zoo.cfg"));
+    hosts.ok("zkctl create /empty && zkctl create -p /used/a");
+    for (name, paths, line) in [
+        ("fresh", "", "\n    default_acl="),
+        ("empty", "", "\n    default_acl="),
+        ("used", "", "\n    # default_acl="),
+        ("listed", "/listed", "\n    # default_acl="),
+    ] {
+        let output = hosts.job(0, &format!("add-app {name} {paths}"));
+        has(&output, &format!("Anyone can still write to /{name}."));
+        has(&hosts.read(&format!("zk-tls/apps/{name}/kazoo_client.py")), line);
+    }
+}
+
+#[test]
+fn a_command_for_the_local_socket_names_the_context_that_is_in_its_way() {
+    let hosts = hosts(2);
+    for command in ["cluster passwords", "cluster move-leader 1"] {
+        let refusal = hosts.exits(NO_AUTH, &format!("zkctl {command}"));
+        has(&refusal, "the context test does not select");
+        has(&refusal, "with --admin /run/zk-agent/admin.sock");
+        hosts.ok(&format!("zkctl {command} --admin $TOP/@1/run/admin.sock"));
+    }
 }
 
 /// Treats a file as a package of the server, whose contents are the file itself.

@@ -111,7 +111,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
         root,
         servers: &servers,
         has_unrooted_clickhouse,
-        is_existing_application: !subtrees.open.is_empty(),
+        is_existing_application: subtrees.suggests_existing_application(args, &paths),
     };
     let dir = dir.display().to_string();
     job.step(&dir, "write the certificate and the client settings", |_| {
@@ -158,6 +158,8 @@ struct Subtrees<'a> {
     /// The paths that anyone can write to after the job. Instances without a certificate may be
     /// using them, even if they are missing at the moment, as the parents of a free lock are.
     open: Vec<&'a str>,
+    /// Whether one of the open paths has data or children.
+    is_in_use: bool,
 }
 
 impl<'a> Subtrees<'a> {
@@ -173,7 +175,7 @@ impl<'a> Subtrees<'a> {
                 && !LOGIN_REQUIREMENTS.iter().any(|key| member.conf.document.is_on(key))
         });
         let owner = owner_entry(name);
-        let mut subtrees = Subtrees { missing: Vec::new(), open: Vec::new() };
+        let mut subtrees = Subtrees { missing: Vec::new(), open: Vec::new(), is_in_use: false };
         session.sync("/")?;
         for path in paths {
             let (acl, stat) = match session.get_acl(path) {
@@ -192,6 +194,7 @@ impl<'a> Subtrees<'a> {
             }
             if is_writable_by_anyone(&acl) {
                 subtrees.open.push(path);
+                subtrees.is_in_use |= stat.data_length > 0 || stat.num_children > 0;
             } else if !acl.contains(&owner) {
                 return refuse(format!(
                     "{path} exists and belongs to someone else; choose another path, or add {} to \
@@ -201,6 +204,13 @@ impl<'a> Subtrees<'a> {
             }
         }
         Ok(subtrees)
+    }
+
+    /// Returns whether instances without a certificate may be using the paths. An unused `/NAME`
+    /// that the administrator has not listed belongs to a new application.
+    fn suggests_existing_application(&self, args: &AddApplicationArgs, paths: &[String]) -> bool {
+        let are_listed = !args.paths.is_empty() || paths != [format!("/{}", args.name)];
+        self.is_in_use || (are_listed && !self.open.is_empty())
     }
 
     fn create_missing(

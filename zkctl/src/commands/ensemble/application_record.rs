@@ -59,6 +59,14 @@ pub fn install(conf: &RemoteConfig, paths: &ApplicationPaths) -> Result<()> {
     conf.remote.install(&conf.sibling_path(FILE_NAME), paths.to_string().as_bytes())
 }
 
+/// Gives a host an empty record, unless it still has one from before a reset.
+pub fn install_if_missing(conf: &RemoteConfig) -> Result<()> {
+    if conf.remote.read_file(&conf.sibling_path(FILE_NAME))?.is_empty() {
+        install(conf, &ApplicationPaths::default())?;
+    }
+    Ok(())
+}
+
 /// Returns whether a host has `agent.privateSubtrees` turned on, and a version that applies it.
 pub fn has_private_subtrees(conf: &RemoteConfig) -> Result<bool> {
     Ok(conf.document.is_on(PRIVATE_SUBTREES) && !ignores_setting(conf)?)

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use zk_config::applications::ApplicationPaths;
 use zk_config::names::{DATA_DIR, DATA_LOG_DIR, PRIVATE_SUBTREES, SECURE_CLIENT_PORT};
 use zk_wire::properties::PropertiesDocument;
 
@@ -86,7 +85,7 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
                 secured_setup::install_tls_file(conf, dir, ending)?;
             }
             IssuedRecord::merged(dir, &[])?.install(conf)?;
-            application_record::install(conf, &ApplicationPaths::default())?;
+            application_record::install_if_missing(conf)?;
             secured_setup::add_administrator(&conf.remote, dir)?;
             let mut conf = conf.read_again()?;
             let next = settings(&conf);

@@ -67,9 +67,9 @@ pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Resul
     if enables_setting {
         changes.push(format!("make each top-level znode protect its subtree ({PRIVATE_SUBTREES})"));
     }
-    if enables_setting || !to_close.is_empty() {
+    if !changes.is_empty() {
         let logins = subtrees::known_logins(dir, &members)?;
-        top_level.warn_of_losses(&session, &record.paths, &logins, enables_setting);
+        top_level.warn_of_access(&session, &record.paths, &logins, enables_setting);
     }
     session.close()?;
     if !changes.is_empty() {

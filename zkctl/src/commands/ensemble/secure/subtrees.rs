@@ -18,7 +18,10 @@ use crate::commands::ensemble::{checks, users};
 use crate::output::acl_text;
 use crate::output::printer::printable;
 use crate::session::client_session::ClientSession;
-use crate::tree::private_subtrees::{RestrictedZnodes, top_level_paths};
+use crate::tree::private_subtrees::{RestrictedZnodes, identity, top_level_paths};
+
+/// The number of identities that are named as keeping access to a subtree. The others are counted.
+const IDENTITIES_MAX: usize = 20;
 
 /// The ACL and stat of each top-level znode.
 pub struct TopLevelZnodes(BTreeMap<String, (Vec<Acl>, Stat)>);
@@ -77,8 +80,9 @@ impl TopLevelZnodes {
     }
 
     /// Warns about each subtree in which a client loses access. These are the subtrees that are
-    /// closed, and any subtree if the job `enables_setting`.
-    pub fn warn_of_losses(
+    /// closed, and any subtree if the job `enables_setting`. For these and for all recorded paths,
+    /// also names the identities that keep their access, apart from the path's own applications.
+    pub fn warn_of_access(
         &self,
         session: &ClientSession,
         record: &ApplicationPaths,
@@ -86,19 +90,33 @@ impl TopLevelZnodes {
         enables_setting: bool,
     ) {
         let to_close = self.to_close(record);
+        let private_acls = record.private_acls();
         for path in self.0.keys() {
             let new_acl = to_close.get(path.as_str()).map(Vec::as_slice);
-            if new_acl.is_none() && !enables_setting {
+            let owners = private_acls.get(path.as_str());
+            if owners.is_none() && !enables_setting {
                 continue;
             }
-            let warning = match RestrictedZnodes::find(session, path, new_acl) {
-                Ok(restricted) if restricted.count > 0 => describe_loss(&restricted, logins),
-                Err(failure) if !failure.is_no_node() => {
-                    format!("cannot find out who loses access: {failure}")
+            let warn = |text: &str| checks::warn(&printable(path), &printable(text));
+            let mut restricted = match RestrictedZnodes::find(session, path, new_acl) {
+                Ok(restricted) => restricted,
+                Err(failure) if failure.is_no_node() => continue,
+                Err(failure) => {
+                    warn(&format!("cannot find out who loses or keeps access: {failure}"));
+                    continue;
                 }
-                _ => continue,
             };
-            checks::warn(&printable(path), &printable(&warning));
+            let has_loss = restricted.count > 0 && (new_acl.is_some() || enables_setting);
+            let mut parts = Vec::from_iter(has_loss.then(|| describe_loss(&restricted, logins)));
+            for owner in owners.into_iter().flatten() {
+                restricted.named.remove(&identity(owner));
+            }
+            if !restricted.named.is_empty() && (has_loss || owners.is_some()) {
+                parts.push(describe_remaining(path, &restricted.named));
+            }
+            if !parts.is_empty() {
+                warn(&parts.join("; "));
+            }
         }
     }
 
@@ -158,11 +176,14 @@ fn describe_loss(restricted: &RestrictedZnodes, logins: &BTreeSet<String>) -> St
     }
     let losers = logins.difference(&restricted.unaffected).map(String::as_str);
     let losers = Vec::from_iter(losers.chain(["any future login"])).join(", ");
-    let mut text = format!("world:anyone will no longer open {znodes} to {losers}");
-    let named = logins.intersection(&restricted.named).map(String::as_str);
-    let named = Vec::from_iter(named.filter(|login| !restricted.unaffected.contains(*login)));
-    if !named.is_empty() {
-        text += &format!("; the entries that name {} still apply", named.join(", "));
+    format!("world:anyone will no longer open {znodes} to {losers}")
+}
+
+fn describe_remaining(path: &str, named: &BTreeSet<String>) -> String {
+    let shown = named.iter().take(IDENTITIES_MAX).map(String::as_str);
+    let mut identities = Vec::from_iter(shown).join(", ");
+    if named.len() > IDENTITIES_MAX {
+        identities += &format!(" and {} more", named.len() - IDENTITIES_MAX);
     }
-    text
+    format!("the entries that name {identities} still apply (see zkctl acl get -R {path})")
 }
