@@ -184,7 +184,9 @@ impl RunningServer {
 
     pub(super) fn report_unread_clients(&mut self) {
         let is_reading = self.may_serve();
-        for slot in self.clients.table.check_liveness(self.now.mono_ms, is_reading) {
+        let status = |slot| self.core.replica.conn_status(ConnId(slot));
+        let timeout_ms = |slot| status(slot).map_or(0, |status| status.timeout_ms);
+        for slot in self.clients.table.check_liveness(self.now.mono_ms, is_reading, timeout_ms) {
             self.step(Event::ClientUnread { conn: ConnId(slot) });
         }
     }

@@ -7,6 +7,7 @@
 //! A client with too much output counts as alive only if it reads some output or sends more data.
 //! It is disconnected if its output exceeds the hard limit and it has stopped reading. A wait for the
 //! audit log has no time limit either, so such a client counts as alive only if it sends more data.
+//! If it sends none, it is disconnected in time to resume its session.
 
 use super::ClientTable;
 use super::threads::find_connection;
@@ -66,9 +67,15 @@ impl ClientTable {
     /// Returns the clients that are alive even though none of their requests reach the core. The
     /// result is empty if no check is due.
     ///
-    /// `is_reading` is whether the event loop reads from clients in this turn.
+    /// `is_reading` is whether the event loop reads from clients in this turn. `timeout_ms` returns
+    /// the session timeout of the client in a slot.
     #[inline]
-    pub fn check_liveness(&mut self, now_ms: i64, is_reading: bool) -> Vec<u32> {
+    pub fn check_liveness(
+        &mut self,
+        now_ms: i64,
+        is_reading: bool,
+        timeout_ms: impl Fn(u32) -> i32,
+    ) -> Vec<u32> {
         let monitor = &mut self.liveness;
         if is_reading {
             monitor.reading_stopped_ms = None;
@@ -80,7 +87,7 @@ impl ClientTable {
         }
 
         monitor.next_check_ms = now_ms + CHECK_INTERVAL_MS;
-        let mut alive = self.check_monitored();
+        let mut alive = self.check_monitored(now_ms, timeout_ms);
         self.remove_resumed_writers();
         if let Some(since_ms) = self.liveness.reading_stopped_ms {
             let is_unknown = now_ms - since_ms >= UNKNOWN_AFTER_MS;
@@ -92,7 +99,7 @@ impl ClientTable {
         alive
     }
 
-    fn check_monitored(&mut self) -> Vec<u32> {
+    fn check_monitored(&mut self, now_ms: i64, timeout_ms: impl Fn(u32) -> i32) -> Vec<u32> {
         let mut alive = Vec::new();
         for client @ (slot, _) in std::mem::take(&mut self.liveness.clients) {
             let Some(conn) = find_connection(&mut self.slots, client) else { continue };
@@ -111,7 +118,16 @@ impl ClientTable {
             if (std::mem::take(&mut conn.liveness.was_active) || has_waiting_input)
                 && !conn.io.hung_up
             {
+                conn.liveness.alive_ms = now_ms;
                 alive.push(slot);
+            }
+            // Its pings may be stuck behind its writes, and ZooKeeper's C client sends none while
+            // it waits for a reply. Other clients ping after a third of the timeout.
+            if conn.pause.contains(ReadPauseReason::AuditLog)
+                && now_ms - conn.liveness.alive_ms > i64::from(timeout_ms(slot)) * 2 / 5
+            {
+                self.drop_now(slot);
+                continue;
             }
 
             conn.pause.on_liveness_check();

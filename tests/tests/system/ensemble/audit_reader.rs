@@ -14,7 +14,7 @@ use zk_tests::ensemble::{TestEnsemble, TestMember};
 use zk_tests::fixture::RawSession;
 use zk_tests::raw::new_session;
 use zk_tests::scratch::ScratchDir;
-use zk_tests::server::{NO_SYNC, ServerKind, TestServerOptions};
+use zk_tests::server::{NO_SYNC, ServerKind, TestServer, TestServerOptions};
 use zk_tests::{four_letter, record, wait};
 use zk_wire::request::flags;
 use zk_wire::{Code, Op};
@@ -82,6 +82,20 @@ fn open_with_lock(address: SocketAddr, path: &str) -> RawSession {
     let mut conn = RawSession::with_handshake(address, &new_session(SHORT_TIMEOUT_MS)).unwrap();
     conn.create(path, flags::EPHEMERAL);
     conn
+}
+
+/// Goal: a client that sends no pings while it waits for a reply can still keep its session.
+#[test]
+fn a_client_whose_pings_cannot_be_seen_is_disconnected_before_it_expires() {
+    let reader = SlowReader::new();
+    let options = TestServerOptions::new(ServerKind::Ours).lines(&["audit.enable=true", NO_SYNC]);
+    let server = TestServer::start(reader.attach(options));
+    let mut waiting = RawSession::with_handshake(server.address(), &new_session(20_000)).unwrap();
+    flood(&mut RawSession::open(server.address()), server.address(), "first");
+    waiting.send(Op::CREATE, &record::create("/delayed", b"", 0));
+    assert!(waiting.receive_or_end().is_none());
+    let resumed = RawSession::reattach(server.address(), &waiting.session, 20_000).unwrap();
+    assert_eq!(resumed.session.session_id, waiting.session.session_id);
 }
 
 /// Goal: only the member's own writes wait, whether it leads or follows. Reads, replication, expiry
