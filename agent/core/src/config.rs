@@ -22,6 +22,8 @@ pub struct Config {
     /// Whether session passwords may be derived from a secret key. A member must have this only if
     /// it authenticates every peer.
     pub may_use_session_key: bool,
+    /// Whether any client port asks for certificates. If none does, no password requires one.
+    pub requests_certificates: bool,
     /// The stored session keys ([`crate::Effect::SaveSessionKeys`]). They are read only at startup.
     pub session_keys: SessionKeys,
     /// The seed for hash tables and snapshot timing. It does not have to be hidden from operators.
@@ -171,6 +173,7 @@ impl Default for Config {
             session_tag: 1,
             startup_secret: 0,
             may_use_session_key: false,
+            requests_certificates: false,
             session_keys: SessionKeys::default(),
             seed: 0,
             tick_ms: 3000,

@@ -75,6 +75,8 @@ pub enum Event<'a> {
         logs_authors: bool,
         /// The new `Config::enforce_quota`.
         enforce_quota: bool,
+        /// The new `Config::requests_certificates`.
+        requests_certificates: bool,
     },
     /// The previous process has handed over its connections. This can only be the first event.
     ConnectionsAdopted {

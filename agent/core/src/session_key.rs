@@ -73,6 +73,8 @@ pub struct SessionKeys {
     pub previous: Option<SessionKey>,
     /// The wall-clock time until which an operator has asked to keep the formula, or 0.
     pub formula_until_ms: i64,
+    /// Whether an operator has asked for a new key, which has to wait for the end of a transition.
+    pub is_key_due: bool,
 }
 
 /// What an operator wants session passwords to be derived from.
@@ -96,7 +98,13 @@ impl SessionKeys {
         }
     }
 
-    /// Begins a transition. A new key is derived from `secret`, which must be random.
+    /// Returns whether [`Self::changed`] would keep every accepted key.
+    pub fn allows(&self, choice: KeyChoice) -> bool {
+        choice == KeyChoice::NewKey || self.accepted().filter(|key| key.is_secret()).count() < 2
+    }
+
+    /// Begins a transition. A new key is derived from `secret`, which must be random. If another
+    /// transition is in progress, the new key only becomes due.
     #[must_use]
     pub fn changed(self, choice: KeyChoice, epoch: i64, secret: u128, wall_ms: i64) -> SessionKeys {
         let next = self.renewed(epoch);
@@ -105,6 +113,9 @@ impl SessionKeys {
                 formula_until_ms: wall_ms + SessionKeys::FORMULA_KEPT_MS,
                 ..next.with_current(SessionKey::FORMULA)
             },
+            KeyChoice::NewKey if self.previous.is_some() => {
+                SessionKeys { formula_until_ms: 0, is_key_due: true, ..next }
+            }
             KeyChoice::NewKey => {
                 let key = wide_keyed_hash(secret, wall_ms, next.version.counter);
                 next.with_current(SessionKey(key))
@@ -121,7 +132,7 @@ impl SessionKeys {
 
     fn with_current(self, current: SessionKey) -> SessionKeys {
         let previous = if current == self.current { self.previous } else { Some(self.current) };
-        SessionKeys { current, previous, formula_until_ms: 0, ..self }
+        SessionKeys { current, previous, formula_until_ms: 0, is_key_due: false, ..self }
     }
 
     /// Ends the transition.
@@ -130,9 +141,10 @@ impl SessionKeys {
         SessionKeys { previous: None, ..self.renewed(epoch) }
     }
 
-    /// Returns whether the formula should be replaced as soon as all servers can use a key.
+    /// Returns whether the current key should be replaced as soon as all servers can use a key.
     pub fn wants_key(&self, wall_ms: i64) -> bool {
-        !self.current.is_secret() && self.previous.is_none() && wall_ms >= self.formula_until_ms
+        self.previous.is_none()
+            && (self.is_key_due || !self.current.is_secret() && wall_ms >= self.formula_until_ms)
     }
 
     pub fn accepted(&self) -> impl Iterator<Item = SessionKey> {
@@ -174,6 +186,19 @@ mod tests {
         let key = SessionKey(0x1234_5678_9abc_def0);
         let text = format!("{:?}", SessionKeys { current: key, ..SessionKeys::default() });
         assert!(!text.contains(&key.0.to_string()) && !text.contains("12345678"), "{text}");
+    }
+
+    #[test]
+    fn a_new_key_waits_for_the_transition_but_the_formula_can_reverse_it() {
+        let moving = SessionKeys::default().changed(KeyChoice::NewKey, 1, 5, 0);
+        let due = moving.changed(KeyChoice::NewKey, 1, 5, 0);
+        assert!(due.accepted().eq(moving.accepted()) && !due.wants_key(0));
+        assert!(due.finished(1).wants_key(0));
+
+        let reversed = due.changed(KeyChoice::Formula, 1, 5, 0);
+        assert_eq!(Vec::from_iter(reversed.accepted()), [SessionKey::FORMULA, moving.current]);
+        let rotating = due.finished(1).changed(KeyChoice::NewKey, 1, 5, 0);
+        assert!(!rotating.is_key_due && !rotating.allows(KeyChoice::Formula));
     }
 
     #[test]

@@ -115,6 +115,7 @@ impl RunningServer {
             hold_ms: new.core.hold_ms,
             logs_authors: new.core.logs_authors,
             enforce_quota: new.core.enforce_quota,
+            requests_certificates: new.core.requests_certificates,
         });
         self.disk.limit_history(new.disk.history);
         self.memory.tree_percent = new.tree_memory_percent;

@@ -9,6 +9,7 @@ use zk_config::shared_options::skip_unusable;
 use zk_config::zookeeper::enables_purging;
 use zk_core::{Config, LocalSessionMode};
 use zk_secure::identity::ClientIdSource;
+use zk_secure::tls::ClientCertificatePolicy;
 use zk_wire::tool_output::{FAILS_ON_HOST, NO_EFFECT, UNKNOWN_CLASS};
 
 use crate::settings::effective::EffectiveSettings;
@@ -102,6 +103,9 @@ fn assemble(config: &ServerConfig) -> Result<ServerSettings, SettingError> {
         x509: secure.is_some(),
         x509_any: secure.as_ref().is_some_and(|tls| matches!(tls.ids, ClientIdSource::AltName(_))),
         x509_super: x509_super(values),
+        requests_certificates: secure
+            .as_ref()
+            .is_some_and(|tls| tls.stores.clients != ClientCertificatePolicy::None),
         ..core(values, source, ensemble.as_ref())?
     };
     let (core, sasl) = sasl::read(values, source, core, client.kind)?;

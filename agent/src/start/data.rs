@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use zk_core::provenance::Provenance;
+use zk_core::session_key::{KeyChoice, SessionKeys};
 use zk_core::start::{StartupDecision, StoredMetadata};
 use zk_core::{Config, EmptyDiskPolicy, EnsembleId, LoadedState, Replica, StoredEpochs};
 use zk_secure::process::{random_bytes, random_u64};
@@ -75,7 +76,7 @@ pub fn recover(
     let LoadedState { tree, epochs, .. } = &recovered;
     stored.configure(&mut config);
     config.startup_secret = u128::from_ne_bytes(random_bytes());
-    config.session_keys = session_keys::load(dir.data())?;
+    config.session_keys = initial_session_keys(&dir, &config, &recovered, wall_ms)?;
     if let Some(ensemble) = &mut config.ensemble {
         let is_empty = tree.last_zxid() == Zxid::ZERO && *epochs == StoredEpochs::default();
         if is_empty && take_initialize(&settings.log_dir)? {
@@ -112,6 +113,28 @@ pub fn recover(
         }
     }
     Ok((Replica::new(config, recovered, clock::now()), disk, loaded, epoch))
+}
+
+/// Loads the session keys, and replaces them where no session can depend on them.
+fn initial_session_keys(
+    dir: &DataDir,
+    config: &Config,
+    state: &LoadedState,
+    wall_ms: i64,
+) -> Result<SessionKeys, DiskError> {
+    let keys = session_keys::load(dir.data())?;
+    let epoch = state.epochs.current;
+    Ok(if !state.sessions.is_empty() || !config.may_use_session_key {
+        keys
+    } else if config.ensemble.is_none() {
+        // The file may have been copied with a machine image. The core creates a new key.
+        SessionKeys { version: keys.version, ..SessionKeys::default() }
+    } else if dir.identity().recovered_epoch == Some(epoch) && keys == SessionKeys::default() {
+        // Like a new ensemble, a recovered one does not wait for all members before it has a key.
+        keys.changed(KeyChoice::NewKey, epoch, config.startup_secret, wall_ms)
+    } else {
+        keys
+    })
 }
 
 /// Returns whether this member has a new log disk and may fetch its data from the other members.

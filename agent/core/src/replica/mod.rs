@@ -93,7 +93,7 @@ impl Replica {
                 clients.on_authenticated(cx, pipeline, conn, step);
             }
             Event::ClientOversized { conn, head } => clients.on_oversized(cx, pipeline, conn, head),
-            Event::ClientUnread { conn } => clients.on_unread(pipeline, conn),
+            Event::ClientUnread { conn } => clients.on_client_unread(cx, pipeline, conn),
             Event::ClientClosed { conn } => {
                 with_server(cx, pipeline, ensemble, |server| clients.on_closed(server, conn));
             }
@@ -102,7 +102,13 @@ impl Replica {
             }
             Event::DiskSpace { available } => pipeline.on_disk_space(cx, available),
             Event::TreeLimitChanged { bytes_max } => config.tree_bytes_max = bytes_max,
-            Event::SettingsReloaded { hold_ms, logs_authors, enforce_quota } => {
+            Event::SettingsReloaded {
+                hold_ms,
+                logs_authors,
+                enforce_quota,
+                requests_certificates,
+            } => {
+                config.requests_certificates = requests_certificates;
                 config.hold_ms = hold_ms;
                 config.logs_authors = logs_authors;
                 config.enforce_quota = enforce_quota;

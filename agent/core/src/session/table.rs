@@ -51,6 +51,9 @@ pub struct SessionEntry {
     /// The learners that sent a REVALIDATE while the session was closing. They are answered only
     /// after the close commits, because a deposed leader would never commit it.
     pub waiting_learners: Vec<PeerId>,
+    /// The number of consecutive connections to this server that have ended without a required
+    /// login, and the monotonic time at which the first one ended.
+    pub missed_logins: (u32, i64),
     /// Whether the session's createSession has yet to be applied here. It may never be.
     is_provisional: bool,
     /// The session's bucket in `queue`, or `i64::MAX` if it is not queued.
@@ -175,6 +178,7 @@ impl SessionTable {
             touched: false,
             closing: is_ending,
             waiting_learners: Vec::new(),
+            missed_logins: (0, 0),
             is_provisional: false,
             queued_ms: deadline_ms,
             expired: false,

@@ -15,7 +15,6 @@
 
 use zk_wire::Op;
 
-use crate::config::Config;
 use crate::ids::EnsembleId;
 
 /// The leader rejects the learner because another server has the same ID.
@@ -24,6 +23,8 @@ pub const DUPLICATE: u32 = 0x10;
 pub const RESUMES: u32 = 0x200;
 /// The server can use keys for session passwords, and authenticates all of its peers.
 pub const SESSION_KEYS: u32 = 0x1000;
+/// The leader still accepts the passwords of a key that it cannot share.
+pub const UNSHARED_KEY: u32 = 0x2000;
 /// The opcode under which a learner forwards a multi that has ClickHouse Keeper's operations. In an
 /// ordinary multi, they remain malformed. Clients cannot use this opcode, and it is never logged.
 pub const KEEPER_MULTI: Op = Op(601);
@@ -80,11 +81,6 @@ impl Marker<'_> {
     pub fn has(&self, flag: u32) -> bool {
         self.flags & flag != 0
     }
-}
-
-/// Returns the flags with which a leader and a learner describe their settings to each other.
-pub fn flags_of(config: &Config) -> u32 {
-    if config.may_use_session_key { SESSION_KEYS } else { 0 }
 }
 
 /// Appends this server's marker.

@@ -219,7 +219,12 @@ impl ExtensionMessage {
                 (12, false, "", std::iter::once(*at_ms).chain(pairs).collect())
             }
             ExtensionMessage::SessionKeys(keys, is_confirmed) => {
-                let head = [keys.version.epoch, keys.version.counter, keys.formula_until_ms];
+                let head = [
+                    keys.version.epoch,
+                    keys.version.counter,
+                    keys.formula_until_ms,
+                    keys.is_key_due.into(),
+                ];
                 let halves = keys.accepted().flat_map(|key| [(key.0 >> 64) as i64, key.0 as i64]);
                 (13, *is_confirmed, "", head.into_iter().chain(halves).collect())
             }
@@ -281,7 +286,7 @@ impl ExtensionMessage {
                 *at_ms,
                 pairs.chunks(2).map(|pair| (pair[0], pair[1] as i32)).collect(),
             ),
-            (13, &[epoch, counter, formula_until_ms, high, low, ref previous @ ..]) => {
+            (13, &[epoch, counter, formula_until_ms, is_key_due, high, low, ref previous @ ..]) => {
                 let key = |[high, low]: [i64; 2]| {
                     SessionKey(u128::from(high as u64) << 64 | u128::from(low as u64))
                 };
@@ -290,6 +295,7 @@ impl ExtensionMessage {
                     current: key([high, low]),
                     previous: previous.first_chunk().copied().map(key),
                     formula_until_ms,
+                    is_key_due: is_key_due != 0,
                 };
                 ExtensionMessage::SessionKeys(keys, flag)
             }

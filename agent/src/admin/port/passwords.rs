@@ -11,7 +11,7 @@ use crate::admin::http::{HttpRequest, HttpResponse};
 use crate::admin::view::{AdminAction, ServerView};
 use crate::json::Json;
 
-/// Begins a transition, and returns once it can no longer be lost. It continues afterward.
+/// Requests a transition, and returns once the request can no longer be lost.
 pub fn change(
     shared: &AdminState,
     caller: &AdminCaller,
@@ -27,9 +27,9 @@ pub fn change(
         _ => return Err(HttpResponse::error(400, "expected use=formula or use=new-key")),
     };
 
-    let (before, source, is_ready) = shared.queries.ask_unpaced(|view| {
+    let (before, source, is_ready) = shared.queries.ask_unpaced(move |view| {
         let passwords = view.core.passwords();
-        let is_ready = view.core.phase() == ZabPhase::Broadcast && !passwords.is_changing();
+        let is_ready = view.core.phase() == ZabPhase::Broadcast && passwords.allows(choice);
         (passwords.keys, passwords.source, is_ready)
     })?;
     if !is_ready {
@@ -53,7 +53,9 @@ pub fn change(
         let keys = passwords.keys;
         let is_chosen = match choice {
             KeyChoice::Formula => keys.formula_until_ms != 0 && keys.version != before.version,
-            KeyChoice::NewKey => keys.current.is_secret() && keys.current != before.current,
+            KeyChoice::NewKey => {
+                keys.is_key_due || keys.current.is_secret() && keys.current != before.current
+            }
         };
         (is_chosen && passwords.is_confirmed).then_some(())
     };

@@ -9,6 +9,7 @@
 //! current=KEY
 //! previous=KEY              only during a transition
 //! formula_until_ms=0
+//! key_due=1                 only while a new key waits for the end of a transition
 //!
 //! KEY = 32 hex digits, which are all 0 for ZooKeeper's formula
 //! ```
@@ -50,6 +51,7 @@ pub fn encode(keys: &SessionKeys) -> EncodedFile {
         ("current", Some(hex(keys.current))),
         ("previous", keys.previous.map(hex)),
         ("formula_until_ms", Some(keys.formula_until_ms.to_string())),
+        ("key_due", keys.is_key_due.then(|| "1".to_owned())),
     ];
     provenance::encode(SESSION_KEYS, &fields)
 }
@@ -67,6 +69,7 @@ fn decode(fields: &MetadataFields<'_>) -> Result<SessionKeys> {
         current: key("current")?,
         previous: fields.get("previous").map(|_| key("previous")).transpose()?,
         formula_until_ms: fields.number("formula_until_ms", 10)?,
+        is_key_due: fields.get("key_due").is_some(),
     })
 }
 
@@ -81,6 +84,7 @@ mod tests {
             current: SessionKey(u128::MAX - 1),
             previous: Some(SessionKey::FORMULA),
             formula_until_ms: 1_700_000_000_000,
+            is_key_due: true,
         };
         let dir = tempfile::tempdir().unwrap();
         let (name, mut bytes) = encode(&keys);

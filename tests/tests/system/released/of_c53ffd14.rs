@@ -242,7 +242,8 @@ fn an_interrupted_secure_finish_is_completed_and_admits_the_application() {
     assert_contains(&hosts.ok("zkctl context list -o json"), "\"ssh\"");
     check_hosts(&hosts, &files, "finishing", "orders", &recorded);
 
-    hosts.job(0, "secure finish --yes");
+    // The stored sessions have no clients, so the job waits in vain for them to get new passwords.
+    hosts.job(0, "secure finish --yes --wait 15");
     hosts.on_all("grep -x enforce.auth.enabled=true etc/zoo.cfg");
     assert_eq!(hosts.ok("zkctl acl get /orders").trim(), "x509:CN=orders:cdrwa");
     for n in 1..=HOST_COUNT {

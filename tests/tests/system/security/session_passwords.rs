@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
 use std::time::Duration;
 
 use zk_tests::certificates::TestAuthority;
@@ -9,6 +10,7 @@ use zk_tests::crowd::{ClientCrowd, CrowdStats};
 use zk_tests::fixture::RawSession;
 use zk_tests::passwords::{self, ADMIN_SOCKET, change, computed, is_refused};
 use zk_tests::ports::free_address;
+use zk_tests::program::agent_binary;
 use zk_tests::raw::new_session;
 use zk_tests::rolling::RollingEnsemble;
 use zk_tests::scratch::ScratchDir;
@@ -112,7 +114,7 @@ fn a_session_that_began_with_a_certificate_needs_one_to_resume() {
     let dir = ScratchDir::new("bound-passwords");
     let ca = TestAuthority::new(dir.path(), "ca");
     let port = free_address();
-    let server = TestServer::start(
+    let mut server = TestServer::start(
         TestServerOptions::new(OURS)
             .line(&format!("secureClientPort={}", port.port()))
             .line(&format!("secureClientPortAddress={}", port.ip()))
@@ -129,7 +131,13 @@ fn a_session_that_began_with_a_certificate_needs_one_to_resume() {
     assert!(is_refused(server.address(), &owner.session), "an unknown session has expired");
 
     let plain = RawSession::open(server.address());
-    resume(tunnel("bob").address(), &plain);
+    let certified = resume(tunnel("bob").address(), &plain);
+
+    // No client can present a certificate that the server does not ask for.
+    server.configure("ssl.clientAuth=none");
+    server.kill();
+    server.restart();
+    resume(tunnel("bob").address(), &certified);
 }
 
 #[test]
@@ -210,4 +218,50 @@ fn members_that_admit_any_peer_keep_the_formula() {
         change(server, "formula").unwrap();
         assert!(!server.home().join("data/zk-agent/session-keys").exists());
     }
+}
+
+#[test]
+fn a_standalone_server_without_sessions_starts_with_a_new_key() {
+    let mut server = standalone();
+    let key = |server: &TestServer| {
+        RawSession::open(server.address()).ok(Op::CLOSE_SESSION, &[]);
+        let text = std::fs::read_to_string(server.home().join("data/zk-agent/session-keys"));
+        text.unwrap().lines().find(|line| line.starts_with("current=")).unwrap().to_owned()
+    };
+    let first = key(&server);
+    server.kill();
+    server.restart();
+    assert_ne!(key(&server), first);
+}
+
+#[test]
+fn a_recovered_ensemble_has_a_key_although_a_member_is_down() {
+    let dir = ScratchDir::new("recovered-key");
+    let mut servers = passwords::ensemble(&TestAuthority::new(dir.path(), "ca"), &[OURS; 3]);
+    let ensemble = &mut servers.ensemble;
+    RawSession::open(ensemble.address(0)).create("/data", 0);
+    ensemble.servers.iter_mut().for_each(TestServer::kill);
+    for (server, command) in ensemble.servers.iter().zip(["recover", "set-aside"]) {
+        let mut agent = Command::new(agent_binary());
+        let output =
+            agent.args([command, "--config", "zoo.cfg"]).current_dir(server.home()).output();
+        assert!(output.unwrap().status.success());
+    }
+    std::fs::write(ensemble.data_dir(1).join("initialize"), "").unwrap();
+    (0..2).for_each(|at| ensemble.respawn(at));
+    let leader = ensemble.wait_serving(2);
+    let conn = RawSession::open(ensemble.address(leader));
+    assert_ne!(conn.session, computed(&conn.session));
+}
+
+#[test]
+fn a_client_that_never_logs_in_cannot_keep_its_session_by_resuming() {
+    let lines = ["enforce.auth.enabled=true", "enforce.auth.schemes=digest"];
+    let server = TestServer::start(TestServerOptions::new(OURS).lines(&lines));
+    let first = RawSession::with_handshake(server.address(), &new_session(4_000)).unwrap();
+    wait::until("the session to expire", || {
+        let resumed = RawSession::reattach(server.address(), &first.session, 4_000);
+        resumed.is_some_and(|conn| conn.session.session_id == 0)
+    });
+    server.wait_line("has not logged in for a whole session timeout");
 }

@@ -42,7 +42,6 @@ pub fn change_passwords(
     client: &AdminClient,
     choice: PasswordChoice,
 ) -> Result<()> {
-    wait_for_transition(ctx, client)?;
     let name = match choice {
         PasswordChoice::Formula => "formula",
         PasswordChoice::NewKey => "new-key",
@@ -51,23 +50,20 @@ pub fn change_passwords(
     wait_for_transition(ctx, client)
 }
 
-/// A leader ends every transition in time, so only the time without a leader is limited.
 fn wait_for_transition(ctx: &CommandContext<'_>, client: &AdminClient) -> Result<()> {
-    let mut notice_at = Some(Instant::now() + NOTICE_DELAY);
-    let mut served_at = Instant::now();
-    while let Some(report) = client.report()?
-        && report.passwords == Some(SessionPasswords::Changing)
+    let started = Instant::now();
+    let mut has_notified = false;
+    while client
+        .report()?
+        .is_some_and(|report| report.passwords == Some(SessionPasswords::Changing))
     {
-        if report.is_serving {
-            served_at = Instant::now();
-        } else if served_at.elapsed() > wait_timeout(ctx) {
-            let message = "the server has no leader; see zkctl cluster status, and try again";
+        if started.elapsed() > wait_timeout(ctx) {
+            let message = "some sessions still have their old passwords; the servers complete the \
+                change once those sessions have reconnected or expired";
             return Err(CommandFailure::new(exit::TIMEOUT, message));
         }
-        if notice_at.take_if(|at| Instant::now() > *at).is_some() {
-            print_notice(
-                "waiting until each client has reconnected once, for up to three session timeouts",
-            );
+        if started.elapsed() > NOTICE_DELAY && !std::mem::replace(&mut has_notified, true) {
+            print_notice("waiting until each client has reconnected once");
         }
         ctx.check_interrupt()?;
         std::thread::sleep(POLL_INTERVAL);

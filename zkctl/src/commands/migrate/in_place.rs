@@ -114,7 +114,9 @@ pub fn run(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<()> {
         return Ok(());
     }
 
-    session_passwords::use_formula(ctx, &member.old)?;
+    if member.target == ServerProgram::ZooKeeper {
+        session_passwords::use_formula(ctx, &member.old)?;
+    }
     let mut undo = UndoStack::default();
     let stopped = stop(ctx, args, &member, &mut undo);
     let has_started = stopped.is_ok();

@@ -1,7 +1,5 @@
 //! Moves the sessions to passwords that ZooKeeper accepts, before a rollback stops zk-agent.
 
-use zk_wire::status::ServerMode;
-
 use super::installation::ServerInstallation;
 use super::newest_data::ServerProgram;
 use super::steps::print_progress;
@@ -13,8 +11,10 @@ use crate::session::context::CommandContext;
 
 /// A failure is only a warning, because a rollback must remain possible if zk-agent does not work.
 pub fn use_formula(ctx: &CommandContext<'_>, server: &ServerInstallation) -> Result<()> {
-    let status = server.srvr(ctx).filter(|status| status.program == ServerProgram::ZkAgent);
-    let Some(status) = status else { return Ok(()) };
+    let status = server.srvr(ctx);
+    if status.as_ref().is_some_and(|status| status.program != ServerProgram::ZkAgent) {
+        return Ok(());
+    }
     let settings = server.settings.effective_settings(ServerProgram::ZkAgent);
     let configured = settings.get("agent.adminSocket").filter(|path| path.starts_with('/'));
     let client = match configured {
@@ -27,6 +27,7 @@ pub fn use_formula(ctx: &CommandContext<'_>, server: &ServerInstallation) -> Res
         Some((report, _)) if report.passwords.is_none_or(|it| it == SessionPasswords::Formula) => {
             return Ok(());
         }
+        Some((report, _)) if !report.is_serving => "zk-agent has no leader".to_owned(),
         Some((_, client)) => {
             print_progress(ctx, "giving each session a password that ZooKeeper accepts");
             let Err(failure) = change_passwords(ctx, &client, PasswordChoice::Formula) else {
@@ -35,7 +36,9 @@ pub fn use_formula(ctx: &CommandContext<'_>, server: &ServerInstallation) -> Res
             ctx.check_interrupt()?;
             failure.message
         }
-        None if status.mode == ServerMode::Standalone
+        None if !settings
+            .keys()
+            .any(|key| key.starts_with("server.") || key == "dynamicConfigFile")
             || is_on("sslQuorum")
             || is_on("quorum.auth.serverRequireSasl") =>
         {

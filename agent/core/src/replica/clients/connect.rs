@@ -155,9 +155,7 @@ impl ClientManager {
 
         let password = request.password.and_then(|bytes| bytes.try_into().ok());
         let resume = ResumeClaim { session, password: password.unwrap_or_default() };
-        let conn = &mut self.conns[id];
-        let verdict = self.passwords.judge(session, &resume.password, conn.has_certificate);
-        if verdict == PasswordVerdict::Valid
+        if self.judge_resume(server.cx, id, &resume) == PasswordVerdict::Valid
             || is_local
             || self.passwords.source == KeySource::Own
             || bugs::on(PlantedBug::PasswordJudgedEarly)
@@ -166,22 +164,33 @@ impl ClientManager {
             return;
         }
         // A newer key may be on its way from the leader, or the leader may have been replaced.
+        let conn = &mut self.conns[id];
         conn.phase = ConnPhase::Opening;
         conn.doubtful_resume = Some(Box::new(resume));
         self.begin_own_sync(server, id);
         self.release_syncs(server);
     }
 
+    fn judge_resume(&self, cx: &StepContext, id: ConnId, resume: &ResumeClaim) -> PasswordVerdict {
+        let may_be_bound = self.conns[id].has_certificate || !cx.config.requests_certificates;
+        self.passwords.judge(resume.session, &resume.password, may_be_bound)
+    }
+
     /// Resumes a session if the password is right. Unlike in ZooKeeper, a wrong one has no effect
     /// on the session or on its owner's connection.
-    fn decide_resume(
-        &mut self,
-        server: &mut ClientEventContext,
-        id: ConnId,
-        &ResumeClaim { session, password }: &ResumeClaim,
-    ) {
+    fn decide_resume(&mut self, server: &mut ClientEventContext, id: ConnId, resume: &ResumeClaim) {
         let cx = &mut *server.cx;
-        match self.passwords.judge(session, &password, self.conns[id].has_certificate) {
+        let session = resume.session;
+        match self.judge_resume(cx, id, resume) {
+            PasswordVerdict::Valid
+                if self.keeps_missing_login(cx, server.pipeline, id, session) =>
+            {
+                let reason = format!(
+                    "the client of session {session:#x} has not logged in for a whole session \
+                     timeout, so it cannot resume that session here"
+                );
+                self.reject(cx, id, RefusalCause::LoginRequired, reason);
+            }
             PasswordVerdict::Valid => self.resume_with_valid_password(server, id, session),
             _ if !self.knows_session(server.pipeline, session) => self.answer_expired(cx, id),
             // In these two cases, another server or port may still accept the client.
@@ -193,8 +202,8 @@ impl ClientManager {
                 self.reject(cx, id, RefusalCause::Auth, reason);
             }
             PasswordVerdict::Wrong if self.passwords.source == KeySource::Withheld => {
-                let reason = "this server cannot check session passwords, because unlike its \
-                    leader it does not require the members to authenticate";
+                let reason = "this server cannot check the session's password, because its leader \
+                    has a key that only members with required authentication can share";
                 self.reject(cx, id, RefusalCause::Unavailable, reason);
             }
             PasswordVerdict::Wrong => {

@@ -12,6 +12,7 @@ mod pause;
 mod write_window;
 pub mod forwarded;
 mod passwords;
+mod required_login;
 mod connect;
 mod auth;
 mod request;
@@ -296,6 +297,7 @@ impl ClientManager {
             session.was_connected_here |= session.owner.take_if(|owner| *owner == id).is_some();
         }
         self.locals.detach(conn.session, id);
+        required_login::on_closed(server.cx, server.pipeline, &conn);
 
         // A throttled closeSession must take effect even though its client has disconnected.
         if conn.throttled > 0 && self.throttled.drop_conn(id) {

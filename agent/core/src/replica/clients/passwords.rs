@@ -26,6 +26,9 @@ const CHECK_MS: i64 = 200;
 const SPREAD_MS_MAX: i64 = 30_000;
 /// The number of connections that each check may close, however few are left.
 const CLOSED_PER_CHECK_MIN: usize = 4;
+/// How long a connection must outlive its handshake to show that the client has its new password.
+/// A client may send requests before it has read the response, and then lose the connection.
+const SETTLED_MS: i64 = 1_000;
 /// A transition ends after this many of the longest session timeouts.
 const TIMEOUTS_MAX: i64 = 3;
 
@@ -90,9 +93,14 @@ impl PasswordState {
         }
     }
 
-    /// Returns whether a transition is in progress, or its end may still be forgotten.
+    /// Returns whether a transition is due or in progress, or its end may still be forgotten.
     pub fn is_changing(&self) -> bool {
-        self.keys.previous.is_some() || !self.is_confirmed
+        self.keys.previous.is_some() || self.keys.is_key_due || !self.is_confirmed
+    }
+
+    /// Returns whether an operator's choice can be carried out now.
+    pub fn allows(&self, choice: KeyChoice) -> bool {
+        self.is_confirmed && self.keys.allows(choice)
     }
 
     /// Stores `keys`, and starts moving the clients if they are confirmed.
@@ -161,7 +169,7 @@ impl ClientManager {
         if self.are_served() { self.passwords.next_check_ms } else { i64::MAX }
     }
 
-    /// Replaces the formula on a standalone server, unless an operator wants to keep it.
+    /// Gives a standalone server a new key if it needs one.
     pub(super) fn create_own_key(&mut self, cx: &mut StepContext, pipeline: &CommitPipeline) {
         if cx.config.ensemble.is_none()
             && cx.config.may_use_session_key
@@ -171,14 +179,14 @@ impl ClientManager {
         }
     }
 
-    /// Begins a transition on a standalone server, unless one is in progress.
+    /// Changes the keys of a standalone server, if that is possible now.
     pub fn change_own_key(
         &mut self,
         cx: &mut StepContext,
         pipeline: &CommitPipeline,
         choice: KeyChoice,
     ) {
-        if self.passwords.is_changing() {
+        if !self.passwords.allows(choice) {
             return;
         }
         let keys = self.passwords.keys;
@@ -218,7 +226,7 @@ impl ClientManager {
         if self.passwords.is_confirmed {
             is_busy = self.close_outdated(server) || keys.previous.is_some();
             if keys.previous.is_some() {
-                progress.moved = self.take_moved(server.pipeline);
+                progress.moved = self.take_moved(server.pipeline, now_ms);
                 progress.is_done = self.have_all_moved(server.pipeline);
             }
         }
@@ -268,7 +276,7 @@ impl ClientManager {
     }
 
     /// Returns the unreported sessions whose clients have shown that they have the new password.
-    fn take_moved(&mut self, pipeline: &CommitPipeline) -> Vec<i64> {
+    fn take_moved(&mut self, pipeline: &CommitPipeline, now_ms: i64) -> Vec<i64> {
         self.session_moves(pipeline);
         let key_id = self.passwords.keys.current.id();
         let mut moved = Vec::new();
@@ -276,7 +284,9 @@ impl ClientManager {
             if let Some(conn) = self.conns.get_mut(id)
                 && let Some(password) = &mut conn.password
                 && password.key_id == key_id
-                && (conn.lease.heard_ms > password.sent_ms || bugs::on(PlantedBug::MovedAtAnswer))
+                && (conn.lease.heard_ms > password.sent_ms
+                    && now_ms >= password.sent_ms + SETTLED_MS
+                    || bugs::on(PlantedBug::MovedAtAnswer))
                 && !std::mem::replace(&mut password.is_reported, true)
             {
                 moved.push(conn.session);

@@ -9,6 +9,7 @@ use zk_wire::request::SetWatchesRequest;
 use zk_wire::{Code, Op, Zxid, frame, keeper};
 
 use super::ClientManager;
+use super::required_login::lacks_login;
 use super::upstream::{ClientEventContext, UpstreamRole};
 use crate::bugs::{self, PlantedBug};
 use crate::conn::{
@@ -210,9 +211,7 @@ impl ClientManager {
         }
 
         let conn = &self.conns[id];
-        let enforced = &server.cx.config.enforced_schemes;
-        let has_identity = |scheme: &String| conn.ids.iter().any(|id| id.scheme() == scheme);
-        if !enforced.is_empty() && !enforced.iter().any(has_identity) {
+        if lacks_login(server.cx, conn) {
             let code = Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
             self.answer(server.cx, id, frame.header, Zxid::ZERO, code, &[]);
             let schemes = server.cx.config.enforced_schemes.join(" or ");

@@ -111,7 +111,15 @@ fn a_held_write_is_resent_unless_the_disk_is_full() {
 #[test]
 fn a_hold_ends_under_a_leader_that_does_not_log_resumes() {
     let mut bed = connected(|_| {});
-    bed.step(2, Event::SettingsReloaded { hold_ms: 0, logs_authors: true, enforce_quota: false });
+    bed.step(
+        2,
+        Event::SettingsReloaded {
+            hold_ms: 0,
+            logs_authors: true,
+            enforce_quota: false,
+            requests_certificates: false,
+        },
+    );
     bed.crash(3);
     bed.advance_time(500);
     check_disconnected(&bed, 1, "has agent.holdMs=0");

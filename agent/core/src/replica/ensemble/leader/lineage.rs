@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use zk_wire::Zxid;
 
-use super::{Leader, LeaderPhase, LearnerHandler};
+use super::{Leader, LeaderPhase, LearnerHandler, session_keys};
 use crate::bugs::{self, PlantedBug};
 use crate::hash::hash;
 use crate::ids::PeerId;
@@ -116,7 +116,7 @@ impl Leader {
         let mut data = PROTOCOL.to_be_bytes().to_vec();
         if learner.runs_agent {
             let resumes = if self.resumes.is_logging() { extension::RESUMES } else { 0 };
-            let flags = resumes | extension::flags_of(replica.cx.config);
+            let flags = resumes | session_keys::leader_flags(replica);
             extension::put_marker_with(flags, replica.peers.id, &mut data);
             let is_binding = replica.peers.members.legacy_voter().is_none();
             let membership = is_binding.then(|| replica.peers.known().committed.text.clone());

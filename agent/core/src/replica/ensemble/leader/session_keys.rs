@@ -13,7 +13,8 @@ use crate::members::Sid;
 use crate::provenance::SyncVerdict;
 use crate::replica::clients::KeySource;
 use crate::replica::ensemble::context::{PacketResult, RoleContext, refuse};
-use crate::session_key::{KeyChoice, KeyProgress, KeyVersion, SessionKeys};
+use crate::session_key::{KeyChoice, KeyProgress, KeyVersion, SessionKey, SessionKeys};
+use crate::zab::extension;
 use crate::zab::message::ExtensionMessage;
 
 /// What the leader knows about one learner's keys.
@@ -24,6 +25,17 @@ pub(super) struct LearnerKeyState {
     stored: Option<KeyVersion>,
     /// Whether the learner's local sessions have all moved to the stored keys.
     is_done: bool,
+}
+
+/// Returns the flags that tell a learner about this leader's keys.
+pub(super) fn leader_flags(replica: &RoleContext) -> u32 {
+    if replica.cx.config.may_use_session_key {
+        extension::SESSION_KEYS
+    } else if replica.clients.passwords.keys.accepted().any(SessionKey::is_secret) {
+        extension::UNSHARED_KEY
+    } else {
+        0
+    }
 }
 
 impl Leader {
@@ -61,9 +73,12 @@ impl Leader {
         let is_new_ensemble = replica.peers.epochs.saved.current == 0
             && replica.pipeline.logged() == Zxid::ZERO
             && !replica.peers.implementations.has_seen_zookeeper();
+        // A standalone server's key may have been copied with a machine image.
+        let is_inherited =
+            keys.version.epoch == 0 && keys.current.is_secret() && keys.previous.is_none();
         let next = if self.has_member_without_keys(replica) {
             keys.fallen_back(self.epoch)
-        } else if is_new_ensemble && keys.wants_key(replica.cx.now.wall_ms) {
+        } else if is_inherited || is_new_ensemble && keys.wants_key(replica.cx.now.wall_ms) {
             self.changed_keys(replica, KeyChoice::NewKey)
         } else if keys.previous.is_some() {
             // Otherwise, a newer version that only a minority has stored could win later.
@@ -100,7 +115,7 @@ impl Leader {
     }
 
     /// Takes the next step that is due: it falls back to the formula, confirms a change, ends a
-    /// transition, or replaces the formula with a key.
+    /// transition, or begins one to a new key.
     pub(super) fn advance_session_keys(&self, replica: &mut RoleContext) {
         let passwords = &replica.clients.passwords;
         if !self.serves() || passwords.source != KeySource::Leading || replica.peers.stopping {
@@ -124,7 +139,9 @@ impl Leader {
             if replica.clients.may_end_transition(&mut replica.cx, replica.pipeline, are_done) {
                 self.publish_keys(replica, keys.finished(self.epoch), false);
             }
-        } else if keys.wants_key(replica.cx.now.wall_ms) && self.unready_member(replica).is_none() {
+        } else if keys.wants_key(replica.cx.now.wall_ms)
+            && (keys.current.is_secret() || self.unready_member(replica).is_none())
+        {
             self.publish_keys(replica, self.changed_keys(replica, KeyChoice::NewKey), false);
         }
     }
@@ -139,7 +156,7 @@ impl Leader {
         if passwords.source != KeySource::Leading {
             return Err("the leader does not require the members to authenticate".to_owned());
         }
-        if passwords.is_changing() {
+        if !passwords.allows(choice) {
             return Err("the session passwords are already being changed; try again".to_owned());
         }
         if choice == KeyChoice::NewKey

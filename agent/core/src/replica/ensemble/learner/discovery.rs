@@ -106,11 +106,8 @@ impl Learner {
         info.put_int(PROTOCOL);
         let members = &replica.peers.known().committed;
         info.put_long(replica.peers.members.for_legacy_peer(members).version);
-        extension::put_marker_with(
-            extension::flags_of(replica.cx.config),
-            replica.peers.id,
-            &mut info,
-        );
+        let flags = if replica.cx.config.may_use_session_key { extension::SESSION_KEYS } else { 0 };
+        extension::put_marker_with(flags, replica.peers.id, &mut info);
         put_claim(members.version, &claim(replica), &mut info);
         let kind = if self.observer { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
         replica.cx.send_packet(
@@ -222,15 +219,16 @@ impl Learner {
     /// Sends this server's keys to a leader that shares them, or else goes back to the formula.
     fn report_session_keys(&self, replica: &mut RoleContext, marker: Option<Marker<'_>>) {
         let passwords = &mut replica.clients.passwords;
-        if !marker.is_some_and(|marker| marker.has(extension::SESSION_KEYS)) {
-            passwords.stop_sharing(&mut replica.cx, KeySource::Own, self.epoch);
-        } else if !replica.cx.config.may_use_session_key {
-            passwords.stop_sharing(&mut replica.cx, KeySource::Withheld, self.epoch);
-        } else {
+        let has = |flag| marker.is_some_and(|marker| marker.has(flag));
+        if has(extension::SESSION_KEYS) && replica.cx.config.may_use_session_key {
             passwords.source = KeySource::Following;
             replica
                 .cx
                 .send_message(self.peer, &ExtensionMessage::SessionKeys(passwords.keys, false));
+        } else if has(extension::SESSION_KEYS) || has(extension::UNSHARED_KEY) {
+            passwords.stop_sharing(&mut replica.cx, KeySource::Withheld, self.epoch);
+        } else {
+            passwords.stop_sharing(&mut replica.cx, KeySource::Own, self.epoch);
         }
     }
 
