@@ -470,7 +470,8 @@ impl TxnPreparer<'_> {
             return requested;
         }
         let mut bytes = Vec::new();
-        Acl::encode_list(&without_opening(acls.list(current), acls.list(requested)), &mut bytes);
+        let list = without_opening(self.config, acls.list(current), acls.list(requested), self.ids);
+        Acl::encode_list(&list, &mut bytes);
         acls.intern(&bytes)
     }
 

@@ -183,9 +183,15 @@ pub fn bypasses_acls(config: &Config, ids: &[Id]) -> bool {
     config.skip_acl || ids.iter().any(|id| id.scheme() == "super")
 }
 
-/// Limits the `world:anyone` entries of `requested` to what `current` grants to anyone. The named
-/// entries of `current` stay, because the client may have relied on the rest for its own access.
-pub fn without_opening(current: &[Acl], requested: &[Acl]) -> Vec<Acl> {
+/// Limits the `world:anyone` entries of `requested` to what `current` grants to anyone. The client may
+/// have relied on them for its own access, so the entries of `current` that name it stay. If the
+/// request names nobody, all named entries stay.
+pub fn without_opening(
+    config: &Config,
+    current: &[Acl],
+    requested: &[Acl],
+    ids: &[Id],
+) -> Vec<Acl> {
     let allowed = Acl::granted_to_anyone(current);
     let limited = requested.iter().filter_map(|entry| {
         if !entry.is_for_anyone() {
@@ -194,7 +200,13 @@ pub fn without_opening(current: &[Acl], requested: &[Acl]) -> Vec<Acl> {
         let perms = entry.perms & allowed;
         (perms != 0).then(|| Acl { perms, id: entry.id.clone() })
     });
-    let named = current.iter().filter(|entry| !entry.is_for_anyone()).cloned();
+    let names_nobody = requested.iter().all(Acl::is_for_anyone);
+    let is_kept = |entry: &&Acl| {
+        !entry.is_for_anyone()
+            && (names_nobody
+                || permitted_by_pairs(config, std::slice::from_ref(entry), entry.perms, ids))
+    };
+    let named = current.iter().filter(is_kept).cloned();
     let mut seen = BTreeSet::new();
     let list = Vec::from_iter(limited.chain(named).filter(|entry| seen.insert(entry.clone())));
     // An empty ACL would grant everything.

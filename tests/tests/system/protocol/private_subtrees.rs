@@ -210,6 +210,8 @@ fn a_set_acl_keeps_what_anyone_had_on_a_top_level_znode_and_the_named_entries() 
     let cases = [
         (vec![local(), anyone(read)], vec![anyone(all)], vec![anyone(read), local()]),
         (vec![local()], vec![anyone(read), other(), local()], vec![other(), local()]),
+        (vec![local(), other()], vec![anyone(read), local()], vec![local()]),
+        (vec![local()], vec![anyone(all), other()], vec![other(), local()]),
         (vec![local(), anyone(all)], vec![anyone(read)], vec![anyone(read)]),
         // An empty ACL would be open.
         (vec![anyone(admin)], vec![anyone(read)], vec![anyone(admin)]),

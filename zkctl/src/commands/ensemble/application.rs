@@ -194,7 +194,7 @@ impl<'a> Subtrees<'a> {
             }
             if is_writable_by_anyone(&acl) {
                 subtrees.open.push(path);
-                subtrees.is_in_use |= stat.data_length > 0 || stat.num_children > 0;
+                subtrees.is_in_use |= stat.data_length > 0 || stat.version > 0 || stat.cversion > 0;
             } else if !acl.contains(&owner) {
                 return refuse(format!(
                     "{path} exists and belongs to someone else; choose another path, or add {} to \
