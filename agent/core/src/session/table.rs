@@ -28,6 +28,14 @@ const EXAMINED_MAX: usize = 2048;
 /// transactions. Clients can never negotiate this value.
 pub const ENDING_TIMEOUT_MS: i32 = 0;
 
+/// A run of connections that ended without a login. The times are on the monotonic clock.
+#[derive(Clone, Debug)]
+pub struct MissedLogins {
+    pub count: u32,
+    pub first_ms: i64,
+    pub last_ms: i64,
+}
+
 /// The server's state for one session.
 #[derive(Clone, Debug)]
 pub struct SessionEntry {
@@ -51,9 +59,8 @@ pub struct SessionEntry {
     /// The learners that sent a REVALIDATE while the session was closing. They are answered only
     /// after the close commits, because a deposed leader would never commit it.
     pub waiting_learners: Vec<PeerId>,
-    /// The number of consecutive connections to this server that have ended without a required
-    /// login, and the monotonic time at which the first one ended.
-    pub missed_logins: (u32, i64),
+    /// The latest run of connections to this server that have ended without a required login.
+    pub missed_logins: Option<Box<MissedLogins>>,
     /// Whether the session's createSession has yet to be applied here. It may never be.
     is_provisional: bool,
     /// The session's bucket in `queue`, or `i64::MAX` if it is not queued.
@@ -178,7 +185,7 @@ impl SessionTable {
             touched: false,
             closing: is_ending,
             waiting_learners: Vec::new(),
-            missed_logins: (0, 0),
+            missed_logins: None,
             is_provisional: false,
             queued_ms: deadline_ms,
             expired: false,

@@ -265,3 +265,13 @@ fn a_client_that_never_logs_in_cannot_keep_its_session_by_resuming() {
     });
     server.wait_line("has not logged in for a whole session timeout");
 }
+
+#[test]
+fn a_few_interrupted_logins_cost_no_session() {
+    let lines = ["enforce.auth.enabled=true", "enforce.auth.schemes=digest"];
+    let server = TestServer::start(TestServerOptions::new(OURS).lines(&lines));
+    let mut conn = RawSession::open(server.address());
+    for _ in 0..10 {
+        conn = resume(server.address(), &conn);
+    }
+}

@@ -46,7 +46,11 @@ pub fn change_passwords(
         PasswordChoice::Formula => "formula",
         PasswordChoice::NewKey => "new-key",
     };
-    client.set_passwords(name, wait_timeout(ctx))?;
+    // Callers take a timeout to mean that the change has begun.
+    client.set_passwords(name, wait_timeout(ctx)).map_err(|failure| match failure.exit_code {
+        exit::TIMEOUT => CommandFailure { exit_code: exit::CHECK_FAILED, ..failure },
+        _ => failure,
+    })?;
     wait_for_transition(ctx, client)
 }
 

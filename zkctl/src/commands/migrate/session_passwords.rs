@@ -3,13 +3,13 @@
 use super::installation::ServerInstallation;
 use super::newest_data::ServerProgram;
 use super::steps::print_progress;
-use crate::base::failure::Result;
+use crate::base::failure::{Result, exit};
 use crate::commands::cluster::{PasswordChoice, change_passwords};
 use crate::ensemble::admin::{AdminClient, SessionPasswords};
 use crate::ensemble::servers::request_timeout;
 use crate::session::context::CommandContext;
 
-/// A failure is only a warning, because a rollback must remain possible if zk-agent does not work.
+/// Only warns if zk-agent is not serving, because a rollback must remain possible then.
 pub fn use_formula(ctx: &CommandContext<'_>, server: &ServerInstallation) -> Result<()> {
     let status = server.srvr(ctx);
     if status.as_ref().is_some_and(|status| status.program != ServerProgram::ZkAgent) {
@@ -30,11 +30,10 @@ pub fn use_formula(ctx: &CommandContext<'_>, server: &ServerInstallation) -> Res
         Some((report, _)) if !report.is_serving => "zk-agent has no leader".to_owned(),
         Some((_, client)) => {
             print_progress(ctx, "giving each session a password that ZooKeeper accepts");
-            let Err(failure) = change_passwords(ctx, &client, PasswordChoice::Formula) else {
-                return Ok(());
-            };
-            ctx.check_interrupt()?;
-            failure.message
+            match change_passwords(ctx, &client, PasswordChoice::Formula) {
+                Err(failure) if failure.exit_code == exit::TIMEOUT => failure.message,
+                result => return result,
+            }
         }
         None if !settings
             .keys()

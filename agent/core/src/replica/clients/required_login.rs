@@ -8,9 +8,13 @@ use crate::conn::ClientConn;
 use crate::ids::ConnId;
 use crate::replica::context::StepContext;
 use crate::replica::pipeline::CommitPipeline;
+use crate::session::table::{MissedLogins, SessionEntry};
 
 /// The number of connections that may end without a login, for example because the network fails.
 const MISSED_LOGINS_MAX: u32 = 3;
+/// The number of session timeouts after which missed logins are forgotten. The client may have
+/// logged in elsewhere since, but it may also be going around the members without logging in.
+const REMEMBERED_TIMEOUTS: i64 = 8;
 
 /// Returns whether the server requires a login that the connection has not presented.
 #[inline]
@@ -23,11 +27,16 @@ pub(super) fn lacks_login(cx: &StepContext, conn: &ClientConn) -> bool {
 /// Records whether a connection that has ended had logged in.
 pub(super) fn on_closed(cx: &StepContext, pipeline: &mut CommitPipeline, conn: &ClientConn) {
     let Some(session) = pipeline.sessions_mut().find_mut(conn.session) else { return };
-    session.missed_logins = match session.missed_logins {
-        _ if !lacks_login(cx, conn) => (0, 0),
-        (0, _) => (1, cx.now.mono_ms),
-        (count, since_ms) => (count.saturating_add(1), since_ms),
-    };
+    let now_ms = cx.now.mono_ms;
+    let (count, first_ms) =
+        recent_misses(session, now_ms).map_or((0, now_ms), |run| (run.count, run.first_ms));
+    let run = MissedLogins { count: count.saturating_add(1), first_ms, last_ms: now_ms };
+    session.missed_logins = lacks_login(cx, conn).then(|| Box::new(run));
+}
+
+fn recent_misses(session: &SessionEntry, now_ms: i64) -> Option<&MissedLogins> {
+    let oldest_ms = now_ms - REMEMBERED_TIMEOUTS * i64::from(session.timeout_ms);
+    session.missed_logins.as_deref().filter(|run| run.last_ms > oldest_ms)
 }
 
 impl ClientManager {
@@ -41,9 +50,13 @@ impl ClientManager {
         session: i64,
     ) -> bool {
         pipeline.sessions().find(session).is_some_and(|session| {
-            let (count, since_ms) = session.missed_logins;
-            count >= MISSED_LOGINS_MAX
-                && cx.now.mono_ms - since_ms > i64::from(session.timeout_ms)
+            let is_long = |run: &MissedLogins| {
+                run.count >= MISSED_LOGINS_MAX
+                    && run.last_ms - run.first_ms > i64::from(session.timeout_ms)
+            };
+            let owner = session.owner.and_then(|owner| self.conns.get(owner));
+            recent_misses(session, cx.now.mono_ms).is_some_and(is_long)
+                && owner.is_none_or(|owner| lacks_login(cx, owner))
                 && lacks_login(cx, &self.conns[id])
         })
     }
