@@ -377,7 +377,7 @@ lost_quorum_procedures() {
 
 reset_procedure() {
     on 'zk4 zk5' 'systemctl stop zk-agent'
-    steps 'Reset an ensemble' '/acl set/d'
+    steps 'Reset an ensemble' '/secure finish/d'
     verify 'Reset an ensemble'
     holds "$three" '1 2 3' ''
 }

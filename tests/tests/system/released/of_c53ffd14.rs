@@ -198,12 +198,8 @@ fn check_hosts(hosts: &SshHosts, files: &Unpacked, archive: &str, client: &str, 
     // The tunnel asks for `localhost`, which the hosts' certificates do not name.
     settings.hostname_verification = zk_secure::tls::HostnameVerification::Unchecked;
     let mut expected = znodes::parse(&files.read(&format!("{archive}.export.jsonl.gz")));
-    // `finish` restricts the ACLs of the root and of the application's top-level znode.
-    for path in ["/".to_owned(), format!("/{client}")] {
-        if let Some(znode) = expected.get_mut(&path) {
-            znode.as_object_mut().unwrap().remove("acl");
-        }
-    }
+    // `finish` restricts the root's ACL.
+    expected.get_mut("/").unwrap().as_object_mut().unwrap().remove("acl");
     for n in 1..=HOST_COUNT {
         let address = SocketAddr::from(([127, 0, 0, n], hosts.port() + TLS_PORT_OFFSET));
         let options = format!("-s {address} --ca zk-tls/ca.pem --cert {certificate}");
@@ -245,7 +241,6 @@ fn an_interrupted_secure_finish_is_completed_and_admits_the_application() {
     // The stored sessions have no clients, so the job waits in vain for them to get new passwords.
     hosts.job(0, "secure finish --yes --wait 15");
     hosts.on_all("grep -x enforce.auth.enabled=true etc/zoo.cfg");
-    assert_eq!(hosts.ok("zkctl acl get /orders").trim(), "x509:CN=orders:cdrwa");
     for n in 1..=HOST_COUNT {
         hosts.exits(7, &format!("zkctl -s @{n}:$PORT --timeout 1 ls /"));
     }
