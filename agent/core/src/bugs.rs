@@ -106,9 +106,11 @@ pub enum PlantedBug {
     WrongPasswordCloses,
     FormulaKept,
     KeyIssuedEarly,
+    KeyTakenBack,
     KeysNotAdopted,
     MovedAtAnswer,
     PasswordJudgedEarly,
+    UpgradeUnawaited,
     /// A request can expand into a transaction of any size. This bug is not in [`ALL`], because the
     /// simulator only sends small requests.
     TxnUnbounded,
@@ -436,6 +438,16 @@ pub const ALL: &[(PlantedBug, &str, &str)] = &[
         PlantedBug::KeysNotAdopted,
         "keys-not-adopted",
         "a new leader ignores the newer session keys of its followers",
+    ),
+    (
+        PlantedBug::KeyTakenBack,
+        "key-taken-back",
+        "a second order during a transition makes the members issue the previous key again",
+    ),
+    (
+        PlantedBug::UpgradeUnawaited,
+        "upgrade-unawaited",
+        "a transition does not wait for a local session that becomes global",
     ),
     (
         PlantedBug::MovedAtAnswer,

@@ -1,7 +1,9 @@
 //! Scenarios in which a client must keep its session although a change of the key is disturbed.
 
+use zk_core::config::LocalSessionMode;
 use zk_core::leader_command::LeaderCommand;
 use zk_core::session_key::KeyChoice;
+use zk_wire::request::flags::EPHEMERAL;
 
 use super::SimWorld;
 use super::disk::CrashKind;
@@ -81,6 +83,43 @@ pub fn lost_response_keeps_the_old_password_valid() {
     begin_change(&mut world, leader);
     world.connect_client(0, leader);
     world.abandon(0);
+    world.run_for(2_000);
+    assert_session_lives(world, leader);
+}
+
+pub fn second_order_takes_no_password_back() {
+    let (mut world, leader) = keyed_ensemble();
+    let follower = world.followers()[0];
+    begin_change(&mut world, leader);
+    world.attach(0, leader);
+    let outdated = world.clients[0].former_password;
+
+    world.disconnect(0);
+    world.connect_client(0, leader);
+    for _ in 0..200 {
+        world.order(leader, &LeaderCommand::ChangeSessionKey(KeyChoice::NewKey));
+        world.run_for(1);
+    }
+    assert_eq!(world.clients[0].former_password, outdated, "the previous key was issued again");
+    assert_session_lives(world, follower);
+}
+
+pub fn upgraded_session_is_awaited() {
+    let mut world = SimWorld::scripted_with(|plan| {
+        plan.session_keys = Some(KeyUse::Always);
+        plan.local_sessions = LocalSessionMode::Upgraded;
+        plan.timeout_ms = 20_000;
+    });
+    let (leader, behind) = (world.leader(), world.followers()[1]);
+    world.run_for(1_000);
+    world.attach(0, behind);
+    world.block_link(leader, behind);
+    world.order(leader, &LeaderCommand::ChangeSessionKey(KeyChoice::NewKey));
+    world.run_for(300);
+    world.create(0, "/lock", EPHEMERAL);
+    world.run_for(300);
+    world.stop(behind, CrashKind::Process);
+    world.heal_partitions();
     world.run_for(2_000);
     assert_session_lives(world, leader);
 }

@@ -69,8 +69,10 @@ pub struct PasswordState {
 
 #[derive(Debug)]
 struct SessionMoves {
-    /// The sessions that may lack their new password. A learner knows this only of local sessions.
+    /// The sessions that may lack their new password. At first, these are only the local ones.
     unmoved: BTreeSet<i64>,
+    /// The sessions that have moved, until the global ones are added to `unmoved`.
+    moved_early: Option<BTreeSet<i64>>,
     /// The start time on the session table's clock, which does not count stalls.
     began_ms: i64,
     longest_timeout_ms: i64,
@@ -282,6 +284,7 @@ impl ClientManager {
         let mut moved = Vec::new();
         for id in self.conns.ids() {
             if let Some(conn) = self.conns.get_mut(id)
+                && !matches!(conn.phase, ConnPhase::Ending | ConnPhase::Closing)
                 && let Some(password) = &mut conn.password
                 && password.key_id == key_id
                 && (conn.lease.heard_ms > password.sent_ms
@@ -296,8 +299,8 @@ impl ClientManager {
         moved
     }
 
-    /// Returns the progress of the transition. Only the sessions that exist at the first call have
-    /// to move, because later ones never get another password.
+    /// Returns the progress of the transition. Only the local sessions that exist at the first call
+    /// have to move, because later ones never get another password.
     fn session_moves(&mut self, pipeline: &CommitPipeline) -> &mut SessionMoves {
         let ClientManager { passwords, locals, conns, .. } = self;
         passwords.moves.get_or_insert_with(|| {
@@ -307,15 +310,26 @@ impl ClientManager {
                 }
             }
             let sessions = pipeline.sessions();
-            let mut unmoved = BTreeSet::from_iter(locals.ids());
-            if passwords.source != KeySource::Following {
-                unmoved.extend(sessions.iter().map(|(id, _)| id));
-                unmoved.extend(pipeline.pending().opening_sessions());
-            }
             let timeouts_ms = sessions.iter().chain(locals.table.iter()).map(|(_, ms)| ms);
             let longest_timeout_ms = timeouts_ms.max().map_or(SPREAD_MS_MAX, i64::from);
-            SessionMoves { unmoved, began_ms: sessions.clock_ms(), longest_timeout_ms }
+            SessionMoves {
+                unmoved: BTreeSet::from_iter(locals.ids()),
+                moved_early: Some(BTreeSet::new()),
+                began_ms: sessions.clock_ms(),
+                longest_timeout_ms,
+            }
         })
+    }
+
+    /// Begins to wait for the global sessions that exist at the first call. The learners must be
+    /// done, or one of their local sessions could still become global with an outdated password.
+    fn await_global_sessions(&mut self, pipeline: &CommitPipeline) {
+        let moves = self.session_moves(pipeline);
+        if let Some(moved) = moves.moved_early.take() {
+            let existing = pipeline.sessions().iter().map(|(id, _)| id);
+            let sessions = existing.chain(pipeline.pending().opening_sessions());
+            moves.unmoved.extend(sessions.filter(|session| !moved.contains(session)));
+        }
     }
 
     pub fn on_sessions_moved(&mut self, pipeline: &CommitPipeline, sessions: &[i64]) {
@@ -323,12 +337,20 @@ impl ClientManager {
         for session in sessions {
             moves.unmoved.remove(session);
         }
+        if let Some(moved) = &mut moves.moved_early {
+            moved.extend(sessions);
+        }
     }
 
-    /// Returns whether every session has moved or ended, as far as this server can know.
+    /// Returns whether every awaited session has moved or ended. A learner leaves a session to the
+    /// leader once it has become global.
     fn have_all_moved(&mut self, pipeline: &CommitPipeline) -> bool {
         while let Some(&session) = self.session_moves(pipeline).unmoved.first() {
-            if self.knows_session(pipeline, session) {
+            let is_awaited = match self.passwords.source {
+                KeySource::Following => self.locals.contains(session),
+                _ => self.knows_session(pipeline, session),
+            };
+            if is_awaited {
                 return false;
             }
             self.session_moves(pipeline).unmoved.remove(&session);
@@ -344,6 +366,9 @@ impl ClientManager {
         pipeline: &CommitPipeline,
         are_learners_done: bool,
     ) -> bool {
+        if are_learners_done || bugs::on(PlantedBug::UpgradeUnawaited) {
+            self.await_global_sessions(pipeline);
+        }
         if self.have_all_moved(pipeline) && are_learners_done {
             return true;
         }

@@ -168,7 +168,13 @@ impl Leader {
                  authenticate"
             ));
         }
-        self.publish_keys(replica, self.changed_keys(replica, choice), false);
+        // A transition that simply continues stays confirmed. Otherwise, the previous key would be
+        // issued again, even to sessions that count as moved.
+        let next = self.changed_keys(replica, choice);
+        let continues = next.previous.is_some()
+            && next.current == passwords.keys.current
+            && !bugs::on(PlantedBug::KeyTakenBack);
+        self.publish_keys(replica, next, continues);
         Ok(())
     }
 
