@@ -126,8 +126,6 @@ pub struct LivenessState {
     pub is_monitored: bool,
     /// Whether the client has sent data or read some of its output since the last check.
     pub was_active: bool,
-    /// The last time at which the client counted as alive, or began to wait for the audit log.
-    pub alive_ms: i64,
     /// The number of checks that have found too much output since the client last read any.
     pub stalled_checks: u8,
 }

@@ -9,6 +9,8 @@
 //! audit log has no time limit either, so such a client counts as alive only if it sends more data.
 //! If it sends none, it is disconnected in time to resume its session.
 
+use std::collections::BTreeMap;
+
 use super::ClientTable;
 use super::threads::find_connection;
 use crate::net::clients::io_thread::ClientSlotId;
@@ -27,6 +29,8 @@ const UNKNOWN_AFTER_MS: i64 = 1000;
 #[derive(Debug, Default)]
 pub(super) struct LivenessMonitor {
     clients: Vec<ClientSlotId>,
+    /// For each client that waits for the audit log, when it last counted as alive or began to wait.
+    audit_waits: BTreeMap<ClientSlotId, i64>,
     next_check_ms: i64,
     /// The time at which the event loop stopped reading from all clients, if it has stopped.
     reading_stopped_ms: Option<i64>,
@@ -52,6 +56,13 @@ impl ClientTable {
             let generation = conn.generation;
             self.liveness.clients.push((slot, generation));
         }
+    }
+
+    /// Starts the time within which a client that waits for the audit log must show that it is alive.
+    pub(super) fn begin_audit_wait(&mut self, slot: u32, now_ms: i64) {
+        let Some(conn) = self.get_mut(slot) else { return };
+        let client = (slot, conn.generation);
+        self.liveness.audit_waits.insert(client, now_ms);
     }
 
     /// Pauses a client that repeatedly sends oversized requests. Some clients, such as Kafka, retry
@@ -101,6 +112,7 @@ impl ClientTable {
 
     fn check_monitored(&mut self, now_ms: i64, timeout_ms: impl Fn(u32) -> i32) -> Vec<u32> {
         let mut alive = Vec::new();
+        let mut audit_waits = std::mem::take(&mut self.liveness.audit_waits);
         for client @ (slot, _) in std::mem::take(&mut self.liveness.clients) {
             let Some(conn) = find_connection(&mut self.slots, client) else { continue };
             if conn.unsent() > conn.output_allowance_bytes() {
@@ -118,16 +130,18 @@ impl ClientTable {
             if (std::mem::take(&mut conn.liveness.was_active) || has_waiting_input)
                 && !conn.io.hung_up
             {
-                conn.liveness.alive_ms = now_ms;
+                audit_waits.remove(&client);
                 alive.push(slot);
             }
             // Its pings may be stuck behind its writes, and ZooKeeper's C client sends none while
             // it waits for a reply. Other clients ping after a third of the timeout.
-            if conn.pause.contains(ReadPauseReason::AuditLog)
-                && now_ms - conn.liveness.alive_ms > i64::from(timeout_ms(slot)) * 2 / 5
-            {
-                self.drop_now(slot);
-                continue;
+            if conn.pause.contains(ReadPauseReason::AuditLog) {
+                let alive_ms = audit_waits.remove(&client).unwrap_or(now_ms);
+                if now_ms - alive_ms > i64::from(timeout_ms(slot)) * 2 / 5 {
+                    self.drop_now(slot);
+                    continue;
+                }
+                self.liveness.audit_waits.insert(client, alive_ms);
             }
 
             conn.pause.on_liveness_check();

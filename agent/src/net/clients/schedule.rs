@@ -62,9 +62,7 @@ impl ClientTable {
 
     /// Pauses a client until [`ClientTable::resume_audited_writers`] is called.
     pub fn wait_for_audit_log(&mut self, slot: u32, now_ms: i64) {
-        if let Some(conn) = self.get_mut(slot) {
-            conn.liveness.alive_ms = now_ms;
-        }
+        self.begin_audit_wait(slot, now_ms);
         self.pause_before_request(slot, ReadPauseReason::AuditLog, now_ms);
     }
 
