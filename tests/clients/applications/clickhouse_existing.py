@@ -1,6 +1,7 @@
 """A ClickHouse that already has tables and a CA of its own moves to TLS, as the manual describes.
 
-Goal: ClickHouse keeps its tables, its counters and its CA, and refuses a certificate for another host.
+Goal: ClickHouse keeps its tables, its counters and its CA, and refuses a certificate for another host. Its existing
+znodes become private.
 """
 
 import shutil
@@ -66,12 +67,14 @@ class ExistingClickHouseTrial(Trial):
         query(1, f"CREATE TABLE events (key Int8) ENGINE = {engine} ORDER BY key")
         self.use_clickhouse(0)
 
-        _, restrict = self.blocks("sh").splitlines()
-        settings = self.edited_settings()
-        self.restart_clickhouse(settings)
+        assert self.blocks("sh").splitlines() == ["zkctl ensemble add-app clickhouse", "zkctl ensemble secure finish"]
+        self.restart_clickhouse(self.edited_settings())
         self.use_clickhouse(1)
-        certificate = "ZKCTL_CA=zk-tls/ca.pem ZKCTL_CERT=zk-tls/clickhouse.pem"
-        self.shell(f"export ZKCTL_SERVERS=127.0.0.1:{self.ports[0]} {certificate}; {restrict}")
+        # The job needs SSH, so this is its only change to ClickHouse's znodes. Those below keep their open ACLs.
+        zkctl = f"zkctl -s 127.0.0.1:{self.ports[0]} --ca zk-tls/ca.pem --cert"
+        self.shell(f"{zkctl} zk-tls/clickhouse.pem acl set /clickhouse x509:CN=clickhouse:cdrwa")
+        exit_code = self.shell(f"{zkctl} zk-tls/client.pem ls /clickhouse/tables/events || echo $?")
+        assert exit_code.strip() == "6", "another client must be denied access to an existing table"
         self.use_clickhouse(2)
 
         # The members now present a certificate from a CA that ClickHouse trusts, but for another host.
