@@ -13,6 +13,8 @@ crates=${CARGO_TARGET_DIR:-target}/debug
 need cc "$capi/include/zkclient.h"
 temp_dir
 cargo build --locked -p zkclient
+search=()
+for folder in "$crates"/build/*/*/out; do search+=(-L "dependency=$folder"); done
 
 compile() { # compile SOURCE PROGRAM HEADERS
     local link=(-I "$3" -L "$capi/lib" "-Wl,-rpath,$capi/lib" -lzkclient -lpthread)
@@ -20,8 +22,7 @@ compile() { # compile SOURCE PROGRAM HEADERS
     *.c) cc -std=c99 -pedantic -Wall -Wextra -Werror -o "$2" "$1" "${link[@]}" ;;
     *.cpp) c++ -std=c++17 -pedantic -Wall -Wextra -Werror -o "$2" "$1" "${link[@]}" ;;
     *.rs)
-        rustc --edition 2024 -D warnings -L "dependency=$crates/deps" --extern "zkclient=$crates/libzkclient.rlib" \
-            -o "$2" "$1"
+        rustc --edition 2024 -D warnings "${search[@]}" --extern "zkclient=$crates/libzkclient.rlib" -o "$2" "$1"
         ;;
     esac
 }

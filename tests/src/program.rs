@@ -21,8 +21,10 @@ pub fn root() -> PathBuf {
 /// Returns the Cargo profile directory of the running executable, such as `target/debug`.
 pub fn profile_dir() -> PathBuf {
     let executable = std::env::current_exe().expect("cannot locate the running executable");
-    let dir = executable.ancestors().skip(1).find(|dir| !dir.ends_with("deps"));
-    dir.expect("the executable should have a parent directory").to_owned()
+    let dir = executable.parent().expect("the executable should have a parent directory");
+    // Cargo runs a test from `build/PACKAGE/HASH/out`.
+    let depth = if dir.ends_with("out") { 4 } else { 0 };
+    dir.ancestors().nth(depth).expect("the test should be in Cargo's build directory").to_owned()
 }
 
 /// Returns the path of zk-agent, which is `$ZK_AGENT_BIN` or the binary built with the tests.

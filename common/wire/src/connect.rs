@@ -107,9 +107,9 @@ pub fn session_password(session_id: i64) -> [u8; PASSWORD_BYTES] {
     const MASK: u64 = (1 << 48) - 1;
     let mut state = ((session_id as u64) ^ 0xB341_5C00 ^ MULTIPLIER) & MASK;
     let mut password = [0u8; PASSWORD_BYTES];
-    for word in password.chunks_exact_mut(4) {
+    for word in password.as_chunks_mut().0 {
         state = (state.wrapping_mul(MULTIPLIER).wrapping_add(0xB)) & MASK;
-        word.copy_from_slice(&((state >> 16) as u32).to_le_bytes());
+        *word = ((state >> 16) as u32).to_le_bytes();
     }
     password
 }

@@ -78,7 +78,7 @@ fn compile(
         let object = work.join(format!("{name}-{source}.o"));
         host::run(
             Command::new(builder.toolchain.c_tool("cc"))
-                .args(["-std=gnu11", "-g1", "-O2", "-fPIC", "-Wall", "-Wextra", "-Werror"])
+                .args(["-std=gnu23", "-g1", "-O2", "-fPIC", "-Wall", "-Wextra", "-Werror"])
                 // Keep this machine's paths out of the object files.
                 .arg("-ffile-prefix-map=.=/usr/src/zk-agent")
                 .arg(format!("-ffile-prefix-map={}=/usr/src/zk-agent", root.display()))

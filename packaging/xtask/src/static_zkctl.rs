@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::builder::WorkspaceBuilder;
 use crate::host::WorkDir;
 use crate::system_component::SystemComponent;
-use crate::{crates, host, licences, stage, tarball};
+use crate::{crates, host, licences, tarball};
 
 /// The path of the glibc license text on Debian.
 const LGPL: &str = "/usr/share/common-licenses/LGPL-2.1";
@@ -45,11 +45,11 @@ pub fn pack(binaries: &Path, out: &Path, builder: &WorkspaceBuilder) -> Result<(
 }
 
 /// Returns the static program that was linked from the same objects as `binaries/zkctl`. Cargo
-/// keeps the output of several builds in `deps`, so the right build is identified by its contents.
+/// keeps the output of several builds in `build`, so the right build is identified by its contents.
 fn static_binary(binaries: &Path) -> Result<PathBuf, String> {
     let packaged = binaries.join("zkctl");
     let bytes = std::fs::read(&packaged).map_err(|e| format!("{}: {e}", packaged.display()))?;
-    for log in stage::files(&binaries.join("deps"))? {
+    for log in host::entries_below(&binaries.join("build/zkctl"))? {
         let Some(linked) = log.to_str().and_then(|log| log.strip_suffix(".static.log")) else {
             continue;
         };

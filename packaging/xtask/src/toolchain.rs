@@ -10,8 +10,6 @@ use crate::architecture::Architecture;
 use crate::tools::{self, RequiredTool};
 use crate::{elf, host};
 
-const RUSTC_WRAPPER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../link/rustc-wrapper");
-
 pub enum Toolchain {
     /// Builds for this machine's architecture and C library.
     Host,
@@ -96,7 +94,6 @@ impl Toolchain {
             command.args(["--target", &target]).env("RUSTC", self.rust_tool("rustc"));
             command.env(format!("CC_{suffix}"), self.c_tool("gcc"));
             command.env(format!("AR_{suffix}"), self.c_tool("ar"));
-            command.env("RUSTC_WRAPPER", RUSTC_WRAPPER);
             command.env("ZK_LINKER", self.c_tool("gcc"));
         }
         command

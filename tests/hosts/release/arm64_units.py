@@ -47,7 +47,6 @@ def main() -> int:
     command += [f"--config={setting}" for setting in settings]
     command += [*sys.argv[1:], "--", *(f"--skip={name}" for name in SKIPPED)]
     compilers = {"RUSTC": f"{TOOLCHAIN}/bin/rustc", "TARGET_CC": f"{tools}-gcc", "TARGET_AR": f"{tools}-ar"}
-    compilers["RUSTC_WRAPPER"] = f"{TOP}/packaging/link/rustc-wrapper"
     return subprocess.run(command, cwd=TOP, env={**os.environ, **compilers}).returncode
 
 

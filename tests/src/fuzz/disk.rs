@@ -23,9 +23,9 @@ use crate::scratch::ScratchDir;
 /// Applies the patches in `input` to `file`, and returns whether its contents changed.
 fn damage(file: &mut [u8], input: &[u8]) -> bool {
     let before = file.to_vec();
-    for patch in input.chunks_exact(3) {
-        let offset = usize::from(u16::from_be_bytes([patch[0], patch[1]])) % file.len();
-        file[offset] ^= patch[2];
+    for &[high, low, mask] in input.as_chunks().0 {
+        let offset = usize::from(u16::from_be_bytes([high, low])) % file.len();
+        file[offset] ^= mask;
     }
     before != file
 }

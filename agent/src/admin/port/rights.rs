@@ -146,8 +146,7 @@ impl AccessRights {
         let bytes = estimate_memory_bytes(values, text_bytes);
         let fits =
             |used: usize| Some(used + bytes).filter(|total| *total <= shared.building_bytes_max);
-        if self.is_too_large()
-            || shared.building_bytes.fetch_update(Relaxed, Relaxed, fits).is_err()
+        if self.is_too_large() || shared.building_bytes.try_update(Relaxed, Relaxed, fits).is_err()
         {
             self.0.is_too_large.store(true, Relaxed);
             return false;

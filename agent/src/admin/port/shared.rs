@@ -85,7 +85,7 @@ impl<'a> ResourceReservation<'a> {
     ) -> Option<ResourceReservation<'a>> {
         let fits =
             |current: usize| (current == 0 || current + amount <= max).then_some(current + amount);
-        used.fetch_update(Relaxed, Relaxed, fits).ok().map(|_| ResourceReservation(used, amount))
+        used.try_update(Relaxed, Relaxed, fits).ok().map(|_| ResourceReservation(used, amount))
     }
 }
 

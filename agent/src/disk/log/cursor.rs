@@ -229,9 +229,8 @@ impl SegmentView<'_> {
             let Some(view) = window.view(offset, bytes).context("read", self.path)? else { break };
             // The tag is in a record's second 8-byte word, and the next record starts at least one
             // word after `offset`.
-            let mut words = view[16..].chunks_exact(8);
-            let count = words.len();
-            let skipped = words.position(|word| word[..4] == tag).unwrap_or(count);
+            let (words, _) = view[16..].as_chunks::<8>();
+            let skipped = words.iter().position(|word| word[..4] == tag).unwrap_or(words.len());
             offset += 8 * (skipped as u64 + 1);
         }
         Ok(later)

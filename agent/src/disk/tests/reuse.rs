@@ -45,8 +45,8 @@ fn ends_at_an_old_record(dir: &DataDir) -> bool {
     let segment = ListedSegment::newest_used(dir.logs()).unwrap().unwrap();
     let bytes = fs::read(&segment.path).unwrap();
     let tag = (segment.header.unwrap().salt as u32).to_le_bytes();
-    let mut records = bytes[RECORDS_START as usize..].chunks_exact(64 << 10);
-    records.any(|record| record[8..12] != tag && record.ends_with(b"zkag.end"))
+    let (records, _) = bytes[RECORDS_START as usize..].as_chunks::<{ 64 << 10 }>();
+    records.iter().any(|record| record[8..12] != tag && record.ends_with(b"zkag.end"))
 }
 
 /// Copies the files of a running log, as a crash would leave them.

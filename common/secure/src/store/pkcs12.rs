@@ -192,11 +192,7 @@ fn attributes(bytes: &[u8]) -> Result<BagAttributes, MalformedField> {
         match kind {
             FRIENDLY_NAME => {
                 let text = values.next_element(FIELD)?.body;
-                let units: Vec<u16> = text
-                    .chunks_exact(2)
-                    .map(|unit| u16::from_be_bytes([unit[0], unit[1]]))
-                    .collect();
-                attributes.name = String::from_utf16_lossy(&units);
+                attributes.name = String::from_utf16be_lossy(text);
             }
             LOCAL_KEY_ID => attributes.key_id = Some(values.next_element(FIELD)?.body.to_vec()),
             TRUSTED => attributes.is_trusted = true,

@@ -432,8 +432,8 @@ fn a_server_without_a_leader_serves_readers() {
 fn read_only_without_local_sessions(kind: ServerKind) {
     let property = [("readonlymode.enabled", "true")];
     let (mut ensemble, _) = started(&[kind; 3], &[], &property);
-    for at in 1..3 {
-        ensemble.servers[at].kill();
+    for server in &mut ensemble.servers[1..] {
+        server.kill();
     }
     ensemble
         .wait_until("read-only mode", |ensemble| ensemble.mode(0).as_deref() == Some("read-only"));

@@ -26,8 +26,7 @@ fn asked(server: &TestServer) -> Ran {
 fn one_after_the_other(kind: ServerKind) {
     let mut ensemble = three(kind, &[]);
     let leader = ensemble.wait_serving(3);
-    for at in 0..3 {
-        let server = &ensemble.servers[at];
+    for (at, server) in ensemble.servers.iter().enumerate() {
         wait::until("all of them are there", || asked(server).exit == 0);
         let ran = asked(server);
         assert!(ran.out.contains(&format!("\"safe\":true,\"id\":{},", at + 1)), "{ran:?}");
