@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # setup.sh [PART] - installs what the tests need: Debian's packages, and the rest below $ZKPEER (/opt/zkpeer).
-#   apache      Java, Maven, and the jars of pom.xml in zookeeper/
+#   apache      the jars of pom.xml in zookeeper/
 #   kafka       that, and Kafka
 #   older       apache, the older ZooKeeper releases in zk-older/, and ZooKeeper 3.9 with all its jars in zk39/
 #   gate        apache, and what the gate needs
 #   comparison  what faults/chaos/compare.sh needs
 #   release     what building and testing a release for x86-64 and arm64 needs
 #   none        everything but `release` and the cluster, which `setup.sh kubernetes` installs
-# It installs only what is missing or has changed.
-# It needs root, except for the first three parts if java and mvn are installed and ZKPEER is writable.
+# It installs only what is missing or has changed, and expects the languages that tests/README.md lists.
+# It needs root, except for the first three parts if ZKPEER is writable.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/lib/common.sh
@@ -38,6 +38,13 @@ apt_install() (
     as_root env DEBIAN_FRONTEND=noninteractive \
         apt-get -o DPkg::Lock::Timeout=300 install -q -y --no-install-recommends "$@"
 )
+
+languages() { # languages PROGRAM..
+    local name
+    for name in "$@"; do
+        type -P "$name" > /dev/null || fail "$name is missing; install the languages that tests/README.md lists"
+    done
+}
 
 # packages PACKAGE..: PROGRAM=PACKAGE is satisfied by that program, wherever it comes from.
 packages() {
@@ -96,7 +103,7 @@ jars() { # jars POM
 
 go_program() { # go_program FILE..: the sources, go.mod and go.sum
     cp "$@" .
-    "$ZKPEER/go/env/bin/go" build -buildvcs=false .
+    go build -buildvcs=false .
 }
 
 # An application with the dependencies that its release names.
@@ -170,7 +177,7 @@ host_root() { # host_root SUITE PACKAGES
         --include="systemd,systemd-sysv,dbus,iproute2,python3,$2" "$1" "$work/root")
     if ! "${bootstrap[@]}" ${HOSTS_MIRROR:+"$HOSTS_MIRROR"} > "$work/log" 2>&1; then
         # Debian moves a release to its archive after the end of support.
-        rm -rf "$work/root"
+        rm -rf "${work:?}/root"
         "${bootstrap[@]}" http://archive.debian.org/debian >> "$work/log" 2>&1 || fail "$(tail -n 20 "$work/log")"
     fi
     rm -f "$work/root"/var/cache/apt/archives/*.deb
@@ -188,7 +195,7 @@ host_debs() { # host_debs SUITE PACKAGE..
 }
 
 apache() {
-    packages java=default-jdk-headless mvn=maven
+    languages java mvn
     folder zookeeper jars "$here/pom.xml"
 }
 
@@ -215,9 +222,9 @@ installation_roots() {
 
 gate() {
     apache
-    packages iproute2 util-linux mount e2fsprogs systemd unzip openssl python3 python3-venv python3-pip node=nodejs \
-        npm=npm gofmt=golang-go gcc g++ make binutils cmake pkg-config abigail-tools dpkg-dev \
-        zookeeper libzookeeper-java zookeeper-bin libzookeeper-mt-dev libzookeeper-st2
+    languages node npm gofmt cmake
+    packages iproute2 util-linux mount e2fsprogs systemd unzip openssl python3 gcc g++ make binutils pkg-config \
+        abigail-tools dpkg-dev zookeeper libzookeeper-java zookeeper-bin libzookeeper-mt-dev libzookeeper-st2
     folder c-source c_source
     folder site-venv venv "$here/../packaging/site/requirements.txt"
     folder schemas-venv venv "$here/hosts/schemas-requirements.txt"
@@ -231,11 +238,9 @@ kubernetes() {
 }
 
 comparison() {
-    packages javac=default-jdk-headless mvn=maven iproute2 nftables util-linux mount e2fsprogs gcc libkrb5-dev \
-        python3-dev python3-venv python3-pip
+    languages javac go
+    packages iproute2 nftables util-linux mount e2fsprogs gcc libkrb5-dev
     apache
-    # Debian 12's Go is too old for the benchmark's etcd.
-    folder go conda_forge go-nocgo=1.26.3
     folder porcupine go_program "$here"/faults/chaos/porcupine/{main.go,go.mod,go.sum}
     folder kazoo-venv venv "$here/clients/kazoo-requirements.txt"
 }
@@ -243,7 +248,7 @@ comparison() {
 release_toolchain() { "$1" "$PWD/env"; } # release_toolchain INSTALLER
 
 release() {
-    packages gcc libc6-dev git make pkg-config python3 python3-venv python3-pip debhelper dpkg-dev rpm cpio debugedit \
+    packages gcc libc6-dev git make pkg-config python3 debhelper dpkg-dev rpm cpio debugedit \
         elfutils apt-utils createrepo-c gnupg binutils-aarch64-linux-gnu qemu-user skopeo docker-registry apache2-utils \
         curl openssl iproute2 debootstrap
     helm3
@@ -256,7 +261,7 @@ release() {
 
 everything() {
     gate
-    local clients=(javac=default-jdk-headless go=golang-go golang-github-samuel-go-zookeeper-dev python3-dev zsh fish
+    local clients=(golang-github-samuel-go-zookeeper-dev python3-dev zsh fish
         krb5-kdc krb5-admin-server krb5-user libkrb5-dev libssl-dev libsasl2-dev libsasl2-modules libuv1-dev)
     local faults=(btrfs-progs nftables strace util-linux-extra valgrind)
     local packaging=(debhelper lintian rpm rpmlint cpio debugedit elfutils apt-utils createrepo-c gnupg squashfs-tools)
@@ -265,7 +270,6 @@ everything() {
     packages "${clients[@]}" "${faults[@]}" "${packaging[@]}" "${hosts[@]}" "${console[@]}"
     comparison
     older
-    folder jdk conda_forge openjdk=25.0.2
     for name in kafka solr hbase; do folder $name application "$here/clients/applications/$name.xml"; done
     folder clickhouse-venv venv "$here/clients/applications/clickhouse-requirements.txt"
     folder clickhouse-engine-venv venv "$here/clients/applications/clickhouse-engine-requirements.txt"

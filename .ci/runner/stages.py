@@ -90,6 +90,6 @@ def changed_paths(top: Path, base: str) -> list[str] | None:
     try:
         tracked = git("diff", "-z", "--name-only", "--no-renames", "--merge-base", base, "--")
         new = git("ls-files", "-z", "--others", "--exclude-standard")
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return None
     return (tracked + new).split("\0")[:-1] or None

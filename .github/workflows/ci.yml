@@ -24,11 +24,11 @@ jobs:
           ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[""]' ||
           '["full rust", "full searches", "full faults", "full clients", "full packages", "full manual", "full deploy",
           "full containers", "full platforms", "full comparison", "full diagnosis", "full release",
-          "oldest-rust", "advisories", "reproduce"]') }}
+          "advisories", "reproduce"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # The tests make namespaces, mount loop devices and boot hosts.
       options: --privileged --init --volume /dev:/dev
     steps:
@@ -37,6 +37,10 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+      - name: Install the languages
+        run: |
+          .ci/languages.sh /opt/languages
+          echo /opt/languages/bin >> "$GITHUB_PATH"
       - run: |
           git config --global safe.directory "$PWD"
           rustup component add clippy rustfmt

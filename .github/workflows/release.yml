@@ -47,7 +47,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # The installation test creates namespaces.
       options: --privileged --init
     env:
@@ -58,6 +58,10 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+      - name: Install the languages
+        run: |
+          .ci/languages.sh /opt/languages
+          echo /opt/languages/bin >> "$GITHUB_PATH"
       - name: Install the tools
         run: |
           git config --global safe.directory "$PWD"

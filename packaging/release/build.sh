@@ -16,7 +16,7 @@ cd "$top"
 SITE_URL=$homepage/ packaging/site/build.sh --site-dir "$work/site"
 
 # The published chart defaults to the published image, and links to the published manual.
-cp -r packaging/helm/zk-agent "$work/chart"
+cp -R packaging/helm/zk-agent "$work/chart"
 cp LICENSE "$work/chart"
 sed -i "s|^  repository: zk-agent\$|  repository: $registry/zk-agent|" "$work/chart/values.yaml"
 sed -i -E "s|\(\.\./\.\./\.\./([^)]+)\.md|($homepage/\1.html|g" "$work/chart/README.md"

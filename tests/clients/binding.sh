@@ -21,7 +21,7 @@ cp -r "$modules" "$out/node_modules"
 package=$out/node_modules/zookeeper
 rm -rf "$package/build" "$package/prebuilds" "$package/deps"
 mkdir -p "$package/build/Release"
-c++ -std=c++17 -fPIC -shared -w -O1 -DNODE_GYP_MODULE_NAME=zookeeper -DBUILDING_NODE_EXTENSION \
+c++ -std=c++23 -fPIC -shared -w -O1 -DNODE_GYP_MODULE_NAME=zookeeper -DBUILDING_NODE_EXTENSION \
     -I "$headers" -I "$out/node_modules/nan" -I "$here/../../include/zookeeper" \
     "$package/src/node-zk.cpp" -o "$package/build/Release/zookeeper.node" \
     -L "${DROPIN:?where the drop-in is}" -lzookeeper_st -Wl,-rpath,"$DROPIN"

@@ -24,7 +24,7 @@ class Settings:
     values: dict[str, str]
 
     @staticmethod
-    def draw(random: Random) -> "Settings":
+    def draw(random: Random) -> Settings:
         rows = [line.partition("#")[0].split() for line in TABLE.read_text().splitlines()]
         drawn = {row[0]: random.choice(row[1:]) for row in rows if row}
         return Settings({key: value for key, value in drawn.items() if value != "-"})

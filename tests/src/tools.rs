@@ -39,12 +39,6 @@ pub fn current_jars() -> PathBuf {
     installed(peer_root().join("zookeeper"))
 }
 
-/// Returns the launcher of a current JDK, whose behavior our parsers are compared with. The
-/// system's Java may have bugs that would hide the same bugs in ours.
-pub fn current_java() -> PathBuf {
-    installed(peer_root().join("jdk/env/lib/jvm/bin/java"))
-}
-
 /// Returns the Java class path of a release.
 pub fn class_path(release: ZooKeeperRelease) -> String {
     match release {

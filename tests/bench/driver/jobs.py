@@ -130,10 +130,9 @@ def systems(suite: str, settings: Settings) -> list[Config]:
 
 def build() -> None:
     """Builds etcd and the clients."""
-    go = shutil.which(host.ZKPEER / "go/env/bin/go") or shutil.which("go")
-    # Since 1.21 Go has this setting, and fetches the version that a module needs.
-    if not go or not subprocess.check_output([go, "env", "GOTOOLCHAIN"]).strip():
-        raise host.BenchError("etcd and the clients need Go 1.21 or newer; install it, or run tests/setup.sh")
+    go = shutil.which("go")
+    if not go:
+        raise host.BenchError("etcd and the clients need Go 1.27 or newer, but go is not on PATH")
     subprocess.check_call([go, "build", "-buildvcs=false", "-o", f"{host.BIN}/", "./..."], cwd=SOURCES)
 
 

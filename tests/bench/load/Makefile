@@ -3,7 +3,7 @@
 # Only rawload-tls needs libssl-dev.
 BIN ?= ../../../target/bench/bin
 ZKCLIENT ?= ../../../target/capi
-CFLAGS = -std=c11 -D_GNU_SOURCE -O3 -flto -g -Wall -Wextra -Werror
+CFLAGS = -std=c23 -D_GNU_SOURCE -O3 -flto -g -Wall -Wextra -Werror
 
 .PHONY: all tls delays trace zkload
 all: $(BIN)/rawload $(BIN)/nullserver

@@ -81,7 +81,7 @@ def main() -> None:
             for host in hosts:
                 host.stop(SIGKILL)
             check(start_and_connect(hosts), tree)
-        except (AssertionError, OSError):
+        except AssertionError, OSError:
             print("\n".join(host.last_lines() for host in hosts), flush=True)
             raise
     print("no write was refused or lost, and no connection was closed")

@@ -81,7 +81,7 @@ def main() -> None:
                 for host in hosts:
                     wait_for_writes(host)
                 scenario(hosts)
-            except (AssertionError, OSError):
+            except AssertionError, OSError:
                 print("\n".join(host.last_lines() for host in hosts), flush=True)
                 raise
         print(f"{scenario.__name__} with {voters} voters: writes have resumed", flush=True)

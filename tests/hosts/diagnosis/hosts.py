@@ -7,14 +7,12 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 import zk
 
 if "DRILL_ISOLATED" not in os.environ:
     raise SystemExit("start this test with run.sh")
 
-T = TypeVar("T")
 PATIENCE_S = 180
 WORK = Path(os.environ["DRILL_WORK"])
 VOLUME = "/var/lib/zk-agent"
@@ -32,7 +30,7 @@ def run(*command: str, stdin: str = "") -> str:
     return result.stdout.strip()
 
 
-def wait(what: str, condition: Callable[[], T | None], state: Callable[[], object] = str) -> T:
+def wait[T](what: str, condition: Callable[[], T | None], state: Callable[[], object] = str) -> T:
     """Like zk.wait, but polls only once a second, because the conditions start processes."""
 
     def poll() -> T | None:

@@ -39,7 +39,7 @@ broken() { echo "$*" >> "$work/broken"; exit; }
 
 # A file for each pod, also for those that a later one of the same name replaces.
 save_logs() {
-    cp -ru /var/log/pods/"$space"_* "$work" 2> /dev/null
+    cp -Ru /var/log/pods/"$space"_* "$work" 2> /dev/null
 }
 
 clean_up() {

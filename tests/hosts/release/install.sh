@@ -100,7 +100,7 @@ ip link set lo up
 mkdir "$work/roots"
 mount -t tmpfs -o mode=755 roots "$work/roots"
 at_exit umount --lazy "$work/roots"
-cp -rs "$release/site" "$work/site"
+cp -Rs "$release/site" "$work/site"
 sed -i "s|$homepage/|$url/|" "$work"/site/{apt/*.sources,dnf/*.repo}
 start_web_server 8000 "$work/site"
 start_registry 5000

@@ -5,14 +5,12 @@ import subprocess
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
 
 import zk
 
 if "SOAK_ISOLATED" not in os.environ:
     raise SystemExit("start this test with run.sh")
 
-T = TypeVar("T")
 # Long enough for a JVM to start on a busy machine.
 PATIENCE_S = 300
 DATA = "/var/lib/zk-agent"
@@ -32,7 +30,7 @@ def run(*command: str) -> str:
     return result.stdout.strip()
 
 
-def wait(what: str, condition: Callable[[], T | None], state: Callable[[], object] = str) -> T:
+def wait[T](what: str, condition: Callable[[], T | None], state: Callable[[], object] = str) -> T:
     """Like zk.wait, but polls only once a second, because most conditions start processes."""
 
     def poll() -> T | None:

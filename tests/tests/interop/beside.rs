@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use zk_tests::program;
-use zk_tests::tools::{ZooKeeperRelease, class_path, current_java};
+use zk_tests::tools::{ZooKeeperRelease, class_path, tool};
 
 /// Differences that a failure shows.
 const SHOWN_MAX: usize = 20;
@@ -23,7 +23,7 @@ pub fn seeds(variable: &str, default: u64) -> Range<u64> {
 pub fn java(folder: &Path, source: &str, cases: &[String]) -> Vec<String> {
     std::fs::write(folder.join("Main.java"), source).unwrap();
     std::fs::write(folder.join("cases"), cases.join("\n")).unwrap();
-    let mut java = Command::new(current_java());
+    let mut java = Command::new(tool("java"));
     java.args(["-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8", "-cp"]);
     java.arg(class_path(ZooKeeperRelease::Current)).arg("Main.java").current_dir(folder);
     let lines: Vec<String> = program::run(&mut java).lines().map(str::to_owned).collect();

@@ -118,9 +118,12 @@ fn the_header_is_fit_for_every_compiler() {
     let one = scratch.path().join("one");
     let two = scratch.path().join("two");
     let text = "#include <zkclient.h>\nint other(void);\n";
-    for (compiler, standard, end) in
-        [("cc", "-std=c99", "c"), ("c++", "-std=c++11", "cpp"), ("cc", "-std=c17", "c")]
-    {
+    for (compiler, standard, end) in [
+        ("cc", "-std=c99", "c"),
+        ("c++", "-std=c++11", "cpp"),
+        ("cc", "-std=c23", "c"),
+        ("c++", "-std=c++23", "cpp"),
+    ] {
         let compiler = tool(compiler);
         let one = one.with_extension(end);
         let two = two.with_extension(end);

@@ -76,7 +76,7 @@ fn build(scratch: &ScratchDir, name: &str) -> PathBuf {
     let program = scratch.path().join(name);
     let lib = prefix.join("lib");
     run(Command::new(compiler)
-        .args(["-std=c++17", "-pedantic", "-Wall", "-Wextra", "-Werror", "-g"])
+        .args(["-std=c++23", "-pedantic", "-Wall", "-Wextra", "-Werror", "-g"])
         .args(["-fsanitize=address,undefined", "-fno-sanitize-recover=all"])
         .arg("-I")
         .arg(prefix.join("include"))

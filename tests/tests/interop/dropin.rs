@@ -62,7 +62,7 @@ fn run(command: &mut Command, what: &str) {
 fn compile(name: &str, threads: Threads, headers: &str, more: &[&str], to: &ScratchDir) -> PathBuf {
     let program = to.path().join(name);
     let mut cc = Command::new("cc");
-    cc.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-g", "-I", headers]).args(more);
+    cc.args(["-std=gnu23", "-Wall", "-Wextra", "-Werror", "-g", "-I", headers]).args(more);
     if threads == Threads::Mt {
         cc.arg("-DTHREADED");
     }
@@ -378,7 +378,12 @@ fn headers_are_clean_c99_and_cplusplus11() {
     let scratch = ScratchDir::new("dropin");
     let text = "#include <zookeeper.h>\n#include <zookeeper_log.h>\n\
         int main(void) { if (ZOO_OPEN_ACL_UNSAFE.count) LOG_INFO(0, \"%d\", 1); return 0; }\n";
-    for (compiler, standard, name) in [("cc", "c99", "h.c"), ("c++", "c++11", "h.cc")] {
+    for (compiler, standard, name) in [
+        ("cc", "c99", "h.c"),
+        ("cc", "c23", "h.c"),
+        ("c++", "c++11", "h.cc"),
+        ("c++", "c++23", "h.cc"),
+    ] {
         let source = scratch.path().join(name);
         std::fs::write(&source, text).expect("a test can write its files");
         for threads in ["-DTHREADED", "-UTHREADED"] {
@@ -429,7 +434,7 @@ fn symbols_are_apaches_and_those_of_its_full_build() {
 fn compile_secure_client(scratch: &ScratchDir) -> PathBuf {
     let program = scratch.path().join("secure");
     let mut cc = Command::new("cc");
-    cc.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-g", "-DTHREADED", "-I"]);
+    cc.args(["-std=gnu23", "-Wall", "-Wextra", "-Werror", "-g", "-DTHREADED", "-I"]);
     cc.arg(root().join("include/zookeeper")).arg("-I");
     cc.arg(root().join("tests/clients/c/dropin/stand-ins")).arg("-o").arg(&program);
     cc.arg(root().join("tests/clients/c/dropin/secure.c")).arg(ours().join(Threads::Mt.name()));

@@ -11,7 +11,7 @@ use zk_secure::tls::{TlsClient, TlsConfig, TlsStream};
 use zk_tests::credentials::TestCredentials;
 use zk_tests::rng::Rng;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
-use zk_tests::tools::{current_java, tool};
+use zk_tests::tools::tool;
 
 /// Prints the ID that ZooKeeper derives from each name in a file. Input and output lines are in
 /// hex.
@@ -55,7 +55,7 @@ fn name(rng: &mut Rng) -> Vec<u8> {
 /// subject.
 #[test]
 fn random_subjects_are_printed_as_by_the_jdk() {
-    let java = current_java();
+    let java = tool("java");
     let files = TestCredentials::new();
     let mut rng = Rng::new(1);
     let names: Vec<Vec<u8>> = (0..5_000).map(|_| name(&mut rng)).collect();

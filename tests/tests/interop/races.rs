@@ -74,7 +74,7 @@ fn link(
 
 fn own(parts: &Parts, scratch: &ScratchDir, name: &str) -> PathBuf {
     let source = format!("tests/clients/c/capi/{name}.c");
-    link(parts, scratch, &[&source], &["-std=c99", "-Iinclude"], "libzkcapi.a")
+    link(parts, scratch, &[&source], &["-std=c23", "-Iinclude"], "libzkcapi.a")
 }
 
 /// Ready to run; the first race ends it with a code of its own.
@@ -126,7 +126,7 @@ fn the_cpp_layer_has_no_races() {
     for name in ["service_recipes", "client_cpp"] {
         let scratch = ScratchDir::new("races");
         let source = format!("tests/clients/c/{name}.cpp");
-        let flags = ["-std=c++17", "-O0", "-Iinclude"];
+        let flags = ["-std=c++23", "-O0", "-Iinclude"];
         let program = link(&parts, &scratch, &[&source], &flags, "libzkcapi.a");
         let server = fixture::server();
         let addresses = [server.address().to_string(), free_address().to_string()];
@@ -162,7 +162,7 @@ fn the_drop_in_has_no_races() {
         let scratch = ScratchDir::new("races");
         let source = format!("tests/clients/c/dropin/{name}.c");
         let sources = [&source, "libzkclient/dropin/shim.c", "libzkclient/dropin/jute.c"];
-        let flags = ["-std=gnu11", "-Iinclude/zookeeper", "-DTHREADED", "-DZKD_THREADED=1"];
+        let flags = ["-std=gnu23", "-Iinclude/zookeeper", "-DTHREADED", "-DZKD_THREADED=1"];
         let program = link(&parts, &scratch, &sources, &flags, "libzkdropin.a");
         run(watched(&scratch, &program).arg(server.address().to_string()));
     }
