@@ -162,10 +162,10 @@ conda_forge() {
 npm_install() { npm install --prefix . --before 2026-12-26 --no-audit --no-fund --loglevel=error "$@"; }
 
 # One of the two clients is C++ on Apache's C client, and is built here.
-node_clients() { # node_clients PACKAGE_JSON
+node_clients() { # node_clients PACKAGE_JSON HEADER
     cp "$1" .
     # Its configure would find the headers of SASL, and its binding is not linked with that library.
-    with_sasl=no npm_install --no-package-lock
+    CXXFLAGS="-include $2" with_sasl=no npm_install --no-package-lock
     node -e 'require("zookeeper"), require("node-zookeeper-client")'
 }
 
@@ -284,7 +284,7 @@ everything() {
     folder root-java host_root bookworm adduser,lsb-base,ca-certificates-java,openjdk-17-jre-headless,libzookeeper-java
     folder zk38-debs debs zookeeper zookeeperd
     folder ava npm_install --ignore-scripts ava@6.4.1
-    folder node node_clients "$here/clients/node/package.json"
+    folder node node_clients "$here"/clients/node/{package.json,node26.h}
 }
 
 case $* in

@@ -22,7 +22,7 @@ package=$out/node_modules/zookeeper
 rm -rf "$package/build" "$package/prebuilds" "$package/deps"
 mkdir -p "$package/build/Release"
 c++ -std=c++23 -fPIC -shared -w -O1 -DNODE_GYP_MODULE_NAME=zookeeper -DBUILDING_NODE_EXTENSION \
-    -I "$headers" -I "$out/node_modules/nan" -I "$here/../../include/zookeeper" \
+    -include "$here/node/node26.h" -I "$headers" -I "$out/node_modules/nan" -I "$here/../../include/zookeeper" \
     "$package/src/node-zk.cpp" -o "$package/build/Release/zookeeper.node" \
     -L "${DROPIN:?where the drop-in is}" -lzookeeper_st -Wl,-rpath,"$DROPIN"
 ldd "$package/build/Release/zookeeper.node" | grep -F "$DROPIN/libzookeeper_st.so.2"
