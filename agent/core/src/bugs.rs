@@ -108,6 +108,7 @@ pub enum PlantedBug {
     KeyIssuedEarly,
     KeyTakenBack,
     KeysNotAdopted,
+    LearnerHurried,
     MovedAtAnswer,
     PasswordJudgedEarly,
     UpgradeUnawaited,
@@ -448,6 +449,11 @@ pub const ALL: &[(PlantedBug, &str, &str)] = &[
         PlantedBug::UpgradeUnawaited,
         "upgrade-unawaited",
         "a transition does not wait for a local session that becomes global",
+    ),
+    (
+        PlantedBug::LearnerHurried,
+        "learner-hurried",
+        "a transition's deadline ignores the timeouts of a learner's local sessions",
     ),
     (
         PlantedBug::MovedAtAnswer,

@@ -67,7 +67,7 @@ pub struct SimClient {
     /// The password that the client had before its current one.
     pub(super) former_password: [u8; 16],
     timeout_ms: i32,
-    requested_timeout_ms: i32,
+    pub(super) requested_timeout_ms: i32,
     last_zxid: i64,
     xid: i32,
     pending: VecDeque<UnansweredRequest>,

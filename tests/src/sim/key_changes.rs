@@ -123,3 +123,23 @@ pub fn upgraded_session_is_awaited() {
     world.run_for(2_000);
     assert_session_lives(world, leader);
 }
+
+pub fn long_local_session_is_awaited() {
+    let mut world = SimWorld::scripted_with(|plan| {
+        plan.session_keys = Some(KeyUse::Always);
+        plan.local_sessions = LocalSessionMode::Upgraded;
+        plan.timeout_ms = 20_000;
+        plan.clients = 2;
+    });
+    let (leader, follower) = (world.leader(), world.followers()[0]);
+    world.run_for(1_000);
+    world.clients[1].requested_timeout_ms = 3_000;
+    world.attach(1, leader);
+    world.attach(0, follower);
+    world.disconnect(0);
+    world.order(leader, &LeaderCommand::ChangeSessionKey(KeyChoice::NewKey));
+    world.run_for(12_000);
+    let replica = world.servers[leader].replica.as_ref().expect("the leader runs");
+    assert!(replica.passwords().is_changing(), "the transition ended early");
+    assert_session_lives(world, follower);
+}

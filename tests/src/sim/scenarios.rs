@@ -40,6 +40,7 @@ pub const SCENARIOS: &[(fn(), PlantedBug, &str)] = &[
     (key_changes::lost_response_keeps_the_old_password_valid, PlantedBug::MovedAtAnswer, "i59_"),
     (key_changes::second_order_takes_no_password_back, PlantedBug::KeyTakenBack, "previous key"),
     (key_changes::upgraded_session_is_awaited, PlantedBug::UpgradeUnawaited, "i59_"),
+    (key_changes::long_local_session_is_awaited, PlantedBug::LearnerHurried, "ended early"),
     (flapping_link_renews_no_session, PlantedBug::HeldRenewed, "i41_"),
     (disk_stall_expires_no_waiting_client, PlantedBug::WaitCounted, "no handshake"),
     (expiring_session_creates_nothing, PlantedBug::Zk1208, "i25_"),

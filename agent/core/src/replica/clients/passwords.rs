@@ -374,6 +374,14 @@ impl ClientManager {
         }
         let moves = self.session_moves(pipeline);
         let waited_ms = pipeline.sessions().clock_ms() - moves.began_ms;
+        if !are_learners_done
+            && waited_ms >= moves.longest_timeout_ms
+            && !bugs::on(PlantedBug::LearnerHurried)
+        {
+            // Only a learner knows the timeouts of its local sessions, and it paces itself by them.
+            let allowed_ms = i64::from(cx.config.session_timeout_max_ms);
+            moves.longest_timeout_ms = moves.longest_timeout_ms.max(allowed_ms);
+        }
         let is_overdue = waited_ms >= TIMEOUTS_MAX * moves.longest_timeout_ms;
         if is_overdue {
             let line = format!(

@@ -12,9 +12,9 @@ use crate::session::table::{MissedLogins, SessionEntry};
 
 /// The number of connections that may end without a login, for example because the network fails.
 const MISSED_LOGINS_MAX: u32 = 3;
-/// The number of session timeouts after which missed logins are forgotten. The client may have
+/// Missed logins are forgotten after this many session timeouts for each member. The client may have
 /// logged in elsewhere since, but it may also be going around the members without logging in.
-const REMEMBERED_TIMEOUTS: i64 = 8;
+const REMEMBERED_TIMEOUTS_PER_MEMBER: i64 = MISSED_LOGINS_MAX as i64 + 1;
 
 /// Returns whether the server requires a login that the connection has not presented.
 #[inline]
@@ -29,13 +29,15 @@ pub(super) fn on_closed(cx: &StepContext, pipeline: &mut CommitPipeline, conn: &
     let Some(session) = pipeline.sessions_mut().find_mut(conn.session) else { return };
     let now_ms = cx.now.mono_ms;
     let (count, first_ms) =
-        recent_misses(session, now_ms).map_or((0, now_ms), |run| (run.count, run.first_ms));
+        recent_misses(cx, session).map_or((0, now_ms), |run| (run.count, run.first_ms));
     let run = MissedLogins { count: count.saturating_add(1), first_ms, last_ms: now_ms };
     session.missed_logins = lacks_login(cx, conn).then(|| Box::new(run));
 }
 
-fn recent_misses(session: &SessionEntry, now_ms: i64) -> Option<&MissedLogins> {
-    let oldest_ms = now_ms - REMEMBERED_TIMEOUTS * i64::from(session.timeout_ms);
+fn recent_misses<'a>(cx: &StepContext, session: &'a SessionEntry) -> Option<&'a MissedLogins> {
+    let members = cx.config.ensemble.as_ref().map_or(1, |ensemble| ensemble.members.servers.len());
+    let timeouts = REMEMBERED_TIMEOUTS_PER_MEMBER * members as i64;
+    let oldest_ms = cx.now.mono_ms - timeouts * i64::from(session.timeout_ms);
     session.missed_logins.as_deref().filter(|run| run.last_ms > oldest_ms)
 }
 
@@ -55,7 +57,7 @@ impl ClientManager {
                     && run.last_ms - run.first_ms > i64::from(session.timeout_ms)
             };
             let owner = session.owner.and_then(|owner| self.conns.get(owner));
-            recent_misses(session, cx.now.mono_ms).is_some_and(is_long)
+            recent_misses(cx, session).is_some_and(is_long)
                 && owner.is_none_or(|owner| lacks_login(cx, owner))
                 && lacks_login(cx, &self.conns[id])
         })
