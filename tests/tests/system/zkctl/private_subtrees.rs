@@ -52,6 +52,15 @@ fn one_command_protects_an_ensemble_that_the_previous_release_secured() {
     hosts.ok(&as_application("shop", "set /shop/a/b new"));
     hosts.on_all("grep -x \"shop 1 /shop\" etc/application-paths");
     assert!(!hosts.job(0, "status").contains("privateSubtrees"));
+
+    // A readable subtree may be shared on purpose.
+    hosts.on_all("rm etc/application-paths");
+    hosts.ok("zkctl acl set /shop x509:CN=shop:cdrwa,world:anyone:r");
+    has(&hosts.job(0, "secure finish --yes"), "to close it, run zkctl ensemble add-app shop /shop");
+    hosts.ok(&as_application("billing", "get /shop/a/b"));
+    hosts.job(0, "add-app shop /shop");
+    hosts.job(0, "secure finish --yes");
+    hosts.exits(NO_AUTH, &as_application("billing", "get /shop/a/b"));
 }
 
 #[test]

@@ -41,16 +41,23 @@ impl TopLevelZnodes {
 
     /// Records the applications in the CA's directory `dir` that an earlier release has added. The
     /// subtree of such an application has its name. One that is open may be shared on purpose, so it
-    /// is left for `add-app`.
+    /// is only named, and left for `add-app`.
     pub fn adopt_applications(&self, dir: &Path, record: &mut ApplicationPaths) {
         for entry in fs::read_dir(dir.join(APPS_DIR)).into_iter().flatten().flatten() {
             if let Some(name) = entry.file_name().to_str()
                 && record.paths_of(name).is_none()
                 && let Ok(path) = parse_path(&format!("/{name}"))
                 && let Some((acl, _)) = self.0.get(&path)
-                && !acl.iter().any(Acl::is_for_anyone)
             {
-                record.set(name, &[path]);
+                if acl.iter().any(Acl::is_for_anyone) {
+                    let warning = format!(
+                        "stays open to every login, because its ACL names world:anyone; to close \
+                         it, run zkctl ensemble add-app {name} {path}, and repeat this job"
+                    );
+                    checks::warn(&printable(&path), &printable(&warning));
+                } else {
+                    record.set(name, &[path]);
+                }
             }
         }
     }
