@@ -78,7 +78,8 @@ fn compile(
         let object = work.join(format!("{name}-{source}.o"));
         host::run(
             Command::new(builder.toolchain.c_tool("cc"))
-                .args(["-std=gnu23", "-g1", "-O2", "-fPIC", "-Wall", "-Wextra", "-Werror"])
+                // C23, by the name that the compilers of the supported distributions also know.
+                .args(["-std=gnu2x", "-g1", "-O2", "-fPIC", "-Wall", "-Wextra", "-Werror"])
                 // Keep this machine's paths out of the object files.
                 .arg("-ffile-prefix-map=.=/usr/src/zk-agent")
                 .arg(format!("-ffile-prefix-map={}=/usr/src/zk-agent", root.display()))
