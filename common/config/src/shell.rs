@@ -1,7 +1,7 @@
 //! Reads the variables that ZooKeeper's start scripts, such as `java.env`, assign.
 //!
 //! A script is never run. It may contain comments, assignments, `export`, and the
-//! [`HARMLESS_COMMANDS`]. Words may use quotes, backslashes, `$NAME`, `${NAME}` and
+//! `HARMLESS_COMMANDS`. Words may use quotes, backslashes, `$NAME`, `${NAME}` and
 //! `${NAME:-text}`, with the same meaning as in bash. Reading stops at any other syntax, because
 //! skipping it could lose an option. Unlike in bash, a carriage return also ends a line.
 //!
