@@ -18,7 +18,7 @@ EARLIER_SERVERS = f"{os.environ.get('CARGO_TARGET_DIR', HERE.parents[2] / 'targe
 [KEEPER_FEATURES] = re.findall(r"ensemble restart --set (agent.keeper\S+)", PAGES)
 # A JVM's start on a busy machine.
 PATIENCE_S = 240
-# The packages that bin/hbase opens on Java 17.
+# The packages that bin/hbase opens.
 OPENS = [f"--add-opens=java.base/{name}=ALL-UNNAMED" for name in ("java.nio", "sun.nio.ch", "java.lang")]
 
 

@@ -53,6 +53,7 @@ final class CuratorRecipes {
         void run() throws Exception;
     }
 
+    // The bodies wait for each other, and the common pool may have only one thread.
     private static CompletableFuture<Void> go(Body body) {
         return CompletableFuture.runAsync(() -> {
             try {
@@ -60,7 +61,7 @@ final class CuratorRecipes {
             } catch (Exception error) {
                 throw new IllegalStateException(error);
             }
-        });
+        }, Thread::startVirtualThread);
     }
 
     private void barrier() throws Exception {
@@ -184,7 +185,7 @@ final class CuratorRecipes {
             } catch (Exception error) {
                 throw new IllegalStateException(error);
             }
-        });
+        }, Thread::startVirtualThread);
         queue.offer("one".getBytes());
         Steps.equal("one".getBytes(), taken.get(10, TimeUnit.SECONDS));
         queue.offer("two".getBytes());
