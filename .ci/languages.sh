@@ -8,7 +8,7 @@ bin=$prefix/bin
 mkdir -p "$bin"
 
 micromamba create --quiet --yes --prefix "$conda" --override-channels --channel conda-forge \
-    g{cc,xx}_impl_linux-64=16.2.0 cmake=4.4.4 python=3.15.1 pip nodejs=26.10.0 openjdk=25.0.2 maven=3.9.16 go-nocgo=1.26.3
+    g{cc,xx}_impl_linux-64=16.2.0 cmake=4.4.4 python=3.14.8 pip nodejs=26.10.0 openjdk=25.0.2 maven=3.9.16 go-nocgo=1.26.3
 ln -sf "$conda"/bin/{cmake,node,npm,python3} "$conda"/lib/jvm/bin/{java,javac,jar,keytool} "$bin"
 
 # Java must trust the same authorities as the host, which may be behind a proxy.

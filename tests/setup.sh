@@ -15,6 +15,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/lib/common.sh"
 ZKPEER=$(realpath -m "$ZKPEER")
 umask 022
+# A version manager reads .python-version only inside the repository.
+python=$(cd "$here" && python3 -c 'import sys; print(sys.executable)')
 
 # retry COMMAND..: for downloads. The command is a job, because `set -e` has no effect inside a condition.
 retry() {
@@ -64,6 +66,7 @@ folder() (
     began=$SECONDS
     inputs=$({
         declare -f "$2"
+        [ "$2" != venv ] || "$python" --version
         for word in "${@:3}"; do if [ -f "$word" ]; then cat "$word"; else echo "$word"; fi; done
     } | sha256sum)
     mkdir -p "$ZKPEER/$1"
@@ -147,8 +150,8 @@ c_source() {
 }
 
 venv() { # venv REQUIREMENTS: the file names every dependency too
-    python3 -m venv --without-pip .
-    python3 -m pip --python "$PWD/bin/python" install --quiet --no-compile --no-deps -r "$1"
+    "$python" -m venv --without-pip .
+    "$python" -m pip --python "$PWD/bin/python" install --quiet --no-compile --no-deps -r "$1"
     cp "$1" requirements.txt
 }
 

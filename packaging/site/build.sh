@@ -4,7 +4,7 @@
 #   build.sh [OPTION..]     into target/site; the options are those of `mkdocs build`, such as --site-dir DIR
 #   build.sh serve          on 127.0.0.1:8000, rebuilt when docs/ changes
 #
-# The first run installs MkDocs from PyPI into target/site-venv. Needs Python 3.15 or newer, with venv.
+# The first run installs MkDocs from PyPI into target/site-venv. Needs Python 3.14 or newer, with venv.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 top=$(realpath "$here/../..")
