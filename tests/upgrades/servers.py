@@ -90,6 +90,8 @@ class ServerRoot:
             shutil.copy(program, path / "bin" / release)
             libraries = re.findall(r"/\S+", subprocess.check_output(["ldd", program], text=True))
             subprocess.run(["cp", "--parents", "--target-directory", path, *libraries], check=True)
+        # The linker finds the libgcc of a compiler that is not the distribution's only through this file.
+        shutil.copy("/etc/ld.so.cache", path / "etc")
         subprocess.run(["cp", "--archive", "/dev/urandom", path / "dev"], check=True)
         subprocess.run(["mount", "-t", "proc", "proc", path / "proc"], check=True)
         (path / "etc/hosts").write_text("127.0.0.1 localhost\n")
