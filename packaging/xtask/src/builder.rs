@@ -198,7 +198,7 @@ impl WorkspaceBuilder {
     }
 
     fn ask_rustc(&self, option: &str) -> Result<String, String> {
-        let mut rustc = Command::new(self.toolchain.rust_tool("rustc"));
+        let mut rustc = self.toolchain.rust_command("rustc");
         Ok(host::output(rustc.arg(option).current_dir(&self.root))?.trim().to_owned())
     }
 }

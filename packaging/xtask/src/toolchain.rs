@@ -65,13 +65,23 @@ impl Toolchain {
     }
 
     /// Returns the path of `cargo` or `rustc`.
-    pub fn rust_tool(&self, name: &str) -> PathBuf {
+    fn rust_tool(&self, name: &str) -> PathBuf {
         match self {
             Toolchain::Host => {
                 std::env::var_os(name.to_uppercase()).unwrap_or_else(|| name.into()).into()
             }
             Toolchain::Release { prefix, .. } => prefix.join("bin").join(name),
         }
+    }
+
+    /// Returns a command that runs `cargo` or `rustc`.
+    pub fn rust_command(&self, name: &str) -> Command {
+        let mut command = Command::new(self.rust_tool(name));
+        if self.release_architecture().is_some() {
+            // `cargo xtask` adds the host's Rust to this path, and rustc would take it for its own.
+            command.env_remove("LD_LIBRARY_PATH");
+        }
+        command
     }
 
     /// Returns the path of `cc` or of a program from binutils.
@@ -86,7 +96,7 @@ impl Toolchain {
 
     /// Returns a cargo command that uses this toolchain for both Rust and C code.
     pub fn cargo(&self, subcommand: &str) -> Command {
-        let mut command = Command::new(self.rust_tool("cargo"));
+        let mut command = self.rust_command("cargo");
         command.arg(subcommand);
         if let Some(architecture) = self.release_architecture() {
             let target = architecture.rust_target();
