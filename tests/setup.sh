@@ -66,7 +66,6 @@ folder() (
     began=$SECONDS
     inputs=$({
         declare -f "$2"
-        [ "$2" != venv ] || "$python" --version
         for word in "${@:3}"; do if [ -f "$word" ]; then cat "$word"; else echo "$word"; fi; done
     } | sha256sum)
     mkdir -p "$ZKPEER/$1"
@@ -149,10 +148,10 @@ c_source() {
     chmod -R a+rX .
 }
 
-venv() { # venv REQUIREMENTS: the file names every dependency too
-    "$python" -m venv --without-pip .
-    "$python" -m pip --python "$PWD/bin/python" install --quiet --no-compile --no-deps -r "$1"
-    cp "$1" requirements.txt
+venv() { # venv PYTHON REQUIREMENTS: the file names every dependency too
+    "$1" -m venv --without-pip .
+    "$1" -m pip --python "$PWD/bin/python" install --quiet --no-compile --no-deps -r "$2"
+    cp "$2" requirements.txt
 }
 
 # Debian has neither helm nor Kubernetes.
@@ -229,8 +228,8 @@ gate() {
     packages iproute2 util-linux mount e2fsprogs systemd unzip openssl python3 gcc g++ make binutils pkg-config \
         abigail-tools dpkg-dev zookeeper libzookeeper-java zookeeper-bin libzookeeper-mt-dev libzookeeper-st2
     folder c-source c_source
-    folder site-venv venv "$here/../packaging/site/requirements.txt"
-    folder schemas-venv venv "$here/hosts/schemas-requirements.txt"
+    folder site-venv venv "$python" "$here/../packaging/site/requirements.txt"
+    folder schemas-venv venv "$python" "$here/hosts/schemas-requirements.txt"
     helm3
 }
 
@@ -245,7 +244,7 @@ comparison() {
     packages iproute2 nftables util-linux mount e2fsprogs gcc libkrb5-dev
     apache
     folder porcupine go_program "$here"/faults/chaos/porcupine/{main.go,go.mod,go.sum}
-    folder kazoo-venv venv "$here/clients/kazoo-requirements.txt"
+    folder kazoo-venv venv "$python" "$here/clients/kazoo-requirements.txt"
 }
 
 release_toolchain() { "$1" "$PWD/env"; } # release_toolchain INSTALLER
@@ -259,7 +258,7 @@ release() {
     folder toolchain release_toolchain "$here/../packaging/toolchain.sh"
     folder glibc-2.34 conda_forge sysroot_linux-{64,aarch64}=2.34
     folder actionlint conda_forge actionlint=1.7.12
-    folder schemas-venv venv "$here/hosts/schemas-requirements.txt"
+    folder schemas-venv venv "$python" "$here/hosts/schemas-requirements.txt"
 }
 
 everything() {
@@ -274,9 +273,9 @@ everything() {
     comparison
     older
     for name in kafka solr hbase; do folder $name application "$here/clients/applications/$name.xml"; done
-    folder clickhouse-venv venv "$here/clients/applications/clickhouse-requirements.txt"
-    folder clickhouse-engine-venv venv "$here/clients/applications/clickhouse-engine-requirements.txt"
-    folder examples-venv venv "$here/../docs/examples/python/requirements.txt"
+    folder clickhouse-venv venv "$python" "$here/clients/applications/clickhouse-requirements.txt"
+    folder clickhouse-engine-venv venv "$python" "$here/clients/applications/clickhouse-engine-requirements.txt"
+    folder examples-venv venv "$python" "$here/../docs/examples/python/requirements.txt"
     folder root-bookworm host_root bookworm locales
     installation_roots
     for name in bullseye bookworm trixie; do folder needrestart-$name host_debs $name needrestart; done

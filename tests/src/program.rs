@@ -22,9 +22,11 @@ pub fn root() -> PathBuf {
 pub fn profile_dir() -> PathBuf {
     let executable = std::env::current_exe().expect("cannot locate the running executable");
     let dir = executable.parent().expect("the executable should have a parent directory");
+    if !dir.ends_with("out") {
+        return dir.to_owned();
+    }
     // Cargo runs a test from `build/PACKAGE/HASH/out`.
-    let depth = if dir.ends_with("out") { 4 } else { 0 };
-    dir.ancestors().nth(depth).expect("the test should be in Cargo's build directory").to_owned()
+    dir.ancestors().nth(4).expect("the test should be in Cargo's build directory").to_owned()
 }
 
 /// Returns the path of zk-agent, which is `$ZK_AGENT_BIN` or the binary built with the tests.

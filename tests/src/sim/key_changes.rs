@@ -110,7 +110,8 @@ pub fn upgraded_session_is_awaited() {
         plan.local_sessions = LocalSessionMode::Upgraded;
         plan.timeout_ms = 20_000;
     });
-    let (leader, behind) = (world.leader(), world.followers()[1]);
+    let leader = world.leader();
+    let behind = world.followers()[1];
     world.run_for(1_000);
     world.attach(0, behind);
     world.block_link(leader, behind);
@@ -131,7 +132,8 @@ pub fn long_local_session_is_awaited() {
         plan.timeout_ms = 20_000;
         plan.clients = 2;
     });
-    let (leader, follower) = (world.leader(), world.followers()[0]);
+    let leader = world.leader();
+    let follower = world.followers()[0];
     world.run_for(1_000);
     world.clients[1].requested_timeout_ms = 3_000;
     world.attach(1, leader);

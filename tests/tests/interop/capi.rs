@@ -121,6 +121,7 @@ fn the_header_is_fit_for_every_compiler() {
     for (compiler, standard, end) in [
         ("cc", "-std=c99", "c"),
         ("c++", "-std=c++11", "cpp"),
+        ("cc", "-std=c17", "c"),
         ("cc", "-std=c23", "c"),
         ("c++", "-std=c++23", "cpp"),
     ] {
