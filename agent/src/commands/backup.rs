@@ -42,6 +42,9 @@ pub fn run(
         ));
     }
 
+    // Backups of a replaced server would look current, and displace the last useful ones.
+    DataPaths::new(&settings.data_dir, Some(&settings.log_dir)).check_not_replaced()?;
+
     // A backup contains all data regardless of ACLs, so its file permissions must be at least as
     // strict as those of the transaction log.
     let inherited_umask = umask(Mode::S_IRWXG | Mode::S_IRWXO);

@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use nix::unistd::{AccessFlags, Uid, User, eaccess, geteuid};
+use zk_config::stored_data::{MIGRATION_ORIGIN, MIGRATION_UNIT};
 
 use super::ServerError;
 use crate::disk::directory::log_extent::LogExtentRecord;
@@ -52,6 +53,20 @@ pub(super) fn warn_of_data_left_behind(settings: &ServerSettings, default: Optio
             "start: data_left_behind zxid={zxid} old={old:?} reason=\"dataDir is empty, but the \
              default directory has data; to use that data, stop this server, then run `zk-agent \
              set-aside` and `zk-agent move-data --from OLD`\""
+        );
+    }
+}
+
+/// Warns if the host was switched by a release that did not guard the replaced server's files.
+pub(super) fn warn_of_unguarded_switch(config: Option<&Path>) {
+    if let Some(config) = config
+        && config.with_added_extension(MIGRATION_ORIGIN).exists()
+        && !config.with_added_extension(MIGRATION_UNIT).exists()
+    {
+        log::warn!(
+            "start: unguarded_switch reason=\"the server that was replaced on this host can still \
+             start on its outdated files; run `zkctl migrate guard --to {}`\"",
+            config.display()
         );
     }
 }

@@ -201,6 +201,8 @@ pub fn assemble(
         InheritedConnections::take(handed_over, &AdmissionFingerprint::of(&settings), descriptors);
     ports::apply_restrictions(&mut passed, &mut inherited);
 
+    // A replaced server must not take the ports of the current one, or report only that it cannot.
+    DataPaths::new(&settings.data_dir, Some(&settings.log_dir)).check_not_replaced()?;
     // Bind the ports before the potentially slow recovery, so that conflicts are reported early.
     let ports = open_ports(&settings, &mut passed)?;
     let address = ports.main.address();
@@ -217,6 +219,7 @@ pub fn assemble(
     let memory = memory::MemoryMonitor::new(settings.tree_memory_percent, &mut settings.core);
     directories::check(&settings)?;
     directories::warn_of_data_left_behind(&settings, source.state_dir.as_deref());
+    directories::warn_of_unguarded_switch(source.file.as_deref());
     let members = membership(&settings, wake)?;
     let (core, disk, loaded, epoch) = data::recover(&settings, wake)?;
     let adopted =

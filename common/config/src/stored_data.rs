@@ -22,6 +22,18 @@ pub const AGENT_LOG_PREFIX: &str = "log-";
 const ZOOKEEPER_LOG_PREFIX: &str = "log.";
 /// The file that a running server locks.
 pub const LOCK_FILE: &str = "lock";
+/// The directory in `version-2` that keeps ZooKeeper from starting after a migration. Every release
+/// of ZooKeeper takes it for the newest log and fails to read it. No release of zk-agent reads it,
+/// because its digits are uppercase.
+pub const ZOOKEEPER_GUARD: &str = "log.7FFFFFFFFFFFFFFF";
+/// The directory in `zk-agent` that keeps zk-agent from starting after a rollback. It has the name
+/// of the file that marks an unfinished move, so that the previous release refuses to start too.
+pub const AGENT_GUARD: &str = "moving";
+/// The extension of the file beside zk-agent's configuration that names ZooKeeper's configuration.
+pub const MIGRATION_ORIGIN: &str = "migrated-from";
+/// The extension of the file that names ZooKeeper's systemd unit, or is empty if there is none.
+/// Only a migration that guards the replaced server's files writes it.
+pub const MIGRATION_UNIT: &str = "migrated-unit";
 
 /// The purpose of one of a server's directories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +75,8 @@ impl StoredDataFormat {
             let path = directory.join(subdirectory);
             // A volume created by another container image may be readable only by its user.
             let Ok(entries) = path.read_dir() else { return path.exists() };
-            entries.flatten().any(|entry| is_data(&entry.file_name().to_string_lossy()))
+            let mut names = entries.flatten().map(|entry| entry.file_name());
+            names.any(|name| name != ZOOKEEPER_GUARD && is_data(&name.to_string_lossy()))
         };
         if has_data(AGENT_SUBDIRECTORY) {
             StoredDataFormat::ZkAgent

@@ -8,6 +8,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use zk_config::stored_data::ZOOKEEPER_GUARD;
 use zk_wire::Zxid;
 
 /// The compression format of a snapshot.
@@ -81,7 +82,7 @@ impl ZooKeeperFiles {
 fn parse(name: &str) -> ParsedFileName {
     let mut parts = name.split('.');
     let kind = parts.next().unwrap_or_default();
-    if kind != "log" && kind != "snapshot" {
+    if (kind != "log" && kind != "snapshot") || name == ZOOKEEPER_GUARD {
         return ParsedFileName::Other;
     }
     let Some(zxid) = parts.next().and_then(|digits| u64::from_str_radix(digits, 16).ok()) else {
@@ -121,6 +122,7 @@ mod tests {
             ("log.100000002.bak", ParsedFileName::Nonstandard),
             ("snapshot.100000002.tmp", ParsedFileName::Nonstandard),
             ("log.1A", ParsedFileName::Nonstandard),
+            (ZOOKEEPER_GUARD, ParsedFileName::Other),
             ("log.xyz", ParsedFileName::Other),
             ("log", ParsedFileName::Other),
             ("acceptedEpoch", ParsedFileName::Other),

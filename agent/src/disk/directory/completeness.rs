@@ -10,12 +10,14 @@ use zk_wire::Zxid;
 
 use super::identity::DirectoryIdentity;
 use super::log_extent::{EXTENT, GENERATION, LogExtentRecord, WAS_CUT, generation_of, mount_depth};
-use super::paths::{DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, REWRITE, SNAPSHOT_PREFIX};
+use super::paths::{
+    DataPaths, EPOCHS, IDENTITY, LOCK, LOG_PREFIX, REWRITE, SNAPSHOT_PREFIX, is_guarded,
+};
 use crate::disk::error::{DiskError, Result};
 use crate::disk::files::{exists, file_names};
 
 /// The name of the marker file that exists in every affected directory during a move.
-pub const MOVING: &str = "moving";
+pub const MOVING: &str = zk_config::stored_data::AGENT_GUARD;
 
 const MOVE: &str = "`zk-agent move-data --config FILE";
 
@@ -29,7 +31,8 @@ fn refuse(detail: String, remedy: String) -> Result<()> {
 
 /// Fails if a move into or out of these directories is unfinished.
 pub(crate) fn check_no_move(paths: &DataPaths) -> Result<()> {
-    if !exists(&paths.data.join(MOVING))? && !exists(&paths.logs.join(MOVING))? {
+    let is_marked = |dir: &Path| Result::Ok(exists(&dir.join(MOVING))? && !is_guarded(dir));
+    if !is_marked(&paths.data)? && !is_marked(&paths.logs)? {
         return Ok(());
     }
     let detail = format!("a data move involving {} was interrupted", paths.data_dir.display());

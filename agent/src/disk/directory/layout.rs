@@ -4,6 +4,7 @@
 //! <dataDir>/
 //!   version-2/            ZooKeeper's files, which are imported but never modified
 //!   zk-agent/
+//!     moving/             the guard that `zkctl migrate` adds when ZooKeeper takes over
 //!     lock                locked while a process uses the directory
 //!     identity, epochs    see `identity`
 //!     extent              see `log_extent`, which also describes the log's `generation` file

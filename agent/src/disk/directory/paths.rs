@@ -94,11 +94,32 @@ impl DataPaths {
         !is_same_dir(&self.data, &self.logs)
     }
 
+    /// Fails if `zkctl migrate` has guarded these files, because ZooKeeper has newer data or a
+    /// switch between the two servers is unfinished.
+    pub fn check_not_replaced(&self) -> Result<()> {
+        let Some(dir) = [&self.data, &self.logs].into_iter().find(|dir| is_guarded(dir)) else {
+            return Ok(());
+        };
+        Err(DiskError::Refused {
+            detail: format!(
+                "this host was rolled back to ZooKeeper, or a switch was interrupted, so the data \
+                 in {} may be outdated",
+                dir.display()
+            ),
+            remedy: "to switch to zk-agent with the newest data, run `zkctl migrate \
+                     from-zookeeper`, or `zkctl migrate in-place to-zk-agent` if both servers \
+                     share the directory"
+                .into(),
+        })
+    }
+
     /// Locks zk-agent's directories, creating them if necessary.
     ///
     /// # Errors
-    /// Returns [`DiskError::Locked`] without waiting if another process holds either lock.
+    /// Returns [`DiskError::Locked`] without waiting if another process holds either lock, and
+    /// fails if ZooKeeper has replaced this server.
     pub fn lock(&self) -> Result<Vec<FileLock>> {
+        self.check_not_replaced()?;
         let mut locks = vec![lock(&self.data)?];
         if self.has_separate_log() {
             if !self.logs.is_dir() {
@@ -121,6 +142,11 @@ impl DataPaths {
         }
         wall_ms
     }
+}
+
+/// Returns whether one of zk-agent's directories contains the guard of a rollback.
+pub(super) fn is_guarded(dir: &Path) -> bool {
+    dir.join(stored_data::AGENT_GUARD).is_dir()
 }
 
 /// Parses the number in a file name that consists of `prefix` and 16 hex digits.

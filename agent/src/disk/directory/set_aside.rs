@@ -8,6 +8,8 @@ use std::fs;
 use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
+use zk_config::stored_data::ZOOKEEPER_GUARD;
+
 use super::identity::{MetadataFields, append_checksum, read_metadata_file, replace_file};
 use super::log_extent::{LogExtentRecord, generation_of};
 use super::paths::{
@@ -91,11 +93,13 @@ pub(crate) fn finish(paths: &DataPaths) -> Result<Option<PathBuf>> {
             (&paths.logs, &paths.zookeeper_logs, &logs),
             (&paths.data, &paths.zookeeper_data, &data),
         ] {
-            if !file_names(zookeeper_dir)?.is_empty() {
+            // Without its guard, ZooKeeper could start empty in this directory.
+            let is_data = |name: &str| name != ZOOKEEPER_GUARD;
+            if file_names(zookeeper_dir)?.iter().any(|name| is_data(name)) {
                 make_dir(aside)?;
             }
-            move_all(zookeeper_dir, &aside.join(ZOOKEEPER_DIR), |_| true)?;
-            // A mount point cannot be removed, but an empty one is harmless.
+            move_all(zookeeper_dir, &aside.join(ZOOKEEPER_DIR), is_data)?;
+            // A mount point or a guarded directory cannot be removed, but it holds no data now.
             let _ = fs::remove_dir(zookeeper_dir);
             move_all(agent_dir, aside, |name| name != LOCK && name != INTENT)?;
         }

@@ -395,8 +395,9 @@ fn zookeeper_files_warning(dir: &DataDir) -> Option<String> {
     }
     Some(format!(
         "{zookeeper_dir} is stale: it ends at {imported}, and the current data is in {agent_dir}; \
-         make backups with `zk-agent backup`, and remove the stale directory when you no longer \
-         need it"
+         make backups with `zk-agent backup`, and remove the stale logs and snapshots when you no \
+         longer need them. If ZooKeeper is configured to use this directory, `zkctl migrate \
+         guard` keeps it from starting"
     ))
 }
 

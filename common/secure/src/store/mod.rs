@@ -85,6 +85,15 @@ enum StoreFormat {
     Pem,
 }
 
+/// Returns the file extension from which ZooKeeper recognizes the format of this store.
+pub fn file_extension(bytes: &[u8]) -> Option<&'static str> {
+    Some(match detect_format(bytes).ok()? {
+        StoreFormat::Jks => "jks",
+        StoreFormat::Pkcs12 => "p12",
+        StoreFormat::Pem => "pem",
+    })
+}
+
 fn detect_format(bytes: &[u8]) -> Result<StoreFormat, StoreError> {
     if bytes.len() > BYTES_MAX {
         return Err(StoreError::TooLarge(bytes.len()));

@@ -135,7 +135,7 @@ fn is_off_by_default(key: &str, value: &str) -> bool {
 }
 
 /// Returns whether two values of `key` refer to files with identical contents.
-fn have_same_contents(key: &str, one: &str, other: &str) -> bool {
+pub fn have_same_contents(key: &str, one: &str, other: &str) -> bool {
     let read = |path: &str| std::fs::read(path).ok();
     names_a_file(key) && read(one).is_some_and(|bytes| Some(bytes) == read(other))
 }

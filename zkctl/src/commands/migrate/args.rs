@@ -1,4 +1,4 @@
-//! The arguments of `migrate from-zookeeper` and `migrate back-to-zookeeper`.
+//! The arguments of the `migrate` commands, apart from `in-place`.
 
 use std::path::{Path, PathBuf};
 
@@ -14,10 +14,11 @@ pub struct CommonMigrateArgs {
     /// /var/lib/zk-agent)
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// The command that stops the running server and waits for it to exit
+    /// The command that stops the running server and waits for it to exit (default: stop its
+    /// systemd unit)
     #[arg(long, value_name = "COMMAND")]
     pub stop: Option<String>,
-    /// The command that starts the server you are switching to
+    /// The command that starts the server you are switching to (default: start its systemd unit)
     #[arg(long, value_name = "COMMAND")]
     pub start: Option<String>,
     /// Show what would be done, without changing anything
@@ -64,7 +65,22 @@ pub struct BackToZookeeperArgs {
     /// keep TTL znodes
     #[arg(long)]
     pub extended_types: bool,
-    /// Confirm that ZooKeeper's configuration is up to date, and skip comparing it with zk-agent's
+    /// ZooKeeper's zoo.cfg, or the directory that contains it (default: the one that this host was
+    /// migrated from)
+    #[arg(long, value_name = "PATH")]
+    pub conf: Option<PathBuf>,
+    /// Confirm that ZooKeeper will get the Java options that zkctl names but cannot set
     #[arg(long)]
     pub options_taken: bool,
+    /// Accept the loss of the protections that ZooKeeper cannot enforce
+    #[arg(long)]
+    pub drop_protections: bool,
+}
+
+/// The arguments of `migrate guard`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct GuardArgs {
+    /// zk-agent's configuration file
+    #[arg(long, value_name = "FILE", default_value = crate::base::zoo_cfg::SERVICE_CONFIG)]
+    pub to: PathBuf,
 }

@@ -12,6 +12,7 @@ use nix::unistd::{User, geteuid};
 use zk_config::names::{DATA_DIR, DATA_LOG_DIR};
 
 use super::args::{CommonMigrateArgs, FromZookeeperArgs};
+use super::discovered_settings::DiscoveredSettings;
 use super::installation::ServerInstallation;
 use super::plan::{MigrationPlan, SettingDisposition};
 use crate::base::durable_file::sync_directory;
@@ -20,6 +21,7 @@ use crate::base::host::{self, file_failure, run_checked, with_suffix};
 use crate::base::quoting::sh_path;
 use crate::base::read_access::ServerUser;
 use crate::base::service_directories::{fits_in_unit, hiding_setting};
+use crate::base::zoo_cfg;
 use crate::commands::cluster::DEFAULT_DATA_DIR;
 
 /// The directory that is deleted when Debian's package is purged.
@@ -234,6 +236,16 @@ impl AgentDirectories {
         }
         Ok(None)
     }
+}
+
+/// Reads zk-agent's data and log directories from its configuration, because they may have moved
+/// since the migration.
+pub fn configured_dirs(common: &CommonMigrateArgs) -> [PathBuf; 2] {
+    let discovered = DiscoveredSettings::from_file(zoo_cfg::read(&common.to).unwrap_or_default());
+    let data =
+        discovered.directory("dataDir").unwrap_or_else(|| common.data_dir_or_default().to_owned());
+    let log = discovered.directory("dataLogDir").unwrap_or_else(|| data.clone());
+    [data, log]
 }
 
 /// Returns whether the disk of `dir` can hold a second copy of the files that ZooKeeper has on it.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use zk_config::ServerConfig;
-use zk_config::client::DEFAULT_PORT;
+use zk_config::client::{ClientEndpoints, DEFAULT_PORT};
 use zk_config::hosts::is_wildcard;
 pub use zk_config::names::JAAS_FILE;
 use zk_config::shell::UNKNOWN;
@@ -157,11 +157,15 @@ impl DiscoveredSettings {
         zoo_cfg::static_members(self.dynamic.as_ref().unwrap_or(&self.file)).ok().flatten()
     }
 
+    /// Returns the client ports of the server `id`.
+    pub fn endpoints(&self, id: Option<i64>) -> ClientEndpoints {
+        let config = ServerConfig::of_document(Path::new("zoo.cfg"), &self.file);
+        zookeeper::client_endpoints(&config, &self.members().unwrap_or_default(), id)
+    }
+
     /// Returns the address that local clients connect to, and whether it requires TLS.
     pub fn address(&self, id: Option<i64>) -> (String, bool) {
-        let config = ServerConfig::of_document(Path::new("zoo.cfg"), &self.file);
-        let endpoints =
-            zookeeper::client_endpoints(&config, &self.members().unwrap_or_default(), id);
+        let endpoints = self.endpoints(id);
         let (host, port) = endpoints
             .iter()
             .next()

@@ -2,29 +2,33 @@
 //! member keeps its ID, ports, `zoo.cfg` and data directory.
 //!
 //! All checks run before the member is stopped, and a failed check exits with code 2. A later
-//! failure exits with code 1. The only step that is then reverted is an export, provided that no
-//! server has written to it. Old data is moved aside, never deleted.
+//! failure exits with code 1.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
-use zk_config::keys::split_arguments;
-use zk_config::names::PRIVATE_SUBTREES;
+use zk_config::keys::{self, split_arguments};
+use zk_wire::Zxid;
 use zk_wire::status::ServerMode;
 
 use super::access_check::{AccessBaseline, RequiredSettings, format_setting};
+use super::active_membership;
 use super::discovered_settings::{DiscoveredSettings, is_ignored_in_file};
 use super::installation::{
     REPLY_TIMEOUT, ServerInstallation, ServingStatus, WaivedChecks, check_config,
 };
-use super::newest_data::{MigrationDataDirs, ServerProgram};
+use super::lost_protections::LostProtections;
+use super::newest_data::ServerProgram;
 use super::plan::SettingDisposition;
 use super::process::agent_options;
 use super::rollback_warnings;
+use super::service::ServerService;
 use super::session_passwords;
 use super::steps::{self, print_progress};
+use super::switch::ServerSwitch;
 use super::systemd_units::SystemdUnit;
 use super::undo::UndoStack;
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -88,51 +92,54 @@ pub struct InPlaceArgs {
     /// keep TTL znodes
     #[arg(long)]
     pub extended_types: bool,
+    /// Accept the loss of the protections that ZooKeeper cannot enforce
+    #[arg(long)]
+    pub drop_protections: bool,
     /// Run the checks without changing anything
     #[arg(short = 'n', long)]
     pub dry_run: bool,
 }
 
-/// A member that has passed all checks.
-struct CheckedMember {
+/// The member on this host, before the switch.
+struct LocalMember {
     agent: PathBuf,
     target: ServerProgram,
-    data_dirs: MigrationDataDirs,
     /// The installation of the program that runs before the switch.
     old: ServerInstallation,
     /// The client addresses of all members, starting with this member.
     addresses: Vec<String>,
-    baseline: AccessBaseline,
 }
 
 pub fn run(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<()> {
-    let member = check(ctx, args).map_err(|failure| {
-        CommandFailure::usage(format!("migrate: {failure}; nothing was changed"))
-    })?;
+    let refusal =
+        |failure| CommandFailure::usage(format!("migrate: {failure}; nothing was changed"));
+    let member = find_member(ctx, args).map_err(refusal)?;
+    let switch = plan_switch(args, &member);
+    let baseline = if switch.is_decided().map_err(refusal)? {
+        None
+    } else {
+        Some(check(ctx, args, &member, &switch).map_err(refusal)?)
+    };
     if args.dry_run {
         print_progress(ctx, "all checks have passed; nothing was changed");
         return Ok(());
     }
 
-    if member.target == ServerProgram::ZooKeeper {
-        session_passwords::use_formula(ctx, &member.old)?;
-    }
-    let mut undo = UndoStack::default();
-    let stopped = stop(ctx, args, &member, &mut undo);
-    let has_started = stopped.is_ok();
-    stopped.and_then(|()| start(ctx, args, &member)).map_err(|failure| {
-        let target = member.target;
-        let may_be_running = has_started && steps::may_run(ctx, &member.old, target);
-        let warning = member.data_dirs.warning(target, may_be_running);
-        // Until its first snapshot, zk-agent needs the files that the export has replaced.
-        let revert = || match undo.run() {
-            Ok(()) => {
-                format!("{} can be started again: it has the newest data", target.other().name())
+    let switched = match baseline {
+        None => switch.resume(ctx),
+        Some(baseline) => {
+            if member.target == ServerProgram::ZooKeeper {
+                session_passwords::use_formula(ctx, &member.old)?;
             }
-            Err(undo_failure) => format!("the export could not be reverted: {undo_failure}"),
-        };
-        failed(format!("migrate: {failure}; {}", warning.unwrap_or_else(revert)))
-    })
+            switch.run(ctx, |_| Ok(()), |undo| transfer(ctx, args, &member, undo), || baseline)
+        }
+    };
+    let caught_up = switched.and_then(|()| wait_caught_up(ctx, args, &member));
+    caught_up.map_err(|failure| failed(failure.message))?;
+    if member.target == ServerProgram::ZkAgent {
+        steps::back_up(ctx, &args.config, &member.old.data_dir, false);
+    }
+    Ok(())
 }
 
 fn failed(message: String) -> CommandFailure {
@@ -143,7 +150,7 @@ fn srvr(address: &str) -> Option<ServingStatus> {
     ServingStatus::query(&Endpoint::plain(address, REPLY_TIMEOUT))
 }
 
-fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> {
+fn find_member(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<LocalMember> {
     let addresses = addresses(&args.members)?;
     let target = match args.direction {
         MigrationDirection::ToApache => ServerProgram::ZooKeeper,
@@ -160,13 +167,42 @@ fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> 
         return Err(failed(format!("dataDir {} is not a directory", old.data_dir.display())));
     }
     old.read_release(ctx);
+    Ok(LocalMember { agent, target, old, addresses })
+}
 
-    let dirs = [old.data_dir.as_path(), old.log_dir.as_path()];
-    let data_dirs = MigrationDataDirs::new(&agent, dirs, dirs);
-    data_dirs.check_is_behind(target, srvr(&addresses[0]).map(|status| status.program))?;
+fn plan_switch<'a>(args: &InPlaceArgs, member: &'a LocalMember) -> ServerSwitch<'a> {
+    let LocalMember { agent, target, old, .. } = member;
+    let service = |program, command: &str, pid| {
+        let service = match program {
+            ServerProgram::ZkAgent => ServerService::agent(Some(command), pid),
+            ServerProgram::ZooKeeper => {
+                ServerService::zookeeper(Some(command), pid, &args.config, None)
+            }
+        };
+        ServerService { shell: "bash", ..service }
+    };
+    ServerSwitch {
+        old: service(target.other(), &args.stop, old.pid),
+        new: service(*target, &args.start, None),
+        data_dirs: old.data_dirs_with(agent, [&old.data_dir, &old.log_dir]),
+        server: old,
+        step_timeout: Duration::from_secs(args.wait.into()),
+    }
+}
+
+/// Runs all checks, and returns the access rules that the new server must have.
+fn check(
+    ctx: &CommandContext<'_>,
+    args: &InPlaceArgs,
+    member: &LocalMember,
+    switch: &ServerSwitch<'_>,
+) -> Result<AccessBaseline> {
+    let LocalMember { agent, old, addresses, .. } = member;
+    let (target, conf) = (member.target, &args.config);
+    switch.check(ctx, false)?;
     let required = match target {
-        ServerProgram::ZkAgent => check_for_zk_agent(args, &old, &agent)?,
-        ServerProgram::ZooKeeper => check_for_zookeeper(ctx, args, &old)?,
+        ServerProgram::ZkAgent => check_for_zk_agent(args, old, agent)?,
+        ServerProgram::ZooKeeper => check_for_zookeeper(ctx, args, old, agent)?,
     };
     let mut baseline = old.access_baseline(ctx, conf);
     if let Err(failure) = baseline.anonymous.check_settings(&required.settings) {
@@ -185,7 +221,7 @@ fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> 
     if !args.force {
         let statuses: Vec<_> = addresses.iter().map(|address| srvr(address)).collect();
         let modes: Vec<_> = statuses.iter().map(|status| Some(status.as_ref()?.mode)).collect();
-        check_ensemble(&addresses, &modes, args.leader_last)?;
+        check_ensemble(addresses, &modes, args.leader_last)?;
         let members: Vec<_> = addresses.iter().zip(statuses.into_iter().flatten()).collect();
         if target == ServerProgram::ZkAgent {
             for (address, status) in &members {
@@ -195,7 +231,7 @@ fn check(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<CheckedMember> 
         let voters = old.settings.members().map_or(0, |list| list.voters().count());
         check_ids(ctx, &members, voters, old.id)?;
     }
-    Ok(CheckedMember { agent, target, data_dirs, old, addresses, baseline })
+    Ok(baseline)
 }
 
 /// Checks that zk-agent will start with the same effective settings as ZooKeeper, including the
@@ -256,7 +292,10 @@ fn check_for_zk_agent(
 
     // Show the output of `check-config`, which warns about keys that will have no effect.
     let mut command = check_config(agent, &args.config, &options);
-    run_attached(command.stdout(std::io::stderr()), &format!("zk-agent check-config {config}"))?;
+    let status = command.stdout(std::io::stderr()).status()?;
+    if !status.success() {
+        return Err(failed(format!("zk-agent check-config {config} failed ({status})")));
+    }
     Ok(required)
 }
 
@@ -266,6 +305,7 @@ fn check_for_zookeeper(
     ctx: &CommandContext<'_>,
     args: &InPlaceArgs,
     old: &ServerInstallation,
+    agent: &Path,
 ) -> Result<RequiredSettings> {
     if !args.options_taken
         && let Some(reason) = &old.inspection_error
@@ -277,13 +317,13 @@ fn check_for_zookeeper(
         let remedy = "add the users to ZooKeeper's JAAS file, then add --options-taken";
         return Err(failed(format!("sasl.users: ZooKeeper does not read this file; {remedy}")));
     }
-    if let Some(loss) = old.lost_privacy(ctx, &old.settings) {
-        if !args.options_taken {
-            return Err(failed(format!("{loss}; to accept that, add --options-taken")));
-        }
-        eprintln!("zkctl: warning: {loss}");
+    active_membership::check_is_in_file(ctx, old, agent)?;
+    let lost = LostProtections::find(ctx, old);
+    lost.print();
+    if !args.drop_protections {
+        lost.check_is_empty()?;
     }
-    settings.remove(PRIVATE_SUBTREES);
+    settings.retain(|key, _| !keys::find(key).is_some_and(|row| row.is_extension));
     for (key, value) in settings.iter().filter(|(key, _)| is_ignored_in_file(key)) {
         eprintln!(
             "zkctl: ZooKeeper needs the option -D{key}={value}, because it does not read this key \
@@ -397,62 +437,43 @@ fn wait(
     Err(failed(format!("{local_address} {failure} within {} s", args.wait)))
 }
 
-/// Stops the old server, and prepares its data for the new one.
-fn stop(
+/// Prepares the stopped server's data for the new one.
+fn transfer(
     ctx: &CommandContext<'_>,
     args: &InPlaceArgs,
-    member: &CheckedMember,
+    member: &LocalMember,
     undo: &mut UndoStack,
-) -> Result<()> {
-    let local_address = &member.addresses[0];
-    print_progress(ctx, &format!("stopping {local_address}"));
-    run_attached(Command::new("bash").args(["-c", &args.stop]), "the stop command")?;
-    steps::wait_closed(local_address, Duration::from_secs(args.wait.into()))?;
-    wait(args, local_address, "did not close its files", || !has_open_files(&member.old))?;
-
+) -> Result<Option<Zxid>> {
+    wait(args, &member.addresses[0], "did not close its files", || !has_open_files(&member.old))?;
     let ServerInstallation { data_dir, log_dir, .. } = &member.old;
     if member.target == ServerProgram::ZooKeeper {
         let export = steps::export_command(&member.agent, &args.config, args.extended_types);
-        return steps::install_export(ctx, export, data_dir, log_dir, undo).map(drop);
+        return steps::install_export(ctx, export, data_dir, log_dir, undo);
     }
     // zk-agent reads ZooKeeper's files in place, and its own files from an earlier migration are
-    // outdated. Moving them aside is never reverted, because ZooKeeper does not need them.
-    let stamp = steps::stamp();
-    for dir in [data_dir, log_dir] {
-        steps::move_aside(ctx, &dir.join("zk-agent"), &stamp, &mut UndoStack::default())?;
+    // outdated.
+    for dir in BTreeSet::from([data_dir, log_dir]) {
+        steps::move_data_aside(ctx, &dir.join("zk-agent"), ServerProgram::ZkAgent, undo)?;
     }
-    Ok(())
+    Ok(None)
 }
 
-fn start(ctx: &CommandContext<'_>, args: &InPlaceArgs, member: &CheckedMember) -> Result<()> {
+fn wait_caught_up(
+    ctx: &CommandContext<'_>,
+    args: &InPlaceArgs,
+    member: &LocalMember,
+) -> Result<()> {
     let local_address = &member.addresses[0];
-    run_attached(Command::new("bash").args(["-c", &args.start]), "the start command")?;
-    let limit = Duration::from_secs(args.wait.into());
-    steps::wait_serving(ctx, &member.old, member.target, &member.baseline, limit)?;
-
     // The member has caught up once it reaches the highest zxid that any member had when it started
     // serving.
     let zxids = member.addresses.iter().filter_map(|address| srvr(address)?.zxid);
     let newest = zxids.max().unwrap_or_default();
-    let mut mode = String::new();
     wait(args, local_address, "did not catch up", || {
-        srvr(local_address).is_some_and(|state| {
-            mode = state.mode.to_string();
-            safe_to_stop::has_reached(state.zxid.unwrap_or_default(), newest)
-        })
+        srvr(local_address)
+            .is_some_and(|state| safe_to_stop::has_reached(state.zxid.unwrap_or_default(), newest))
     })?;
-    print_progress(ctx, &format!("{local_address} is serving ({mode})"));
+    print_progress(ctx, &format!("{local_address} has caught up"));
     Ok(())
-}
-
-/// Runs a command without capturing its output, because a server that it starts in the background
-/// would keep the pipe open forever.
-fn run_attached(command: &mut Command, name: &str) -> Result<()> {
-    match command.status() {
-        Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(failed(format!("{name} failed ({status})"))),
-        Err(error) => Err(failed(format!("{name}: {error}"))),
-    }
 }
 
 /// Returns whether any process has a transaction log or zk-agent's lock file open. This is needed

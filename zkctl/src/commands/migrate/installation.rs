@@ -4,18 +4,20 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use zk_config::hosts::is_wildcard;
 use zk_config::keys::OPTION_VARIABLES;
 use zk_config::membership::DynamicFileLookup;
-use zk_config::names::PRIVATE_SUBTREES;
+use zk_config::packaged_unit::default_admin_socket;
 use zk_wire::Zxid;
 use zk_wire::properties::PropertiesDocument;
 use zk_wire::status::ServerMode;
 use zk_wire::tool_output::{config_refusal, config_warnings};
+use zkclient::Tls;
 
 use super::access_check::{AccessBaseline, AnonymousAccess};
 use super::discovered_settings::DiscoveredSettings;
 use super::file_access;
-use super::newest_data::ServerProgram;
+use super::newest_data::{MigrationDataDirs, ServerProgram};
 use super::plan::{
     self, ConfigCheckResult, DestinationPaths, MigrationPlan, PlanRow, SettingDisposition,
 };
@@ -27,11 +29,14 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
 use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE};
 use crate::commands::tls;
-use crate::session::client_session::{ClientSession, ConnectOptions};
+use crate::ensemble::admin::AdminClient;
+use crate::ensemble::client_addresses::join_host_port;
+use crate::ensemble::servers::request_timeout;
+use crate::ensemble::tls_stores;
+use crate::session::client_session::ConnectOptions;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{Endpoint, FourLetterResponse, ask_uninterrupted, connect};
 use crate::session::server_condition::{ServerCondition, classify};
-use crate::tree::private_subtrees::describe_loss;
 
 /// How long to wait for a server to reply.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -47,6 +52,8 @@ pub struct WaivedChecks {
 
 /// A ZooKeeper or zk-agent installation on this host.
 pub struct ServerInstallation {
+    /// The path of the configuration file.
+    pub conf: PathBuf,
     pub settings: DiscoveredSettings,
     pub data_dir: PathBuf,
     pub log_dir: PathBuf,
@@ -56,7 +63,7 @@ pub struct ServerInstallation {
     /// Whether all client ports require TLS. If so, `srvr` is sent with zkctl's TLS options.
     is_tls_only: bool,
     /// The process ID, if the server is running.
-    pid: Option<u32>,
+    pub pid: Option<u32>,
     /// An explanation and a suggested fix, if the running server's settings cannot be determined.
     pub inspection_error: Option<String>,
 }
@@ -249,6 +256,7 @@ impl ServerInstallation {
         };
         let pid = process.map(|process| process.pid);
         Ok(ServerInstallation {
+            conf: conf.clone(),
             settings,
             data_dir,
             log_dir,
@@ -259,6 +267,17 @@ impl ServerInstallation {
             pid,
             inspection_error,
         })
+    }
+
+    /// Reads ZooKeeper's installation. Its options are in the unit that `command` names, or else
+    /// in `recorded_unit`, or else in `zookeeper.service`.
+    pub fn of_zookeeper(
+        conf: &Path,
+        command: Option<&str>,
+        recorded_unit: Option<String>,
+    ) -> Result<ServerInstallation> {
+        let default = format!("systemctl stop {}", recorded_unit.as_deref().unwrap_or("zookeeper"));
+        ServerInstallation::read(conf, ServerProgram::ZooKeeper, None, command.unwrap_or(&default))
     }
 
     /// Asks a serving ZooKeeper for its version, because some of its defaults depend on it.
@@ -363,22 +382,46 @@ impl ServerInstallation {
         ServingStatus::query(&Endpoint { timeout: REPLY_TIMEOUT, ..endpoint })
     }
 
-    /// Describes what ZooKeeper would open, if the settings `agent` turn on private subtrees.
-    pub fn lost_privacy(
-        &self,
-        ctx: &CommandContext<'_>,
-        agent: &DiscoveredSettings,
-    ) -> Option<String> {
-        let settings = agent.effective_settings(ServerProgram::ZkAgent);
-        settings.get(PRIVATE_SUBTREES).filter(|value| value.eq_ignore_ascii_case("true"))?;
-        let session = ClientSession::open(&self.connect_options(ctx));
-        let loss = describe_loss(session.as_ref().map_err(Clone::clone), "ZooKeeper");
-        // If closing fails, the session expires on its own.
-        let _ = session.and_then(ClientSession::close);
-        Some(loss)
+    /// Returns the directories of both programs, if this is ZooKeeper's installation.
+    pub fn data_dirs_with(&self, agent: &Path, [data, log]: [&Path; 2]) -> MigrationDataDirs {
+        MigrationDataDirs::new(agent, [data, log], [&self.data_dir, &self.log_dir])
     }
 
-    fn connect_options(&self, ctx: &CommandContext<'_>) -> ConnectOptions {
+    /// Makes the command address this server. If it accepts only TLS, and the operator has given no
+    /// certificate, the command uses the server's own.
+    pub fn select(&mut self, ctx: &mut CommandContext<'_>) -> Result<()> {
+        if self.is_tls_only {
+            let membership = self.settings.members().unwrap_or_default();
+            let own_line = self.id.and_then(|id| membership.servers.get(&id));
+            let name = own_line.map(|line| &line.addresses[0].host).filter(|it| !is_wildcard(it));
+            // The certificate names the host as the other members know it.
+            if let (Some(name), Some(port)) = (name, self.address.strip_prefix("127.0.0.1:"))
+                && self.settings.endpoints(self.id).iter().all(|port| is_wildcard(&port.host))
+            {
+                self.address = join_host_port(name, port);
+            }
+            if ctx.target.tls().is_none()
+                && let Some(tls) = tls_stores::client_tls(&zoo_cfg::load(&self.conf)?)?
+            {
+                let tls = Tls { checks_names: name.is_some(), ..tls };
+                ctx.target = ctx.target.clone().with_tls(tls)?;
+            }
+        }
+        ctx.target = self.connect_options(ctx);
+        Ok(())
+    }
+
+    /// Returns a client for the admin socket, if this is zk-agent's installation and has one.
+    pub fn admin_socket(&self, ctx: &CommandContext<'_>) -> Option<AdminClient> {
+        let settings = self.settings.effective_settings(ServerProgram::ZkAgent);
+        let configured = settings.get("agent.adminSocket").filter(|path| path.starts_with('/'));
+        match configured.map(PathBuf::from).or_else(|| default_admin_socket(&self.conf)) {
+            Some(path) => Some(AdminClient::for_socket(&path, request_timeout(ctx))),
+            None => AdminClient::local_at(ctx, &self.address),
+        }
+    }
+
+    pub fn connect_options(&self, ctx: &CommandContext<'_>) -> ConnectOptions {
         if self.is_tls_only {
             ConnectOptions { servers: self.address.clone(), ..ctx.target.clone() }
         } else {

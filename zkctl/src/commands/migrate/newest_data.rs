@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
+use zk_config::stored_data::{AGENT_GUARD, ZOOKEEPER_GUARD};
+
 use crate::base::failure::{CommandFailure, Result, exit};
 
 /// A server implementation.
@@ -21,6 +23,14 @@ impl ServerProgram {
         match self {
             ServerProgram::ZkAgent => "zk-agent",
             ServerProgram::ZooKeeper => "ZooKeeper",
+        }
+    }
+
+    /// Returns the name of the directory that keeps this program from starting.
+    pub fn guard_name(self) -> &'static str {
+        match self {
+            ServerProgram::ZkAgent => AGENT_GUARD,
+            ServerProgram::ZooKeeper => ZOOKEEPER_GUARD,
         }
     }
 
@@ -56,7 +66,8 @@ impl MigrationDataDirs {
         }
     }
 
-    fn dirs(&self, program: ServerProgram) -> &[PathBuf; 2] {
+    /// Returns the program's `version-2` or `zk-agent` directories for snapshots and for logs.
+    pub fn dirs(&self, program: ServerProgram) -> &[PathBuf; 2] {
         if program == ServerProgram::ZooKeeper { &self.zookeeper_dirs } else { &self.agent_dirs }
     }
 
@@ -67,10 +78,16 @@ impl MigrationDataDirs {
         prefix: &str,
     ) -> impl Iterator<Item = (String, SystemTime)> {
         let entries = self.dirs(program).iter().flat_map(std::fs::read_dir).flatten().flatten();
+        let entries = entries.filter(move |entry| entry.file_name() != program.guard_name());
         entries.filter_map(move |entry| {
             let rest = entry.file_name().to_str()?.strip_prefix(prefix)?.to_owned();
             Some((rest, entry.metadata().ok()?.modified().ok()?))
         })
+    }
+
+    /// Returns whether `program` has a log or a snapshot.
+    pub fn has_files(&self, program: ServerProgram) -> bool {
+        self.files(program, "log").chain(self.files(program, "snapshot")).next().is_some()
     }
 
     /// Returns whether `program` has logged transactions that the other program's files lack.
@@ -113,7 +130,12 @@ impl MigrationDataDirs {
         if serving == Some(target) {
             return Err(CommandFailure::new(
                 exit::CHECK_FAILED,
-                format!("{} is already serving on this host", target.name()),
+                format!(
+                    "{} is already serving on this host; to keep {} from starting, run zkctl \
+                     migrate guard",
+                    target.name(),
+                    target.other().name()
+                ),
             ));
         }
         if !self.is_ahead(target) {
@@ -139,8 +161,8 @@ impl MigrationDataDirs {
         let new = target.name();
         let old = target.other().name();
         Some(format!(
-            "{new} {state}: do not start {old} on its old files; once {new} is running correctly, \
-             migrate back instead"
+            "{new} {state}, so {old} cannot start on its old files; correct the problem and repeat \
+             this command, or switch back with zkctl migrate"
         ))
     }
 }

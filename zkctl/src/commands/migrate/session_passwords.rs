@@ -5,8 +5,7 @@ use super::newest_data::ServerProgram;
 use super::steps::print_progress;
 use crate::base::failure::{Result, exit};
 use crate::commands::cluster::{PasswordChoice, change_passwords};
-use crate::ensemble::admin::{AdminClient, SessionPasswords};
-use crate::ensemble::servers::request_timeout;
+use crate::ensemble::admin::SessionPasswords;
 use crate::session::context::CommandContext;
 
 /// Only warns if zk-agent is not serving, because a rollback must remain possible then.
@@ -16,11 +15,7 @@ pub fn use_formula(ctx: &CommandContext<'_>, server: &ServerInstallation) -> Res
         return Ok(());
     }
     let settings = server.settings.effective_settings(ServerProgram::ZkAgent);
-    let configured = settings.get("agent.adminSocket").filter(|path| path.starts_with('/'));
-    let client = match configured {
-        Some(path) => Some(AdminClient::for_socket(path.as_ref(), request_timeout(ctx))),
-        None => AdminClient::local_at(ctx, &server.address),
-    };
+    let client = server.admin_socket(ctx);
 
     let is_on = |key: &str| settings.get(key).is_some_and(|value| value == "true");
     let problem = match client.and_then(|client| Some((client.report().ok()??, client))) {

@@ -32,7 +32,7 @@ const UNIT_DIRS: [&str; 5] = [
 
 /// A systemd unit with its drop-ins. Its errors name a file, and never quote a value.
 pub struct SystemdUnit {
-    name: String,
+    pub name: String,
     /// The assignments in the `[Service]` sections, in order.
     settings: Vec<UnitAssignment>,
     /// The error for a file of the unit that cannot be read.
@@ -44,13 +44,18 @@ impl SystemdUnit {
     pub fn named(command: &str, verbs: &[&str]) -> Option<SystemdUnit> {
         let unit_dirs = unit_dirs();
         let files = files_by_name(unit_dirs.iter().cloned(), ".service");
+        SystemdUnit::names_in(command, verbs)
+            .iter()
+            .map(|name| SystemdUnit::read(&unit_dirs, &files, name))
+            .find(|unit| !unit.settings.is_empty() || unit.read_error.is_some())
+    }
+
+    /// Returns the names of the services to which `command` may apply one of the `verbs`.
+    pub fn names_in(command: &str, verbs: &[&str]) -> Vec<String> {
         let mut words = split_arguments(&command.replace(';', " "), false);
         words.retain(|word| !word.starts_with('-'));
         let names = words.windows(2).filter(|pair| verbs.contains(&pair[0].as_str()));
-        let names = names.map(|pair| format!("{}.service", pair[1].trim_end_matches(".service")));
-        names
-            .map(|name| SystemdUnit::read(&unit_dirs, &files, &name))
-            .find(|unit| !unit.settings.is_empty() || unit.read_error.is_some())
+        names.map(|pair| format!("{}.service", pair[1].trim_end_matches(".service"))).collect()
     }
 
     /// Finds the unit named in the `stop` command, or else a unit that starts ZooKeeper with

@@ -56,6 +56,13 @@ impl CrlFile {
         Ok(CrlFile { issuer_der, revoked_at_s })
     }
 
+    /// Counts the revoked certificates in the contents of a `crlFile`, or returns `None` if it is
+    /// invalid.
+    pub fn count_entries(bytes: &[u8]) -> Option<usize> {
+        let lists = store::load_crls(bytes).ok()?;
+        lists.iter().map(|list| Some(CrlFile::decode(list).ok()?.revoked_at_s.len())).sum()
+    }
+
     /// Adds the entries of a DER-encoded list. Returns `false` if it is not a list of this CA.
     pub fn merge(&mut self, encoded: &[u8]) -> bool {
         match CrlFile::decode(encoded) {

@@ -1,0 +1,217 @@
+//! Guards the files of a replaced server, so that it cannot start, whoever starts it.
+//!
+//! A guard is a directory in the place where the server expects a file. Placing it moves no data.
+//! The guards also record how far a switch has come, which lets any later command finish or revert
+//! it. A switch changes them in this order:
+//!
+//! | step | old server | new server | newest data |
+//! |---|---|---|---|
+//! | before the old server stops | open | outdated | old |
+//! | while the data is prepared | paused | outdated | old |
+//! | while the new server starts | paused | open | new |
+//! | once it is serving | outdated | open | new |
+
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::{Path, PathBuf};
+
+use super::newest_data::{MigrationDataDirs, ServerProgram};
+use crate::base::durable_file::{create_dirs, sync_directory};
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::{self, file_failure};
+
+/// The file that explains a guard to an operator who finds it.
+const NOTE_FILE: &str = "README";
+/// The file that marks a guard as [`GuardState::Paused`].
+const PAUSED_FILE: &str = "paused";
+/// The name under which a guard is assembled or taken apart, so that both happen atomically.
+const STAGING_DIR: &str = ".zkctl-guard";
+
+/// Whether a server may start on its files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GuardState {
+    /// There is no guard.
+    Open,
+    /// A switch has stopped this server. Its data is the newest until the other guard is removed.
+    Paused,
+    /// The other server has newer data.
+    Outdated,
+}
+
+/// The guards in the data and log directories of one server.
+#[derive(Clone)]
+pub struct DataGuard {
+    program: ServerProgram,
+    dirs: [PathBuf; 2],
+}
+
+impl DataGuard {
+    pub fn of(data_dirs: &MigrationDataDirs, program: ServerProgram) -> DataGuard {
+        DataGuard { program, dirs: data_dirs.dirs(program).clone() }
+    }
+
+    /// Returns the guard's path in the log directory.
+    pub fn path(&self) -> PathBuf {
+        self.dirs[1].join(self.program.guard_name())
+    }
+
+    pub fn state(&self) -> GuardState {
+        let guards = self.dirs.each_ref().map(|dir| dir.join(self.program.guard_name()));
+        if guards.iter().any(|guard| guard.join(PAUSED_FILE).exists()) {
+            GuardState::Paused
+        } else if guards.iter().any(|guard| guard.is_dir()) {
+            GuardState::Outdated
+        } else {
+            GuardState::Open
+        }
+    }
+
+    /// Durably changes the state. A missing `version-2` or `zk-agent` directory is created, so that
+    /// the server cannot start empty either.
+    pub fn set(&self, state: GuardState) -> Result<()> {
+        for dir in &self.dirs {
+            self.set_in(dir, state).map_err(|error| file_failure(dir, &error))?;
+        }
+        Ok(())
+    }
+
+    fn set_in(&self, dir: &Path, state: GuardState) -> std::io::Result<()> {
+        let guard = dir.join(self.program.guard_name());
+        let staging = dir.join(STAGING_DIR);
+        if staging.exists() {
+            std::fs::remove_dir_all(&staging)?;
+        }
+        match (guard.is_dir(), state) {
+            (false, GuardState::Open) => Ok(()),
+            (true, GuardState::Open) => {
+                std::fs::rename(&guard, &staging)?;
+                std::fs::File::open(dir)?.sync_all()?;
+                std::fs::remove_dir_all(&staging)
+            }
+            (true, _) => mark(&guard, state),
+            (false, _) => {
+                create_like_parent(dir)?;
+                std::fs::create_dir(&staging)?;
+                std::fs::write(staging.join(NOTE_FILE), self.note())?;
+                mark(&staging, state)?;
+                take_parents_owner(&staging)?;
+                std::fs::rename(&staging, &guard)?;
+                sync_directory(&guard)
+            }
+        }
+    }
+
+    fn note(&self) -> String {
+        let (old, new) = (self.program.name(), self.program.other().name());
+        format!(
+            "{new} has replaced {old} on this host. This directory keeps {old} from starting,\n\
+             because its files lack the writes that {new} has acknowledged. Do not remove it.\n\
+             To switch to {old} with the newest data, see: zkctl migrate --help\n"
+        )
+    }
+}
+
+/// Returns the program with the newest data according to the guards, or `None` if there are none.
+pub fn current_program(data_dirs: &MigrationDataDirs) -> Result<Option<ServerProgram>> {
+    use GuardState::{Open, Outdated, Paused};
+    let [agent, zookeeper] = [ServerProgram::ZkAgent, ServerProgram::ZooKeeper]
+        .map(|program| DataGuard::of(data_dirs, program));
+    let (current, replaced) = match (agent.state(), zookeeper.state()) {
+        (Open, Open) => return Ok(None),
+        (Open, _) | (Paused, Outdated) => (agent, zookeeper),
+        (_, Open) | (Outdated, Paused) => (zookeeper, agent),
+        (Paused, Paused) | (Outdated, Outdated) => {
+            let message = format!(
+                "the files of both servers are guarded, so it is unknown which are newer; remove \
+                 {} to use zk-agent's, or {} to use ZooKeeper's",
+                agent.path().display(),
+                zookeeper.path().display()
+            );
+            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+        }
+    };
+    let is_switching = [&current, &replaced].iter().any(|guard| guard.state() == Paused);
+    if is_switching
+        || data_dirs.has_files(current.program)
+        || !data_dirs.has_files(replaced.program)
+    {
+        return Ok(Some(current.program));
+    }
+    let message = format!(
+        "{} has replaced {} on this host, but {} holds no data; mount that directory, or correct \
+         the configuration. If the data is lost, remove {} to accept the outdated files beside it",
+        current.program.name(),
+        replaced.program.name(),
+        current.dirs[0].display(),
+        replaced.path().display()
+    );
+    Err(CommandFailure::new(exit::CHECK_FAILED, message))
+}
+
+fn mark(guard: &Path, state: GuardState) -> std::io::Result<()> {
+    let marker = guard.join(PAUSED_FILE);
+    match (marker.exists(), state == GuardState::Paused) {
+        (false, true) => drop(std::fs::File::create_new(marker)?),
+        (true, false) => std::fs::remove_file(marker)?,
+        _ => {}
+    }
+    sync_directory(guard)
+}
+
+/// Creates `dir` for the owner of its parent, unless it exists.
+fn create_like_parent(dir: &Path) -> std::io::Result<()> {
+    if dir.is_dir() {
+        return Ok(());
+    }
+    create_dirs(dir, 0o750)?;
+    take_parents_owner(dir)
+}
+
+fn take_parents_owner(path: &Path) -> std::io::Result<()> {
+    if !nix::unistd::geteuid().is_root() {
+        return Ok(());
+    }
+    let parent = host::parent(path).metadata()?;
+    lchown(path, Some(parent.uid()), Some(parent.gid()))
+}
+
+#[cfg(test)]
+mod tests {
+    use GuardState::{Open, Outdated, Paused};
+    use ServerProgram::{ZkAgent, ZooKeeper};
+
+    use super::*;
+
+    fn data_dirs(top: &Path) -> MigrationDataDirs {
+        let [agent, data, log] = ["agent", "data", "log"].map(|name| top.join(name));
+        MigrationDataDirs::new(Path::new("zk-agent"), [&agent, &agent], [&data, &log])
+    }
+
+    #[test]
+    fn every_step_of_a_switch_shows_who_has_the_newest_data() {
+        let top = tempfile::tempdir().unwrap();
+        let dirs = data_dirs(top.path());
+        assert_eq!(current_program(&dirs).unwrap(), None);
+        for old in [ZooKeeper, ZkAgent, ZooKeeper] {
+            let new = old.other();
+            for (program, state, newest) in
+                [(new, Outdated, old), (old, Paused, old), (new, Open, new), (old, Outdated, new)]
+            {
+                let guard = DataGuard::of(&dirs, program);
+                guard.set(state).unwrap();
+                assert_eq!(guard.state(), state);
+                assert_eq!(current_program(&dirs).unwrap(), Some(newest), "{program:?} {state:?}");
+            }
+        }
+        DataGuard::of(&dirs, ZkAgent).set(Outdated).unwrap();
+        assert!(current_program(&dirs).unwrap_err().message.contains("both servers"));
+    }
+
+    #[test]
+    fn a_server_that_has_lost_its_files_does_not_count_as_current() {
+        let top = tempfile::tempdir().unwrap();
+        let dirs = data_dirs(top.path());
+        DataGuard::of(&dirs, ZooKeeper).set(Outdated).unwrap();
+        std::fs::write(top.path().join("data/version-2/snapshot.5"), "").unwrap();
+        assert!(current_program(&dirs).unwrap_err().message.contains("holds no data"));
+    }
+}

@@ -1,0 +1,76 @@
+//! Names the protections of a zk-agent server that ZooKeeper cannot enforce.
+
+use zk_config::names::PRIVATE_SUBTREES;
+
+use super::installation::ServerInstallation;
+use super::newest_data::ServerProgram;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::commands::tls::crl::CrlFile;
+use crate::ensemble::admin::SessionPasswords;
+use crate::session::client_session::ClientSession;
+use crate::session::context::CommandContext;
+use crate::tree::private_subtrees::describe_loss;
+
+const LINEARIZABLE_READS: &str = "agent.linearizableReads";
+
+/// What a rollback would give up.
+pub struct LostProtections {
+    /// The protections that the operator has turned on, and must give up explicitly.
+    configured: Vec<String>,
+    /// Whether session passwords are secret, which zk-agent arranges by itself.
+    has_secret_passwords: bool,
+}
+
+impl LostProtections {
+    pub fn find(ctx: &CommandContext<'_>, agent: &ServerInstallation) -> LostProtections {
+        let settings = agent.settings.effective_settings(ServerProgram::ZkAgent);
+        let is_on = |key| settings.get(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        let mut configured = Vec::new();
+        if is_on(PRIVATE_SUBTREES) {
+            let session = ClientSession::open(&agent.connect_options(ctx));
+            configured.push(describe_loss(session.as_ref().map_err(Clone::clone), "ZooKeeper"));
+            // If closing fails, the session expires on its own.
+            let _ = session.and_then(ClientSession::close);
+        }
+        for (key, path) in settings.iter().filter(|(key, _)| key.ends_with(".crlFile")) {
+            let count = std::fs::read(path).ok().and_then(|bytes| CrlFile::count_entries(&bytes));
+            if count != Some(0) {
+                configured.push(format!(
+                    "ZooKeeper has no {key}, so it would accept the certificates that {path} \
+                     revokes; to prevent that, replace the CA first"
+                ));
+            }
+        }
+        if is_on(LINEARIZABLE_READS) {
+            configured
+                .push(format!("ZooKeeper has no {LINEARIZABLE_READS}, so reads could be stale"));
+        }
+
+        let report = agent.admin_socket(ctx).and_then(|client| client.report().ok()?);
+        let passwords = report.and_then(|report| report.passwords);
+        let has_secret_passwords = passwords.is_some_and(|it| it != SessionPasswords::Formula);
+        LostProtections { configured, has_secret_passwords }
+    }
+
+    pub fn print(&self) {
+        for loss in &self.configured {
+            eprintln!("zkctl: warning: {loss}");
+        }
+        if self.has_secret_passwords {
+            eprintln!(
+                "zkctl: warning: ZooKeeper has no secret session passwords, so a client that \
+                 learns another client's session ID could take over that session"
+            );
+        }
+    }
+
+    /// Fails if the rollback would drop a protection that the operator has turned on.
+    pub fn check_is_empty(&self) -> Result<()> {
+        if self.configured.is_empty() {
+            return Ok(());
+        }
+        let message = "ZooKeeper cannot enforce the protections in the warnings above; to give \
+                       them up, add --drop-protections";
+        Err(CommandFailure::new(exit::UNCONFIRMED, message))
+    }
+}

@@ -1,0 +1,156 @@
+//! Asks systemd about a unit and the units that depend on it, and changes its drop-ins.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::base::failure::Result;
+use crate::base::host::{self, run_checked};
+
+/// The programs that may be the main process of a unit whose script starts the server.
+const SHELLS: [&str; 3] = ["sh", "bash", "dash"];
+
+/// The properties that list the units which depend on a unit, each with the setting that they use.
+const DEPENDENCIES: [(&str, &str); 7] = [
+    ("RequiredBy", "Requires"),
+    ("WantedBy", "Wants"),
+    ("ConsistsOf", "PartOf"),
+    ("RequisiteOf", "Requisite"),
+    ("BoundBy", "BindsTo"),
+    ("UpheldBy", "Upholds"),
+    ("ConflictedBy", "Conflicts"),
+];
+
+/// A unit that systemd has loaded, with its properties at the time of the query.
+#[derive(Clone, Debug)]
+pub struct LoadedUnit {
+    pub name: String,
+    properties: BTreeMap<String, String>,
+}
+
+/// A unit that names another one in its `[Unit]` section.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DependentUnit {
+    pub name: String,
+    /// The setting, such as `Requires`.
+    pub setting: &'static str,
+    /// The unit that it depends on.
+    pub on: String,
+}
+
+/// Runs systemctl, which must succeed.
+pub fn systemctl(arguments: &[&str]) -> Result<()> {
+    run_checked(Command::new("systemctl").args(arguments)).map(drop)
+}
+
+impl LoadedUnit {
+    /// Returns the unit, or `None` if systemd is not running or has no permanent unit of that name.
+    pub fn query(name: &str) -> Option<LoadedUnit> {
+        let output = run_checked(Command::new("systemctl").args(["show", "--", name])).ok()?;
+        let unit = LoadedUnit::parse(&output);
+        (unit.property("LoadState") == "loaded" && unit.property("Transient") != "yes")
+            .then_some(unit)
+    }
+
+    /// Parses the output of `systemctl show`.
+    pub fn parse(output: &str) -> LoadedUnit {
+        let pairs = output.lines().filter_map(|line| line.split_once('='));
+        let properties: BTreeMap<_, _> =
+            pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        LoadedUnit { name: properties.get("Id").cloned().unwrap_or_default(), properties }
+    }
+
+    /// Returns the unit that exists to run the process `pid`. A supervisor's or a container
+    /// engine's unit does not count, because stopping it would stop other programs too.
+    pub fn of_process(pid: u32) -> Option<LoadedUnit> {
+        let cgroups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
+        let unit = LoadedUnit::query(service_in(&cgroups)?)?;
+        let main_pid = unit.property("MainPID");
+        let main_program = std::fs::read_link(format!("/proc/{main_pid}/exe")).unwrap_or_default();
+        // A unit for an init script has no main process.
+        let is_own = main_pid == pid.to_string()
+            || SHELLS.iter().any(|shell| main_program.ends_with(shell))
+            || unit.property("SourcePath").contains("/init.d/")
+            || unit.name.contains("zookeeper");
+        is_own.then_some(unit)
+    }
+
+    fn property(&self, name: &str) -> &str {
+        self.properties.get(name).map_or("", String::as_str)
+    }
+
+    pub fn is_active(&self) -> bool {
+        self.property("ActiveState") == "active"
+    }
+
+    /// Returns the file that defines the unit.
+    pub fn file(&self) -> &str {
+        self.property("FragmentPath")
+    }
+
+    /// Returns the units that depend on this one, apart from the targets that start it at boot.
+    pub fn dependents(&self) -> Vec<DependentUnit> {
+        let mut dependents = Vec::new();
+        for (property, setting) in DEPENDENCIES {
+            let names: BTreeSet<&str> = self.property(property).split_whitespace().collect();
+            let is_boot_target = |name: &str| setting == "Wants" && name.ends_with(".target");
+            for name in names.into_iter().filter(|name| !is_boot_target(name)) {
+                dependents.push(DependentUnit {
+                    name: name.to_owned(),
+                    setting,
+                    on: self.name.clone(),
+                });
+            }
+        }
+        dependents
+    }
+}
+
+/// Returns whether a unit starts at boot.
+pub fn is_enabled(unit: &str) -> bool {
+    run_checked(Command::new("systemctl").args(["is-enabled", "--", unit]))
+        .is_ok_and(|state| state.trim() == "enabled")
+}
+
+/// Returns the path of one of a unit's drop-ins.
+pub fn drop_in_path(unit: &str, name: &str) -> PathBuf {
+    Path::new("/etc/systemd/system").join(format!("{unit}.d")).join(name)
+}
+
+/// Writes a drop-in, or removes it if `text` is `None`, and has systemd apply the change.
+pub fn set_drop_in(path: &Path, text: Option<&str>) -> Result<()> {
+    match text {
+        Some(text) => {
+            host::create_dir(host::parent(path))?;
+            host::write(path, text)?;
+        }
+        None if path.exists() => host::remove(path)?,
+        None => return Ok(()),
+    }
+    systemctl(&["daemon-reload"])
+}
+
+/// Returns the system service in the contents of `/proc/PID/cgroup`.
+fn service_in(cgroups: &str) -> Option<&str> {
+    let is_systemds = |line: &&str| line.starts_with("0::") || line.contains(":name=systemd:");
+    let paths = cgroups.lines().filter(is_systemds).filter(|line| !line.contains("/user@"));
+    paths.filter_map(|line| line.rsplit('/').next()).find(|name| name.ends_with(".service"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_system_service_is_taken_from_the_cgroup() {
+        for (cgroups, expected) in [
+            ("0::/system.slice/confluent-zookeeper.service\n", Some("confluent-zookeeper.service")),
+            ("2:cpu:/a.service\n1:name=systemd:/system.slice/b.service\n0::/\n", Some("b.service")),
+            ("0::/user.slice/user-0.slice/session-3.scope\n", None),
+            ("0::/user.slice/user-9.slice/user@9.service/app.slice/zookeeper.service\n", None),
+            ("0::/system.slice/docker.service/payload\n", None),
+        ] {
+            assert_eq!(service_in(cgroups), expected, "{cgroups}");
+        }
+    }
+}

@@ -1,0 +1,300 @@
+//! Starts and stops one of the two servers, and keeps the services that depend on it running.
+
+use std::path::Path;
+use std::process::Command;
+
+use super::newest_data::ServerProgram;
+use super::running_units::{self, DependentUnit, LoadedUnit, drop_in_path, set_drop_in, systemctl};
+use super::systemd_units::SystemdUnit;
+use super::undo::UndoStack;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::{self, run_checked};
+
+pub const AGENT_UNIT: &str = "zk-agent.service";
+const QUORUM_TARGET: &str = "zk-agent-quorum.target";
+/// The units that would take the client port, or back up outdated data, after a rollback.
+const AGENT_COMPANIONS: [&str; 3] =
+    ["zk-agent.socket", "zk-agent-backup.timer", "zk-agent-verify.timer"];
+/// The name of ZooKeeper's unit in most packages.
+const USUAL_ZOOKEEPER_UNIT: &str = "zookeeper.service";
+
+/// The drop-in that makes systemd skip ZooKeeper's unit, so that units which require it can start.
+const SKIP_DROP_IN: &str = "zkctl-replaced.conf";
+/// The drop-in that orders zk-agent before the units that depended on ZooKeeper.
+const ORDER_DROP_IN: &str = "zkctl-dependents.conf";
+
+/// The way in which one server is started and stopped.
+#[derive(Clone)]
+pub struct ServerService {
+    pub program: ServerProgram,
+    /// The server's systemd unit, if it has one.
+    pub unit: Option<String>,
+    /// The operator's command for the one thing that the switch does: starting the new server, or
+    /// stopping the old one.
+    pub command: Option<String>,
+    /// The shell that runs `command`.
+    pub shell: &'static str,
+}
+
+impl ServerService {
+    /// Describes zk-agent, which is the packaged service unless there is a `command`.
+    pub fn agent(command: Option<&str>, pid: Option<u32>) -> ServerService {
+        let unit = match command {
+            None => Some(AGENT_UNIT.to_owned()),
+            Some(command) => pid
+                .and_then(LoadedUnit::of_process)
+                .or_else(|| named_in(command))
+                .map(|unit| unit.name),
+        };
+        ServerService::new(ServerProgram::ZkAgent, unit, command)
+    }
+
+    /// Describes ZooKeeper, whose configuration is `conf`. The unit of a running server is taken
+    /// from its process, and `recorded` is the unit that an earlier switch has found.
+    pub fn zookeeper(
+        command: Option<&str>,
+        pid: Option<u32>,
+        conf: &Path,
+        recorded: Option<String>,
+    ) -> ServerService {
+        let of_stopped_server = || {
+            let usual = command.is_none().then(|| USUAL_ZOOKEEPER_UNIT.to_owned());
+            let starting = || SystemdUnit::find(conf, "").map(|unit| unit.name);
+            LoadedUnit::query(&recorded.or_else(starting).or(usual)?)
+        };
+        let unit = match pid {
+            Some(pid) => LoadedUnit::of_process(pid).or_else(|| named_in(command?)),
+            None => command.and_then(named_in).or_else(of_stopped_server),
+        };
+        ServerService::new(ServerProgram::ZooKeeper, unit.map(|unit| unit.name), command)
+    }
+
+    fn new(program: ServerProgram, unit: Option<String>, command: Option<&str>) -> ServerService {
+        ServerService { program, unit, command: command.map(str::to_owned), shell: "/bin/sh" }
+    }
+
+    /// Fails if there is neither a unit nor a command. `option` is `--start` or `--stop`.
+    pub fn check_is_known(&self, option: &str) -> Result<()> {
+        if self.unit.is_some() || self.command.is_some() {
+            return Ok(());
+        }
+        let message = format!(
+            "no systemd unit of {} was found; specify a command with {option}, as in {option} \
+             'systemctl {} NAME'",
+            self.program.name(),
+            option.trim_start_matches('-')
+        );
+        Err(CommandFailure::new(exit::CHECK_FAILED, message))
+    }
+
+    /// Returns other software's units that depend on this server.
+    pub fn dependents(&self) -> Vec<DependentUnit> {
+        let quorum = (self.unit.as_deref() == Some(AGENT_UNIT)).then_some(QUORUM_TARGET);
+        let units = self.unit.as_deref().into_iter().chain(quorum).filter_map(LoadedUnit::query);
+        let mut dependents: Vec<_> = units.flat_map(|unit| unit.dependents()).collect();
+        dependents.retain(|dependent| match dependent.setting {
+            // A copy of an older unit file may still conflict with ZooKeeper's unit.
+            "Conflicts" => dependent.name.starts_with("zk-agent"),
+            _ => !dependent.name.starts_with("zk-agent"),
+        });
+        dependents
+    }
+
+    /// Describes what replacing this server means for each dependent unit. Fails if one of them
+    /// could not run afterward.
+    pub fn check_dependents(&self) -> Result<Vec<String>> {
+        describe_dependents(self.program, &self.dependents(), |name| {
+            LoadedUnit::query(name).map(|unit| unit.file().to_owned())
+        })
+    }
+
+    /// Stops the old server. Units that require it keep running, or are started again.
+    pub fn stop(&self, undo: &mut UndoStack) -> Result<()> {
+        let is_active = |name: &String| LoadedUnit::query(name).is_some_and(|it| it.is_active());
+        let names = self.dependents().into_iter().map(|dependent| dependent.name);
+        let running: Vec<String> = names.filter(is_active).collect();
+        self.disable_companions(undo)?;
+        match &self.command {
+            Some(command) => self.run(command, "stop")?,
+            None => self.stop_unit()?,
+        }
+        if running.is_empty() {
+            return Ok(());
+        }
+        // An operator's `systemctl stop` has stopped these units too.
+        let mut start = Command::new("systemctl");
+        start.args(["start", "--no-block", "--job-mode=ignore-requirements", "--"]);
+        run_checked(start.args(running)).map(drop)
+    }
+
+    /// Stops the unit, if there is one, without stopping the units that require ZooKeeper.
+    pub fn stop_unit(&self) -> Result<()> {
+        match (self.unit.as_deref(), self.program) {
+            (None, _) => Ok(()),
+            (Some(unit), ServerProgram::ZooKeeper) => {
+                systemctl(&["stop", "--job-mode=ignore-requirements", unit])
+            }
+            (Some(unit), ServerProgram::ZkAgent) => systemctl(&["stop", unit]),
+        }
+    }
+
+    /// Starts the new server.
+    pub fn start(&self) -> Result<()> {
+        match &self.command {
+            Some(command) => self.run(command, "start"),
+            None => self.start_unit(),
+        }
+    }
+
+    /// Starts the unit, if there is one.
+    pub fn start_unit(&self) -> Result<()> {
+        self.unit.as_deref().map_or(Ok(()), |unit| systemctl(&["start", unit]))
+    }
+
+    /// Sets whether the server starts at boot.
+    pub fn set_enabled(&self, is_enabled: bool, undo: &mut UndoStack) -> Result<()> {
+        let Some(unit) = self.unit.clone() else { return Ok(()) };
+        let verb = |is_enabled| if is_enabled { "enable" } else { "disable" };
+        let was_enabled = running_units::is_enabled(&unit);
+        systemctl(&[verb(is_enabled), "--quiet", &unit])?;
+        undo.push(move || systemctl(&[verb(was_enabled), "--quiet", &unit]));
+        Ok(())
+    }
+
+    /// Stops and disables the packaged service's socket and timers.
+    pub fn disable_companions(&self, undo: &mut UndoStack) -> Result<()> {
+        if self.unit.as_deref() != Some(AGENT_UNIT) {
+            return Ok(());
+        }
+        for unit in AGENT_COMPANIONS {
+            let was_enabled = running_units::is_enabled(unit);
+            if was_enabled || LoadedUnit::query(unit).is_some_and(|unit| unit.is_active()) {
+                systemctl(&["disable", "--now", "--quiet", unit])?;
+            }
+            if was_enabled {
+                // The socket cannot start beside the running service, but does so at the next boot.
+                let when = if unit.ends_with(".timer") { "--now" } else { "--no-reload" };
+                undo.push(move || systemctl(&["enable", when, "--quiet", unit]));
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes systemd skip ZooKeeper's unit while `guard` exists, or its directory is missing. A
+    /// skipped unit does not fail the units that require it, and is not restarted.
+    pub fn skip_while_guarded(&self, guard: &Path) -> Result<()> {
+        let (ServerProgram::ZooKeeper, Some(unit)) = (self.program, &self.unit) else {
+            return Ok(());
+        };
+        let guard =
+            std::path::absolute(guard).map_err(|error| host::file_failure(guard, &error))?;
+        let escaped = |path: &Path| path.display().to_string().replace('%', "%%");
+        let text = format!(
+            "# zk-agent has replaced this server. A rollback with zkctl migrate removes this \
+             file.\n[Unit]\nConditionPathIsDirectory={}\nConditionPathExists=!{}\n",
+            escaped(host::parent(&guard)),
+            escaped(&guard)
+        );
+        set_drop_in(&drop_in_path(unit, SKIP_DROP_IN), Some(&text))
+    }
+
+    /// Reverts [`Self::skip_while_guarded`].
+    pub fn stop_skipping(&self) -> Result<()> {
+        let Some(unit) = &self.unit else { return Ok(()) };
+        set_drop_in(&drop_in_path(unit, SKIP_DROP_IN), None)
+    }
+
+    /// Makes zk-agent start before the services that depend on `old`, and stop after them.
+    pub fn precede_dependents_of(&self, old: &ServerService) -> Result<()> {
+        let (ServerProgram::ZkAgent, Some(unit)) = (self.program, &self.unit) else {
+            return Ok(());
+        };
+        let mut names: Vec<_> = old.dependents().into_iter().map(|unit| unit.name).collect();
+        names.retain(|name| name.ends_with(".service") && name != unit);
+        if names.is_empty() {
+            return Ok(());
+        }
+        let text = format!("[Unit]\nBefore={}\n", names.join(" "));
+        set_drop_in(&drop_in_path(unit, ORDER_DROP_IN), Some(&text))
+    }
+
+    /// Runs an operator's command. Its output is not captured, because a server that it starts in
+    /// the background would keep the pipe open forever.
+    fn run(&self, command: &str, purpose: &str) -> Result<()> {
+        let mut shell = Command::new(self.shell);
+        let problem = match shell.args(["-c", command]).stdout(std::io::stderr()).status() {
+            Ok(status) if status.success() => return Ok(()),
+            Ok(status) => status.to_string(),
+            Err(error) => error.to_string(),
+        };
+        Err(CommandFailure::new(exit::FAILED, format!("the {purpose} command failed ({problem})")))
+    }
+}
+
+/// Returns the unit that a systemctl command starts or stops.
+fn named_in(command: &str) -> Option<LoadedUnit> {
+    // `supervisorctl stop zookeeper` does not refer to a unit, even if one has that name.
+    command.find("systemctl")?;
+    SystemdUnit::names_in(command, &["start", "restart", "enable", "stop", "disable"])
+        .iter()
+        .find_map(|name| LoadedUnit::query(name))
+}
+
+/// Implements [`ServerService::check_dependents`]. `file_of` locates a unit's file.
+fn describe_dependents(
+    replaced: ServerProgram,
+    dependents: &[DependentUnit],
+    file_of: impl Fn(&str) -> Option<String>,
+) -> Result<Vec<String>> {
+    let mut remarks = Vec::new();
+    let mut changes = Vec::new();
+    for DependentUnit { name, setting, on } in dependents {
+        let file = file_of(name).unwrap_or_else(|| name.clone());
+        match (*setting, replaced) {
+            // systemd skips ZooKeeper's unit, which satisfies these settings.
+            ("Wants", _) | ("Requires" | "PartOf", ServerProgram::ZooKeeper) => {
+                remarks.push(format!(
+                    "{name} has {setting}={on}; it keeps running, and needs no change"
+                ));
+            }
+            ("Conflicts", _) => {
+                changes.push(format!("remove Conflicts={on} from {file} or its drop-in"));
+            }
+            _ => changes
+                .push(format!("replace {setting}={on} with Wants={on} in {file} or its drop-in")),
+        }
+    }
+    if changes.is_empty() {
+        return Ok(remarks);
+    }
+    let message = format!(
+        "other units would stop working without {}; {}, and run systemctl daemon-reload",
+        replaced.name(),
+        changes.join(", ")
+    );
+    Err(CommandFailure::new(exit::CHECK_FAILED, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(replaced: ServerProgram, properties: &str) -> Result<Vec<String>> {
+        let unit = LoadedUnit::parse(&format!("Id=old.service\n{properties}"));
+        describe_dependents(replaced, &unit.dependents(), |name| Some(format!("/etc/{name}")))
+    }
+
+    #[test]
+    fn each_dependent_is_named_and_those_that_would_fail_are_refused() {
+        let both = "RequiredBy=kafka.service\nWantedBy=multi-user.target solr.service";
+        let remarks = check(ServerProgram::ZooKeeper, both).unwrap();
+        assert_eq!(remarks.len(), 2, "{remarks:?}");
+        assert!(remarks[0].starts_with("kafka.service has Requires=old.service"), "{remarks:?}");
+
+        let change = "replace Requires=old.service with Wants=old.service in /etc/kafka.service";
+        let refusal = check(ServerProgram::ZkAgent, both).unwrap_err().message;
+        assert!(refusal.contains(change) && !refusal.contains("solr"), "{refusal}");
+        let refusal = check(ServerProgram::ZooKeeper, "BoundBy=a.service").unwrap_err().message;
+        assert!(refusal.contains("replace BindsTo=old.service"), "{refusal}");
+    }
+}

@@ -1,0 +1,316 @@
+//! Replaces one server with the other, in the order that [`super::guard`] describes.
+//!
+//! Every kind of migration and rollback runs these steps, so that at most one server can start at
+//! any moment, and only with the newest data.
+
+use std::process::Command;
+use std::time::Duration;
+
+use zk_wire::Zxid;
+use zk_wire::status::ServerMode;
+
+use super::access_check::AccessBaseline;
+use super::guard::{self, DataGuard, GuardState};
+use super::installation::{ServerInstallation, ServingStatus};
+use super::newest_data::{MigrationDataDirs, ServerProgram};
+use super::service::ServerService;
+use super::steps::print_progress;
+use super::undo::UndoStack;
+use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::host::{self, wait_for};
+use crate::session::context::CommandContext;
+use crate::session::four_letter::connect;
+
+/// How long to wait by default for the old server to stop, and for the new one to start serving.
+pub const STEP_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A switch from the server `old` to the server `new` on this host.
+pub struct ServerSwitch<'a> {
+    pub old: ServerService,
+    pub new: ServerService,
+    pub data_dirs: MigrationDataDirs,
+    /// The installation whose client address both servers use.
+    pub server: &'a ServerInstallation,
+    pub step_timeout: Duration,
+}
+
+impl ServerSwitch<'_> {
+    fn guard(&self, service: &ServerService) -> DataGuard {
+        DataGuard::of(&self.data_dirs, service.program)
+    }
+
+    /// Returns whether the new server already has the newest data, so that [`Self::resume`] is all
+    /// that remains to do.
+    pub fn is_decided(&self) -> Result<bool> {
+        Ok(guard::current_program(&self.data_dirs)? == Some(self.new.program))
+    }
+
+    /// Checks that the old server can be replaced, and prints the units that depend on it.
+    pub fn check(&self, ctx: &CommandContext<'_>, is_first_migration: bool) -> Result<()> {
+        // Without guards, only the files show who wrote last. Before the first migration, zk-agent
+        // may have newer files from a trial.
+        if guard::current_program(&self.data_dirs)?.is_none() && !is_first_migration {
+            let serving = self.server.srvr(ctx).map(|status| status.program);
+            self.data_dirs.check_is_behind(self.new.program, serving)?;
+        }
+        if self.is_port_open() {
+            self.old.check_is_known("--stop")?;
+        }
+        self.new.check_is_known("--start")?;
+        for remark in self.old.check_dependents()? {
+            eprintln!("zkctl: {remark}");
+        }
+        Ok(())
+    }
+
+    /// Runs the switch, and reverts it if it fails before the new server has written anything.
+    ///
+    /// `configure` runs while the old server still serves, and `transfer` after it has stopped.
+    /// `transfer` returns the newest zxid of the data that it has prepared.
+    pub fn run(
+        &self,
+        ctx: &CommandContext<'_>,
+        configure: impl FnOnce(&mut UndoStack) -> Result<()>,
+        transfer: impl FnOnce(&mut UndoStack) -> Result<Option<Zxid>>,
+        baseline: impl FnOnce() -> AccessBaseline,
+    ) -> Result<()> {
+        let before = self.server.srvr(ctx);
+        let mut undo = UndoStack::default();
+        let prepared = self
+            .hold_new(&mut undo)
+            .and_then(|()| configure(&mut undo))
+            .and_then(|()| self.stop_old(ctx, &mut undo))
+            .and_then(|()| transfer(&mut undo))
+            .and_then(|zxid| self.hand_over(&mut undo).map(|()| zxid));
+        let zxid = match prepared {
+            Ok(zxid) => zxid,
+            Err(failure) => return Err(undo.revert_after(failure, self.old.program)),
+        };
+        match self.start_new(ctx, Some(&baseline())) {
+            Ok(after) => {
+                self.guard(&self.old).set(GuardState::Outdated)?;
+                check_no_data_lost(before.as_ref(), zxid, &after)
+            }
+            Err(failure) => Err(self.after_failed_start(ctx, failure, undo)),
+        }
+    }
+
+    /// Finishes a switch that was interrupted after the new server got the newest data. If a switch
+    /// in the other direction was interrupted before that point, this reverts it.
+    pub fn resume(&self, ctx: &CommandContext<'_>) -> Result<()> {
+        self.hand_over(&mut UndoStack::default())?;
+        if self.server.srvr(ctx).is_some_and(|status| status.program == self.new.program) {
+            print_progress(ctx, &format!("{} is already serving", self.new.program.name()));
+        } else {
+            self.new.check_is_known("--start")?;
+            self.start_new(ctx, None)?;
+        }
+        self.guard(&self.old).set(GuardState::Outdated)
+    }
+
+    /// Guards the old server on a host where the new one has taken over without a guard.
+    pub fn add_guard(&self) -> Result<()> {
+        self.guard(&self.old).set(GuardState::Outdated)?;
+        self.hand_over(&mut UndoStack::default())?;
+        self.old.stop_unit()
+    }
+
+    /// Keeps the new server from starting until its data is complete.
+    fn hold_new(&self, undo: &mut UndoStack) -> Result<()> {
+        self.set_guard(&self.new, GuardState::Outdated, undo)?;
+        // A package may have started the new server without any data.
+        self.new.stop_unit()
+    }
+
+    fn stop_old(&self, ctx: &CommandContext<'_>, undo: &mut UndoStack) -> Result<()> {
+        let name = self.old.program.name();
+        print_progress(ctx, &format!("stopping {name} at {}", self.server.address));
+        let old = self.old.clone();
+        let guard = self.guard(&self.old);
+        undo.push(move || {
+            guard.set(GuardState::Open)?;
+            old.stop_skipping()?;
+            old.start_unit()
+        });
+        self.old.stop(undo)?;
+        undo.stays_stopped = self.old.unit.is_none();
+        self.wait_closed()?;
+
+        let guard = self.guard(&self.old);
+        guard.set(GuardState::Paused)?;
+        self.old.skip_while_guarded(&guard.path())?;
+        // Both servers bind their port before they read their files. If something has started the
+        // old server again before it was guarded, its port is therefore open now.
+        self.wait_closed()
+    }
+
+    /// Makes the new server the one that may start, now and at boot.
+    fn hand_over(&self, undo: &mut UndoStack) -> Result<()> {
+        self.new.set_enabled(true, undo)?;
+        self.new.precede_dependents_of(&self.old)?;
+        self.set_guard(&self.new, GuardState::Open, undo)?;
+        self.old.skip_while_guarded(&self.guard(&self.old).path())?;
+        self.old.disable_companions(undo)?;
+        self.old.set_enabled(false, undo)?;
+
+        self.new.stop_skipping()?;
+        let (new, guard) = (self.new.clone(), self.guard(&self.new).path());
+        undo.push(move || new.skip_while_guarded(&guard));
+        Ok(())
+    }
+
+    fn set_guard(
+        &self,
+        service: &ServerService,
+        state: GuardState,
+        undo: &mut UndoStack,
+    ) -> Result<()> {
+        let guard = self.guard(service);
+        let previous = guard.state();
+        guard.set(state)?;
+        undo.push(move || guard.set(previous));
+        Ok(())
+    }
+
+    /// Starts the new server, waits until it is serving, and checks its access rules.
+    fn start_new(
+        &self,
+        ctx: &CommandContext<'_>,
+        baseline: Option<&AccessBaseline>,
+    ) -> Result<ServingStatus> {
+        let (address, target) = (&self.server.address, self.new.program);
+        print_progress(ctx, &format!("starting {}", target.name()));
+        let started_at = jiff::Timestamp::now();
+        let with_log = |mut failure: CommandFailure| {
+            if let Some(error) = self.last_logged_error(started_at) {
+                failure.message += &format!("; the server's log ends with: {error}");
+            }
+            failure
+        };
+        self.new.start().map_err(with_log)?;
+
+        let mut status = None;
+        wait_for(self.step_timeout, || {
+            status = self.server.srvr(ctx);
+            status.is_some()
+        });
+        let Some(status) = status else {
+            let seconds = self.step_timeout.as_secs();
+            let message = format!("{address} did not start serving within {seconds} s");
+            return Err(with_log(CommandFailure::new(exit::TIMEOUT, message)));
+        };
+        if status.program != target {
+            let message = format!(
+                "{} is serving at {address}, not {}; check --stop and --start",
+                status.program.name(),
+                target.name()
+            );
+            return Err(CommandFailure::new(exit::FAILED, message));
+        }
+        if let Some(baseline) = baseline {
+            baseline.check(target)?;
+        }
+        let znodes = status.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
+        print_progress(ctx, &format!("{address} is serving ({}{znodes})", status.mode));
+        Ok(status)
+    }
+
+    /// Reverts the switch, but only if the new server has written nothing and is no longer running.
+    fn after_failed_start(
+        &self,
+        ctx: &CommandContext<'_>,
+        failure: CommandFailure,
+        undo: UndoStack,
+    ) -> CommandFailure {
+        if self.new.command.is_none()
+            && let Err(cleanup_failure) = self.new.stop_unit()
+        {
+            print_progress(ctx, &cleanup_failure.message);
+        }
+        let may_be_running = match self.server.srvr(ctx) {
+            Some(status) => status.program == self.new.program,
+            None => self.is_port_open(),
+        };
+        match self.data_dirs.warning(self.new.program, may_be_running) {
+            Some(warning) => {
+                CommandFailure::new(failure.exit_code, format!("migrate: {failure}; {warning}"))
+            }
+            None => {
+                // A unit that the operator's command has started may still be retrying.
+                let _ = self.new.stop_unit();
+                undo.revert_after(failure, self.old.program)
+            }
+        }
+    }
+
+    fn is_port_open(&self) -> bool {
+        connect(&self.server.address, Duration::from_secs(1)).is_ok()
+    }
+
+    fn wait_closed(&self) -> Result<()> {
+        if wait_for(self.step_timeout, || !self.is_port_open()) {
+            return Ok(());
+        }
+        Err(CommandFailure::new(exit::TIMEOUT, format!("{} did not stop", self.server.address)))
+    }
+
+    /// Returns the last error that the new server's unit has logged since a given time.
+    fn last_logged_error(&self, since: jiff::Timestamp) -> Option<String> {
+        let unit = format!("_SYSTEMD_UNIT={}", self.new.unit.as_ref()?);
+        let since = format!("--since=@{}", since.as_second());
+        // ZooKeeper's lines have no priority in the journal.
+        let filter = match self.new.program {
+            ServerProgram::ZkAgent => "--priority=3",
+            ServerProgram::ZooKeeper => "--grep=ERROR|Exception",
+        };
+        let args = [&unit, &since, filter, "-q", "-n1", "-ocat"];
+        let output = host::run(Command::new("journalctl").args(args)).ok()?;
+        Some(output.stdout.trim().to_owned()).filter(|line| !line.is_empty())
+    }
+}
+
+/// Checks that a standalone server has all the transactions of its predecessor.
+///
+/// Znode counts cannot be compared, because clients keep writing before and after the switch. An
+/// ensemble member needs no check, because it fetches missing transactions from the leader.
+fn check_no_data_lost(
+    before: Option<&ServingStatus>,
+    copied: Option<Zxid>,
+    after: &ServingStatus,
+) -> Result<()> {
+    let served =
+        before.filter(|status| status.program != after.program).and_then(|status| status.zxid);
+    let Some((old_zxid, new_zxid)) = served.max(copied).zip(after.zxid) else { return Ok(()) };
+    if new_zxid >= old_zxid || after.mode != ServerMode::Standalone {
+        return Ok(());
+    }
+    let new = after.program.name();
+    let old = after.program.other().name();
+    let message = format!(
+        "migrate: {old} has the newest data, up to zxid {old_zxid}, but {new} has transactions \
+         only up to {new_zxid}; stop {new} now, and check which dataDir it was started with"
+    );
+    Err(CommandFailure::new(exit::FAILED, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_missing_txns_fail_a_migration() {
+        let after = ServingStatus {
+            mode: ServerMode::Standalone,
+            znodes: None,
+            zxid: Some(Zxid(7)),
+            program: ServerProgram::ZkAgent,
+            release: String::new(),
+        };
+        for old_zxid in [None, Some(Zxid(6)), Some(Zxid(7))] {
+            assert!(check_no_data_lost(None, old_zxid, &after).is_ok(), "{old_zxid:?}");
+        }
+        let failure = check_no_data_lost(None, Some(Zxid(8)), &after).unwrap_err();
+        let expected = "ZooKeeper has the newest data, up to zxid 0x8";
+        assert!(failure.message.contains(expected), "{failure}");
+    }
+}
