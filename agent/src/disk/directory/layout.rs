@@ -147,7 +147,11 @@ impl DataDir {
         prepare: impl Fn(&DataPaths) -> Result<()>,
         mut pause: impl FnMut(),
     ) -> Result<DataDir> {
-        let check = |paths: &DataPaths| prepare(paths).and_then(|()| check_directories(paths));
+        let check = |paths: &DataPaths| {
+            paths.check_not_replaced()?;
+            prepare(paths)?;
+            check_directories(paths)
+        };
         let open =
             || DataDir::open_checked(DataPaths::new(data_dir, log_dir), server_id, wall_ms, check);
         for attempt in 1..LOCK_ATTEMPTS {

@@ -116,10 +116,8 @@ impl DataPaths {
     /// Locks zk-agent's directories, creating them if necessary.
     ///
     /// # Errors
-    /// Returns [`DiskError::Locked`] without waiting if another process holds either lock, and
-    /// fails if ZooKeeper has replaced this server.
+    /// Returns [`DiskError::Locked`] without waiting if another process holds either lock.
     pub fn lock(&self) -> Result<Vec<FileLock>> {
-        self.check_not_replaced()?;
         let mut locks = vec![lock(&self.data)?];
         if self.has_separate_log() {
             if !self.logs.is_dir() {

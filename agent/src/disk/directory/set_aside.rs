@@ -49,6 +49,7 @@ pub(crate) fn swap_data(
     wall_ms: i64,
     prepare: impl FnOnce(&Path) -> Result<()>,
 ) -> Result<Option<PathBuf>> {
+    paths.check_not_replaced()?;
     super::completeness::check_no_move(paths)?;
     let prepared = paths.data.join(PREPARED);
     if exists(&prepared)? {

@@ -8,7 +8,7 @@
 //! |---|---|---|---|
 //! | before the old server stops | open | outdated | old |
 //! | while the data is prepared | paused | outdated | old |
-//! | while the new server starts | paused | open | new |
+//! | while the new server starts | paused | open | new, once it has files |
 //! | once it is serving | outdated | open | new |
 
 use std::os::unix::fs::{MetadataExt, lchown};
@@ -117,6 +117,8 @@ pub fn current_program(data_dirs: &MigrationDataDirs) -> Result<Option<ServerPro
         .map(|program| DataGuard::of(data_dirs, program));
     let (current, replaced) = match (agent.state(), zookeeper.state()) {
         (Open, Open) => return Ok(None),
+        // A zk-agent that has never started has nothing that ZooKeeper lacks, and nothing to export.
+        (Open, Paused) if !data_dirs.has_files(ServerProgram::ZkAgent) => (zookeeper, agent),
         (Open, _) | (Paused, Outdated) => (agent, zookeeper),
         (_, Open) | (Outdated, Paused) => (zookeeper, agent),
         (Paused, Paused) | (Outdated, Outdated) => {
@@ -191,8 +193,12 @@ mod tests {
         let top = tempfile::tempdir().unwrap();
         let dirs = data_dirs(top.path());
         assert_eq!(current_program(&dirs).unwrap(), None);
+        std::fs::create_dir_all(&dirs.dirs(ZooKeeper)[0]).unwrap();
+        std::fs::write(dirs.dirs(ZooKeeper)[0].join("snapshot.0"), "").unwrap();
         for old in [ZooKeeper, ZkAgent, ZooKeeper] {
             let new = old.other();
+            std::fs::create_dir_all(&dirs.dirs(new)[0]).unwrap();
+            std::fs::write(dirs.dirs(new)[0].join("snapshot"), "").unwrap();
             for (program, state, newest) in
                 [(new, Outdated, old), (old, Paused, old), (new, Open, new), (old, Outdated, new)]
             {

@@ -16,7 +16,7 @@ use super::newest_data::{MigrationDataDirs, ServerProgram};
 use super::service::ServerService;
 use super::steps::print_progress;
 use super::undo::UndoStack;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::host::{self, wait_for};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::connect;
@@ -98,6 +98,18 @@ impl ServerSwitch<'_> {
     /// Finishes a switch that was interrupted after the new server got the newest data. If a switch
     /// in the other direction was interrupted before that point, this reverts it.
     pub fn resume(&self, ctx: &CommandContext<'_>) -> Result<()> {
+        let old_guard = self.guard(&self.old);
+        if old_guard.state() == GuardState::Open {
+            // The old server has not run yet, but it may be starting at this moment.
+            old_guard.set(GuardState::Outdated)?;
+            self.old.stop_unit()?;
+            self.wait_closed()?;
+            if self.data_dirs.has_files(self.old.program) {
+                old_guard.set(GuardState::Open)?;
+                let name = self.old.program.name();
+                return refuse(format!("migrate: {name} has just started; repeat this command"));
+            }
+        }
         self.hand_over(&mut UndoStack::default())?;
         if self.server.srvr(ctx).is_some_and(|status| status.program == self.new.program) {
             print_progress(ctx, &format!("{} is already serving", self.new.program.name()));
@@ -105,7 +117,7 @@ impl ServerSwitch<'_> {
             self.new.check_is_known("--start")?;
             self.start_new(ctx, None)?;
         }
-        self.guard(&self.old).set(GuardState::Outdated)
+        old_guard.set(GuardState::Outdated)
     }
 
     /// Guards the old server on a host where the new one has taken over without a guard.
