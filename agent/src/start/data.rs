@@ -1,5 +1,6 @@
 //! Opens and loads the data directory at startup, and has the core verify the loaded state.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use zk_core::provenance::Provenance;
@@ -10,6 +11,7 @@ use zk_secure::process::{random_bytes, random_u64};
 use zk_wire::Zxid;
 
 use super::ServerError;
+use crate::disk::apache::guard;
 use crate::disk::directory::completeness::has_new_log_disk;
 use crate::disk::directory::identity::{DirectoryIdentity, load_epochs};
 use crate::disk::directory::layout::LOCK_PAUSE;
@@ -61,6 +63,7 @@ pub fn recover(
 
     let mut stored = provenance::load(dir.data())?;
     let previous = stored.provenance.clone();
+    let has_imported_before = dir.identity().imported_zxid.is_some();
     let Some((recovered, position, loaded)) = verify(settings, &config, &mut dir, &mut stored)?
     else {
         drop(dir);
@@ -72,6 +75,10 @@ pub fn recover(
         );
         return recover(settings, wake);
     };
+
+    if !has_imported_before && dir.identity().imported_zxid.is_some() {
+        guard_imported_files(&dir);
+    }
 
     let LoadedState { tree, epochs, .. } = &recovered;
     stored.configure(&mut config);
@@ -113,6 +120,18 @@ pub fn recover(
         }
     }
     Ok((Replica::new(config, recovered, clock::now()), disk, loaded, epoch))
+}
+
+/// Keeps ZooKeeper from starting on the imported files. They may be read-only, such as a mounted
+/// backup, so a failure does not prevent startup.
+fn guard_imported_files(dir: &DataDir) {
+    for imported in BTreeSet::from([dir.zookeeper_data(), dir.zookeeper_logs()]) {
+        if let Err(error) = guard::add(imported) {
+            log::warn!(
+                "start: unguarded_switch reason=\"{error}; run `zkctl migrate guard` as root\""
+            );
+        }
+    }
 }
 
 /// Loads the session keys, and replaces them where no session can depend on them.

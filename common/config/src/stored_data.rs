@@ -29,11 +29,23 @@ pub const ZOOKEEPER_GUARD: &str = "log.7FFFFFFFFFFFFFFF";
 /// The directory in `zk-agent` that keeps zk-agent from starting after a rollback. It has the name
 /// of the file that marks an unfinished move, so that the previous release refuses to start too.
 pub const AGENT_GUARD: &str = "moving";
+/// The file in a guard that explains it to an operator.
+pub const GUARD_NOTE_FILE: &str = "README";
 /// The extension of the file beside zk-agent's configuration that names ZooKeeper's configuration.
 pub const MIGRATION_ORIGIN: &str = "migrated-from";
 /// The extension of the file that names ZooKeeper's systemd unit, or is empty if there is none.
 /// Only a migration that guards the replaced server's files writes it.
 pub const MIGRATION_UNIT: &str = "migrated-unit";
+
+/// Returns the text of [`GUARD_NOTE_FILE`] for a server `old` that `new` has replaced.
+pub fn guard_note(old: &str, new: &str) -> String {
+    format!(
+        "{new} has replaced {old} here. This directory keeps {old} from starting,\n\
+         because its files lack the writes that {new} has acknowledged. Do not remove it.\n\
+         To switch to {old} with the newest data, see zkctl migrate --help, or the page\n\
+         \"Roll back to ZooKeeper\" in zk-agent's manual.\n"
+    )
+}
 
 /// The purpose of one of a server's directories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -44,10 +44,13 @@ on sh -c 'echo maxClientCnxns=77 >> /etc/zookeeper/conf/zoo.cfg
     sed -i "s/^JAVA_OPTS=.*/JAVA_OPTS=\"-Xmx256m -Dzookeeper.4lw.commands.whitelist=* -Djute.maxbuffer=2000000\"/" /etc/zookeeper/conf/environment
     systemctl restart zookeeper'
 # Installing our package must not disturb the running zookeeper.
-on ln -s /dev/null /run/systemd/system/zk-agent.service
 on dpkg -i "/srv/$(basename "$ctl")" "/srv/$(basename "$agent")" > "$work/install" 2>&1 || fail "$(cat "$work/install")"
-on rm /run/systemd/system/zk-agent.service
-on systemctl daemon-reload
+# add_broker SETTING: a stand-in for Kafka, which depends on ZooKeeper's unit in that way
+add_broker() {
+    printf '[Unit]\n%s=zookeeper.service\nAfter=zookeeper.service\n[Service]\nExecStart=/bin/sleep 3600\n' "$1" |
+        on sh -c 'cat > /etc/systemd/system/broker.service && systemctl daemon-reload && systemctl start broker'
+}
+broker_pid() { on systemctl show --value -p MainPID broker; }
 wait_for on zkctl health || fail "Debian's server does not serve: $(on zkctl health)"
 on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "it is not Debian's: $(on zkctl srvr)"
 on zkctl create /before x > /dev/null
@@ -56,12 +59,18 @@ nodes() { on zkctl -o json srvr | sed 's/.*"Node count":"\([0-9]*\)".*/\1/'; }
 before=$(nodes)
 
 # --- a dry run changes nothing
+add_broker BindsTo
+! migrate from-zookeeper --dry-run > "$work/dry" 2>&1 || fail "a unit that cannot run without ZooKeeper was accepted"
+grep -q 'replace BindsTo=zookeeper.service with Wants=.* in /etc/systemd/system/broker.service' "$work/dry" || fail "$(cat "$work/dry")"
+add_broker Requires
+broker=$(broker_pid)
 migrate from-zookeeper --dry-run > "$work/dry" 2> "$work/remarks" || fail "$(cat "$work/dry" "$work/remarks")"
 for row in $'maxClientCnxns\t77\tkept' $'dataDir\t/tmp/zookeeper\trenamed\t/var/lib/zk-agent' \
     $'-Djute.maxbuffer\t2000000\trenamed' $'-Xmx256m\t-\tignored'; do
     grep -qF -- "$row" "$work/dry" || fail "no row $row in: $(cat "$work/dry")"
 done
 grep -q '/tmp/zookeeper: a reboot or a cleanup job may empty this directory' "$work/remarks" || fail "$(cat "$work/remarks")"
+grep -q 'broker.service has Requires=zookeeper.service' "$work/remarks" || fail "$(cat "$work/remarks")"
 on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "a dry run has stopped it"
 
 # --- a step that fails is undone
@@ -86,15 +95,22 @@ on zkctl word mntr | grep zk_server_state > /dev/null || fail "the whitelist of 
 on zkctl create /since z > /dev/null
 # The enabled unit starts after a boot.
 on systemctl is-enabled zk-agent > /dev/null || fail "zk-agent is not enabled"
+on sh -c 'ls -d /var/lib/zk-agent-backup/zk-*' > /dev/null || fail "the migration has taken no backup"
+[ "$(broker_pid)" = "$broker" ] || fail "the migration has stopped the broker"
+on systemctl restart broker || fail "the broker no longer starts"
+on systemctl start zookeeper
+[ "$(on systemctl is-active zookeeper)" = inactive ] && [ "$(on zkctl get /since)" = z ] || fail "ZooKeeper is back"
 
 # --- back
 began=$(date +%s%N)
-migrate back-to-zookeeper > "$work/back" 2>&1 || fail "$(cat "$work/back")"
+migrate back-to-zookeeper --yes > "$work/back" 2>&1 || fail "$(cat "$work/back")"
 say "back after $((($(date +%s%N) - began) / 1000000)) ms"
 on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "$(on zkctl srvr)"
 [ "$(on zkctl get /before)$(on zkctl get /since)" = xz ] || fail "a znode is missing"
 [ "$(nodes)" = $((before + 1)) ] || fail "$(nodes) znodes of $((before + 1))"
 [ "$(on systemctl is-active zk-agent)" = inactive ] || fail "zk-agent runs still"
+! on systemctl start zk-agent 2> /dev/null || fail "zk-agent starts on its outdated files"
+[ "$(on systemctl is-active zookeeper)" = active ] || fail "the attempt has stopped ZooKeeper"
 
 # --- and forth again, over what the first time has left
 migrate from-zookeeper --yes > "$work/again" 2>&1 || fail "$(cat "$work/again")"
@@ -102,7 +118,7 @@ migrate from-zookeeper --yes > "$work/again" 2>&1 || fail "$(cat "$work/again")"
 say "both ways, and forth again: nothing is missing"
 
 # --- dedicated disks: the data is in a subdirectory of one, and the log at the top of another
-migrate back-to-zookeeper > "$work/back" 2>&1 || fail "$(cat "$work/back")"
+migrate back-to-zookeeper --yes > "$work/back" 2>&1 || fail "$(cat "$work/back")"
 on sh -e -c 'systemctl stop zookeeper
     for disk in data log; do mkdir /srv/$disk; mount -t tmpfs -o mode=755 tmpfs /srv/$disk; done
     mv /tmp/zookeeper /srv/data/zk
@@ -136,7 +152,7 @@ for round in 1 2; do
     on sh -c 'ls /srv/data/zk-zk-agent/version-2/snapshot.* /srv/log/zk-agent-data/zk-agent/log-*' > /dev/null ||
         fail "the files have left their disks"
     on systemctl start zk-agent-backup zk-agent-verify || fail "the scheduled jobs cannot use the disks"
-    migrate back-to-zookeeper > "$work/back" 2>&1 || fail "$(cat "$work/back")"
+    migrate back-to-zookeeper --yes > "$work/back" 2>&1 || fail "$(cat "$work/back")"
     on sh -c 'ls /srv/log/version-2/log.*' > /dev/null || fail "the rollback has moved the log"
 done
 [ "$(on zkctl get /since)$(on zkctl get /on-disks/1)$(on zkctl get /on-disks/2)" = z12 ] || fail "a znode is missing"

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use zk_config::stored_data::{AGENT_GUARD, ZOOKEEPER_GUARD};
 use zk_tests::certificates::TestAuthority;
 use zk_tests::crowd::{ClientCrowd, CrowdStats};
 use zk_tests::ensemble::{TestEnsemble, TestMember, compare};
@@ -16,6 +17,7 @@ use zk_tests::reconfig::{DynamicEnsemble, open_as_super};
 use zk_tests::record;
 use zk_tests::scratch::ScratchDir;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
+use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::wait;
 use zk_wire::{Code, Op};
 
@@ -126,4 +128,24 @@ fn the_previous_release_follows_a_leader_that_commits_a_write_after_a_reconfig()
     conn.create("/later", 0);
     assert_eq!(conn.stat("/later").czxid, conn.stat("/after").czxid + 2, "a txn is between them");
     compare::assert_equal_trees(&[1, 2, 3, 4].map(|sid| ensemble.address(sid)));
+}
+
+/// Goal: the previous release starts beside ZooKeeper's guard, even if it still has to import the
+/// files, and refuses to start once it has been replaced itself.
+#[test]
+fn the_previous_release_respects_both_guards() {
+    let zookeeper = TestServerOptions::new(ServerKind::Apache(ZooKeeperRelease::Current));
+    let mut server = TestServer::start(zookeeper);
+    RawSession::open(server.address()).create("/before", 0);
+    server.kill();
+    let data = server.home().join("data");
+    std::fs::create_dir(data.join("version-2").join(ZOOKEEPER_GUARD)).unwrap();
+    server.install(ServerKind::Previous);
+    server.restart();
+    RawSession::open(server.address()).create("/before/child", 0);
+    server.kill();
+
+    std::fs::create_dir(data.join("zk-agent").join(AGENT_GUARD)).unwrap();
+    let mut replaced = TestServerOptions::new(ServerKind::Previous).run_in(server.home());
+    assert_eq!(replaced.wait_exit().code(), Some(78), "{}", replaced.output());
 }

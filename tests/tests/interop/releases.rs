@@ -239,10 +239,39 @@ fn a_failed_migration_names_the_server_with_the_newest_data() {
         zkctl_binary().display(),
         server.address()
     );
-    for (exit, text) in
-        [(1, "zk-agent has the newest data"), (10, "zk-agent already has the newest data")]
-    {
-        let (code, said) = migrate(&server, FROM, "true", &start);
-        assert!(code == exit && said.contains(text), "{code} {said}");
+    let (code, said) = migrate(&server, FROM, "true", &start);
+    assert!(code == 1 && said.contains("zk-agent has the newest data"), "{code} {said}");
+
+    // The repetition copies nothing, so the second start finds the write of the first.
+    let start = start.replace("create /before/since", "stat /before/since && touch found");
+    assert_eq!(migrate(&server, FROM, "true", &start).0, 1);
+    assert!(server.home().join("found").exists());
+}
+
+/// Goal: no release of ZooKeeper starts on files that zk-agent has taken over, or starts empty once
+/// they are deleted.
+#[test]
+fn no_release_starts_after_zk_agent_has_imported_its_files() {
+    let older = ["3.4.14", "3.5.10", "3.8.0", "3.9.7"].map(ZooKeeperRelease::Older);
+    for release in older.into_iter().chain([ZooKeeperRelease::Current]) {
+        let zookeeper = TestServerOptions::new(ServerKind::Apache(release));
+        let mut server = TestServer::start(zookeeper.clone());
+        RawSession::open(server.address()).create("/before", 0);
+        server.kill();
+        server.install(ServerKind::Ours);
+        server.restart();
+        server.kill();
+
+        let assert_refuses = || {
+            let mut process = zookeeper.run_in(server.home());
+            assert_eq!(process.wait_exit().code(), Some(1), "{release:?}: {}", process.output());
+        };
+        assert_refuses();
+        for file in std::fs::read_dir(server.home().join("data/version-2")).unwrap().flatten() {
+            if file.path().is_file() {
+                std::fs::remove_file(file.path()).unwrap();
+            }
+        }
+        assert_refuses();
     }
 }

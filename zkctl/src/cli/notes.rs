@@ -149,16 +149,14 @@ Neither a migration nor a rollback should change who can access your data. zkctl
 compares the old and new servers' ports, TLS and SASL settings, authentication schemes, \
 superusers, skipACL and allowed four-letter words. The comparison runs twice: before the old \
 server stops, and after the new server starts. If the second comparison finds a difference, zkctl \
-stops the new server. If the difference is intended, you can start the new server by hand.
+stops the new server.
 
 To test access control, zkctl also connects without credentials and attempts two writes that are \
 designed to fail. You may see these writes in the audit log.
 
-If you pass --start to back-to-zookeeper, zkctl cannot know ZooKeeper's options in advance, so \
-the first comparison only produces a warning. A server with different access rules may run \
-briefly before zkctl stops it.
-
-If you pass --options-taken to back-to-zookeeper, the settings are not compared.
+back-to-zookeeper writes the settings that ZooKeeper lacks. If ZooKeeper has no systemd unit, \
+zkctl cannot set its Java options, and names them instead. With --options-taken, a server with \
+different access rules may run briefly before zkctl stops it.
 
 If you have edited zoo.cfg since the old server started, the file no longer shows the settings \
 that the server is using. zkctl detects only two such edits: removing the login requirement and \

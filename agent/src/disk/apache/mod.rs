@@ -7,6 +7,7 @@ pub mod file_names;
 pub mod log;
 pub mod stream;
 pub mod snapshot;
+pub mod guard;
 pub mod import;
 pub mod export;
 

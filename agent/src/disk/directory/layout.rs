@@ -3,6 +3,7 @@
 //! ```text
 //! <dataDir>/
 //!   version-2/            ZooKeeper's files, which are imported but never modified
+//!     log.7FFF.../        the guard that keeps ZooKeeper from starting on them
 //!   zk-agent/
 //!     moving/             the guard that `zkctl migrate` adds when ZooKeeper takes over
 //!     lock                locked while a process uses the directory

@@ -43,6 +43,7 @@ pub fn move_data(
     data_dir: Option<&Path>,
     log_dir: Option<&Path>,
 ) -> Result<Option<DataPaths>> {
+    new.check_not_replaced()?;
     let unfinished = find_interrupted_move(new, data_dir, log_dir)?;
     let old = match unfinished.clone() {
         Some((old, _)) => old,

@@ -243,35 +243,6 @@ fn options_of_our_unit_are_found_before_the_stop() {
 }
 
 #[test]
-fn a_rollback_keeps_settings_that_changed_since_the_migration() {
-    let host = Host::new("");
-    let to = host.path("new.cfg");
-    let data = host.path("new");
-    let port = host.address.rsplit(':').next().unwrap();
-    host.write("new.cfg.migrated-from", host.conf.to_str().unwrap());
-    fs::create_dir(&data).unwrap();
-    let back = |lines: &str, more: &[&str]| {
-        host.write("new.cfg", &format!("dataDir={data}\nclientPort={port}\n{lines}"));
-        let words = ["migrate", "back-to-zookeeper", "-n", "--to", &to, "--data-dir", &data];
-        host.call(&[&words, more].concat())
-    };
-    says(&back("snapCount=7\nadmin.trustedUsers=root\n", &[]), 0, &[]);
-    let private = back("agent.privateSubtrees=true\n", &["--timeout=1"]);
-    says(&private, 0, &["ZooKeeper has no agent.privateSubtrees, so every client could use"]);
-    says(&back("sslQuorum=true\n", &[]), 10, &["no sslQuorum instead of sslQuorum=true"]);
-    says(&back("sslQuorum=true\n", &["--start", "false"]), 0, &["unless --start"]);
-    says(&back("sslQuorum=true\n", &["--options-taken"]), 0, &[]);
-    for name in ["old.pem", "copy.pem"] {
-        host.write(name, "the same");
-    }
-    host.add(&format!("ssl.trustStore.location={}\n", host.path("old.pem")));
-    let copy = format!("ssl.trustStore.location={}\n", host.path("copy.pem"));
-    says(&back(&copy, &[]), 0, &[]);
-    host.add("superUser=gone\n");
-    says(&back(&copy, &[]), 10, &["superUser=gone instead of no superUser"]);
-}
-
-#[test]
 fn a_repeated_migration_misses_the_options_that_the_stopped_server_had() {
     let host = Host::new("");
     let java = host.java(&["-Dzookeeper.audit.enable=true", MAIN, "zoo.cfg"], &[]);
@@ -295,7 +266,7 @@ fn a_failed_rollback_leaves_the_files_that_zk_agent_needs() {
     let data = text.lines().find_map(|line| line.strip_prefix("dataDir=")).unwrap();
     fs::create_dir(format!("{data}/version-2")).unwrap();
     fs::write(format!("{data}/version-2/before"), "").unwrap();
-    says(&host.in_place("to-apache", &stopper(&server), "false", &[]), 1, &["started again"]);
+    says(&host.in_place("to-apache", &stopper(&server), "false", &[]), 1, &["were reverted"]);
     assert!(fs::exists(format!("{data}/version-2/before")).unwrap());
 }
 

@@ -92,13 +92,17 @@ fn a_failed_step_is_named_in_the_last_line() {
         ("to-zk-agent", "--stop=exit 2", "the stop command failed"),
         ("to-zk-agent", "--start=exit 2", "the start command failed"),
         ("to-zk-agent", "--wait=0", "did not start serving within 0 s"),
-        ("to-apache", "--zk-agent=false", "zk-agent can be started again"),
+        (
+            "to-apache",
+            "--zk-agent=false",
+            "zk-agent has the newest data; all changes were reverted",
+        ),
     ] {
         let ran = member.migrate(direction, &["--force", option]);
         let last = ran.error.lines().last().unwrap_or_default();
         assert!(ran.exit == 1 && last.contains(step), "{step}: {ran:?}");
     }
-    let left: Vec<_> = fs::read_dir(member.file("data")).unwrap().flatten().collect();
-    assert_eq!(left.len(), 1, "{left:?}");
-    assert!(left[0].file_name().to_string_lossy().starts_with("zk-agent."), "{left:?}");
+    for dir in ["data/zk-agent", "data/version-2"] {
+        assert_eq!(fs::read_dir(member.file(dir)).unwrap().count(), 0, "{dir} keeps its guard");
+    }
 }

@@ -37,6 +37,7 @@ mod setup;
 mod shell;
 pub mod ssh_hosts;
 mod status_job;
+mod switch;
 mod terminal;
 mod tls;
 mod trees;

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use zk_wire::properties::is_secret;
 
-use super::access_check::{AccessBaseline, controls_access};
+use super::access_check::{AccessBaseline, RequiredSettings, controls_access};
 use super::args::FromZookeeperArgs;
 use super::confirmation::{confirm, confirm_stop, unchanged};
 use super::directories::{AgentDirectories, configured_dirs};
@@ -91,7 +91,10 @@ fn resume(
     // The ports may have changed since the migration.
     let mut agent = ServerInstallation::read(&common.to, ServerProgram::ZkAgent, None, "")?;
     agent.select(ctx)?;
-    ServerSwitch { server: &agent, ..switch }.resume(ctx)?;
+    let settings = agent.settings.effective_settings(ServerProgram::ZkAgent);
+    let required = RequiredSettings { settings, ..RequiredSettings::default() };
+    let baseline = || Ok(agent.baseline_of_settings(ctx, &common.to, required));
+    ServerSwitch { server: &agent, ..switch }.resume(ctx, baseline)?;
     steps::back_up(ctx, &common.to, &agent.data_dir, common.start.is_none());
     Ok(())
 }

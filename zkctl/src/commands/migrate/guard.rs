@@ -14,13 +14,13 @@
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
+use zk_config::stored_data::{GUARD_NOTE_FILE, guard_note};
+
 use super::newest_data::{MigrationDataDirs, ServerProgram};
 use crate::base::durable_file::{create_dirs, sync_directory};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, file_failure};
 
-/// The file that explains a guard to an operator who finds it.
-const NOTE_FILE: &str = "README";
 /// The file that marks a guard as [`GuardState::Paused`].
 const PAUSED_FILE: &str = "paused";
 /// The name under which a guard is assembled or taken apart, so that both happen atomically.
@@ -91,22 +91,14 @@ impl DataGuard {
             (false, _) => {
                 create_like_parent(dir)?;
                 std::fs::create_dir(&staging)?;
-                std::fs::write(staging.join(NOTE_FILE), self.note())?;
+                let note = guard_note(self.program.name(), self.program.other().name());
+                std::fs::write(staging.join(GUARD_NOTE_FILE), note)?;
                 mark(&staging, state)?;
                 take_parents_owner(&staging)?;
                 std::fs::rename(&staging, &guard)?;
                 sync_directory(&guard)
             }
         }
-    }
-
-    fn note(&self) -> String {
-        let (old, new) = (self.program.name(), self.program.other().name());
-        format!(
-            "{new} has replaced {old} on this host. This directory keeps {old} from starting,\n\
-             because its files lack the writes that {new} has acknowledged. Do not remove it.\n\
-             To switch to {old} with the newest data, see: zkctl migrate --help\n"
-        )
     }
 }
 

@@ -126,7 +126,13 @@ pub fn run(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<()> {
     }
 
     let switched = match baseline {
-        None => switch.resume(ctx),
+        None => switch.resume(ctx, || {
+            let required = match member.target {
+                ServerProgram::ZkAgent => check_for_zk_agent(args, &member.old, &member.agent)?,
+                ServerProgram::ZooKeeper => required_of_zookeeper(&member.old),
+            };
+            Ok(member.old.baseline_of_settings(ctx, &args.config, required))
+        }),
         Some(baseline) => {
             if member.target == ServerProgram::ZooKeeper {
                 session_passwords::use_formula(ctx, &member.old)?;
@@ -312,8 +318,8 @@ fn check_for_zookeeper(
     {
         return Err(failed(reason.clone()));
     }
-    let mut settings = old.settings.effective_settings(ServerProgram::ZkAgent);
-    if settings.remove("sasl.users").is_some() && !args.options_taken {
+    let settings = old.settings.effective_settings(ServerProgram::ZkAgent);
+    if settings.contains_key("sasl.users") && !args.options_taken {
         let remedy = "add the users to ZooKeeper's JAAS file, then add --options-taken";
         return Err(failed(format!("sasl.users: ZooKeeper does not read this file; {remedy}")));
     }
@@ -323,8 +329,8 @@ fn check_for_zookeeper(
     if !args.drop_protections {
         lost.check_is_empty()?;
     }
-    settings.retain(|key, _| !keys::find(key).is_some_and(|row| row.is_extension));
-    for (key, value) in settings.iter().filter(|(key, _)| is_ignored_in_file(key)) {
+    let required = required_of_zookeeper(old);
+    for (key, value) in required.settings.iter().filter(|(key, _)| is_ignored_in_file(key)) {
         eprintln!(
             "zkctl: ZooKeeper needs the option -D{key}={value}, because it does not read this key \
              from zoo.cfg"
@@ -334,7 +340,14 @@ fn check_for_zookeeper(
     // ZooKeeper will read the same file, but will not inherit the options of zk-agent.
     let zookeeper = DiscoveredSettings::from_file(old.settings.file.clone());
     rollback_warnings::print(&old.settings, &zookeeper, &args.start);
-    Ok(RequiredSettings { settings, ..RequiredSettings::default() })
+    Ok(required)
+}
+
+/// Returns the settings of `agent` that ZooKeeper has too.
+fn required_of_zookeeper(agent: &ServerInstallation) -> RequiredSettings {
+    let mut settings = agent.settings.effective_settings(ServerProgram::ZkAgent);
+    settings.retain(|key, _| !keys::find(key).is_some_and(|row| row.is_extension));
+    RequiredSettings { settings, ..RequiredSettings::default() }
 }
 
 /// Returns the options that a start command passes to zk-agent, as far as they can be determined

@@ -14,7 +14,7 @@ use zk_wire::status::ServerMode;
 use zk_wire::tool_output::{config_refusal, config_warnings};
 use zkclient::Tls;
 
-use super::access_check::{AccessBaseline, AnonymousAccess};
+use super::access_check::{AccessBaseline, AnonymousAccess, RequiredSettings};
 use super::discovered_settings::DiscoveredSettings;
 use super::file_access;
 use super::newest_data::{MigrationDataDirs, ServerProgram};
@@ -374,6 +374,21 @@ impl ServerInstallation {
             AnonymousAccess::default()
         };
         AccessBaseline { target, anonymous, conf: conf.to_owned(), required: None }
+    }
+
+    /// Returns the access rules for a new server that reads `conf`, after the old one has stopped.
+    pub fn baseline_of_settings(
+        &self,
+        ctx: &CommandContext<'_>,
+        conf: &Path,
+        required: RequiredSettings,
+    ) -> AccessBaseline {
+        AccessBaseline {
+            target: self.connect_options(ctx),
+            anonymous: AnonymousAccess::default(),
+            conf: conf.to_owned(),
+            required: self.inspection_error.is_none().then_some(required),
+        }
     }
 
     /// Sends `srvr` to whichever program is listening on the server's address.

@@ -37,7 +37,7 @@ impl LostProtections {
             if count != Some(0) {
                 configured.push(format!(
                     "ZooKeeper has no {key}, so it would accept the certificates that {path} \
-                     revokes; to prevent that, replace the CA first"
+                     revokes; to prevent that, rotate the CA first"
                 ));
             }
         }

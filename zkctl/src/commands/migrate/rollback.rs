@@ -44,7 +44,10 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -> Result<(
             return Ok(());
         }
         confirm(common, "start ZooKeeper?")?;
-        return switch.resume(ctx);
+        return switch.resume(ctx, || {
+            let config = ZooKeeperConfig::plan(&agent, &zookeeper, None)?;
+            Ok(agent.baseline_of_settings(ctx, &zookeeper.conf, config.required))
+        });
     }
 
     switch.check(ctx, false).map_err(unchanged)?;

@@ -97,8 +97,15 @@ impl ServerSwitch<'_> {
 
     /// Finishes a switch that was interrupted after the new server got the newest data. If a switch
     /// in the other direction was interrupted before that point, this reverts it.
-    pub fn resume(&self, ctx: &CommandContext<'_>) -> Result<()> {
+    ///
+    /// `baseline` is used only if the new server has not passed its first check yet.
+    pub fn resume(
+        &self,
+        ctx: &CommandContext<'_>,
+        baseline: impl FnOnce() -> Result<AccessBaseline>,
+    ) -> Result<()> {
         let old_guard = self.guard(&self.old);
+        let baseline = (old_guard.state() == GuardState::Paused).then(baseline).transpose()?;
         if old_guard.state() == GuardState::Open {
             // The old server has not run yet, but it may be starting at this moment.
             old_guard.set(GuardState::Outdated)?;
@@ -113,9 +120,10 @@ impl ServerSwitch<'_> {
         self.hand_over(&mut UndoStack::default())?;
         if self.server.srvr(ctx).is_some_and(|status| status.program == self.new.program) {
             print_progress(ctx, &format!("{} is already serving", self.new.program.name()));
+            baseline.map_or(Ok(()), |baseline| baseline.check(self.new.program))?;
         } else {
             self.new.check_is_known("--start")?;
-            self.start_new(ctx, None)?;
+            self.start_new(ctx, baseline.as_ref())?;
         }
         old_guard.set(GuardState::Outdated)
     }
