@@ -274,4 +274,15 @@ fn a_secured_server_is_rolled_back_with_its_certificates_and_users() {
     assert_eq!(tls(&["--user", "bob", "--password-file", &password, "stat", "/before"]).exit, 0);
     assert_eq!(tls(&["--cert", files.client.to_str().unwrap(), "stat", "/before"]).exit, 0);
     host.assert_agent_refuses(&[]);
+
+    // The next migration returns to the files that the ensemble jobs manage.
+    let data = host.path("agent").display().to_string();
+    let again = ["from-zookeeper", "--conf", "zoo.cfg", "--data-dir", &data, "--yes"];
+    let commands = ["--stop", STOP, "--start", &host.start_agent()];
+    let certificate =
+        ["--ca", files.ca.to_str().unwrap(), "--cert", files.client.to_str().unwrap()];
+    says(&host.migrate(&[&again[..], &commands, &certificate].concat()), Some(0), &[]);
+    let settings = fs::read_to_string(host.path("agent.cfg")).unwrap();
+    assert!(!settings.contains("from-zk-agent") && settings.contains("sasl.users"), "{settings}");
+    assert_eq!(tls(&["--user", "bob", "--password-file", &password, "stat", "/before"]).exit, 0);
 }

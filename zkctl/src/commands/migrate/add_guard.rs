@@ -20,7 +20,7 @@ use crate::session::context::CommandContext;
 
 pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to }: &GuardArgs) -> Result<()> {
     let mut agent = ServerInstallation::read(to, ServerProgram::ZkAgent, None, "")?;
-    agent.select(ctx)?;
+    agent.select(ctx);
     // After a migration in place, both servers use the same file.
     let origin = records::zookeeper_config(to)?;
     let recorded = records::zookeeper_unit(to);

@@ -17,7 +17,7 @@ use super::service::ServerService;
 use super::steps::{self, print_progress};
 use super::switch::{STEP_TIMEOUT, ServerSwitch};
 use super::undo::UndoStack;
-use super::{file_access, records};
+use super::{file_access, own_files, records};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, find_agent};
 use crate::session::context::CommandContext;
@@ -28,6 +28,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Result<()>
     let mut source =
         ServerInstallation::of_zookeeper(&args.conf, stop, records::zookeeper_unit(to))
             .map_err(unchanged)?;
+    source.select(ctx);
     source.read_release(ctx);
     let agent = find_agent()?;
     let [data, log] = configured_dirs(common);
@@ -90,7 +91,7 @@ fn resume(
     confirm(common, "start zk-agent?")?;
     // The ports may have changed since the migration.
     let mut agent = ServerInstallation::read(&common.to, ServerProgram::ZkAgent, None, "")?;
-    agent.select(ctx)?;
+    agent.select(ctx);
     let settings = agent.settings.effective_settings(ServerProgram::ZkAgent);
     let required = RequiredSettings { settings, ..RequiredSettings::default() };
     let baseline = || Ok(agent.baseline_of_settings(ctx, &common.to, required));
@@ -174,6 +175,7 @@ fn build_plan(
         plan.rows
             .extend(lost.map(|key| PlanRow::new(&key, "", SettingDisposition::Unknown, reason)));
     }
+    own_files::reuse(&mut plan, &source.settings, &common.to);
     dirs.check(source, &mut plan)?;
     match &dirs.server_user {
         Some(server_user) => file_access::check(&mut plan, &source.settings, server_user)?,

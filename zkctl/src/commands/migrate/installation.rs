@@ -393,8 +393,12 @@ impl ServerInstallation {
 
     /// Sends `srvr` to whichever program is listening on the server's address.
     pub fn srvr(&self, ctx: &CommandContext<'_>) -> Option<ServingStatus> {
+        ServingStatus::parse(&self.ask_srvr(ctx))
+    }
+
+    fn ask_srvr(&self, ctx: &CommandContext<'_>) -> FourLetterResponse {
         let endpoint = self.connect_options(ctx).endpoint(&self.address);
-        ServingStatus::query(&Endpoint { timeout: REPLY_TIMEOUT, ..endpoint })
+        ask_uninterrupted(&Endpoint { timeout: REPLY_TIMEOUT, ..endpoint }, "srvr")
     }
 
     /// Returns the directories of both programs, if this is ZooKeeper's installation.
@@ -404,7 +408,7 @@ impl ServerInstallation {
 
     /// Makes the command address this server. If it accepts only TLS, and the operator has given no
     /// certificate, the command uses the server's own.
-    pub fn select(&mut self, ctx: &mut CommandContext<'_>) -> Result<()> {
+    pub fn select(&mut self, ctx: &mut CommandContext<'_>) {
         if self.is_tls_only {
             let membership = self.settings.members().unwrap_or_default();
             let own_line = self.id.and_then(|id| membership.servers.get(&id));
@@ -415,15 +419,18 @@ impl ServerInstallation {
             {
                 self.address = join_host_port(name, port);
             }
+            let with_own_certificate = || {
+                let tls = tls_stores::client_tls(&zoo_cfg::load(&self.conf).ok()?).ok()??;
+                ctx.target.clone().with_tls(Tls { checks_names: name.is_some(), ..tls }).ok()
+            };
+            // Without either, `check_tls_options` asks for a certificate.
             if ctx.target.tls().is_none()
-                && let Some(tls) = tls_stores::client_tls(&zoo_cfg::load(&self.conf)?)?
+                && let Some(target) = with_own_certificate()
             {
-                let tls = Tls { checks_names: name.is_some(), ..tls };
-                ctx.target = ctx.target.clone().with_tls(tls)?;
+                ctx.target = target;
             }
         }
         ctx.target = self.connect_options(ctx);
-        Ok(())
     }
 
     /// Returns a client for the admin socket, if this is zk-agent's installation and has one.
@@ -444,15 +451,27 @@ impl ServerInstallation {
         }
     }
 
-    /// Checks that zkctl has the TLS options needed to query the new server. Without them, a
-    /// successful migration would be reverted.
+    /// Checks that zkctl has the TLS options needed to query both servers. Without them, the quorum
+    /// could not be checked, and a successful migration would be reverted.
     pub fn check_tls_options(&self, ctx: &CommandContext<'_>) -> Result<()> {
-        if !self.is_tls_only || ctx.target.tls().is_some() {
+        if !self.is_tls_only {
             return Ok(());
         }
+        let cause = if ctx.target.tls().is_none() {
+            String::new()
+        } else {
+            match self.ask_srvr(ctx) {
+                FourLetterResponse::Unreachable(cause)
+                    if connect(&self.address, REPLY_TIMEOUT).is_ok() =>
+                {
+                    format!(" ({cause})")
+                }
+                _ => return Ok(()),
+            }
+        };
         let message = format!(
-            "migrate: {} accepts only TLS; specify --ca and --cert, and add --any-name if the \
-             server's certificate does not contain this address",
+            "migrate: {} accepts only TLS{cause}; specify --ca and --cert, and add --any-name if \
+             the server's certificate does not contain this address",
             self.address
         );
         Err(CommandFailure::usage(message))

@@ -37,6 +37,7 @@ mod active_membership;
 mod lost_protections;
 mod zookeeper_logins;
 mod zookeeper_config;
+mod own_files;
 mod from_zookeeper;
 mod rollback;
 mod in_place;

@@ -23,7 +23,7 @@ use crate::session::context::CommandContext;
 pub fn run(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -> Result<()> {
     let common = &args.common;
     let (mut agent, zookeeper) = find_servers(args).map_err(unchanged)?;
-    agent.select(ctx).map_err(unchanged)?;
+    agent.select(ctx);
     let program = find_agent()?;
     let recorded = records::zookeeper_unit(&common.to);
     let switch = ServerSwitch {

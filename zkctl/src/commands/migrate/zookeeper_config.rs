@@ -54,7 +54,7 @@ const CONNECTION_FACTORY: &str = "serverCnxnFactory";
 const NETTY_FACTORY: &str = "org.apache.zookeeper.server.NettyServerCnxnFactory";
 const SASL_PROVIDER: &str = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
 /// The directory beside ZooKeeper's `zoo.cfg` that receives key stores and logins.
-const FILES_DIR: &str = "from-zk-agent";
+pub const FILES_DIR: &str = "from-zk-agent";
 /// The drop-in that sets ZooKeeper's Java options.
 const OPTIONS_DROP_IN: &str = "zkctl-java-options.conf";
 /// The variable that every JVM reads, and that overrides its command line.
