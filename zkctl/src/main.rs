@@ -33,6 +33,9 @@ fn main() -> ExitCode {
         );
         return ExitCode::from(base::failure::exit::USAGE);
     };
+    if words.first().is_some_and(|name| name == base::supervisor::PROGRAM_NAME) {
+        return base::supervisor::run(&words[1..]).unwrap_or_else(|failure| report(&failure));
+    }
     let (words, zkcli_words) = match cli::args::split_zkcli(&words) {
         Some((globals, words)) => (globals, Some(words)),
         None => (words, None),
@@ -57,13 +60,12 @@ fn main() -> ExitCode {
             }
         });
     let result = result.and(out.flush().map_err(CommandFailure::from));
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            output::printer::print_failure(&failure);
-            ExitCode::from(failure.exit_code)
-        }
-    }
+    result.map_or_else(|failure| report(&failure), |()| ExitCode::SUCCESS)
+}
+
+fn report(failure: &CommandFailure) -> ExitCode {
+    output::printer::print_failure(failure);
+    ExitCode::from(failure.exit_code)
 }
 
 fn run_command(cli: &Cli, out: &mut dyn Write) -> Result<()> {

@@ -20,6 +20,8 @@ use crate::base::failure::{CommandFailure, Result, exit};
 /// The maximum time between two checks of the interrupt flag.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+const OTHER_TERMINATION_SIGNALS: [i32; 5] = [SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGALRM];
+
 static INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 static HANDLERS_INSTALLED: AtomicBool = AtomicBool::new(false);
 static WAITS_CANCELABLE: AtomicBool = AtomicBool::new(false);
@@ -50,14 +52,20 @@ pub fn install_handlers(on_second_interrupt: OnSecondInterrupt) -> Result<()> {
 /// processes before it exits. Signals that are ignored, for example under `nohup`, stay ignored.
 pub fn catch_termination_signals() -> Result<()> {
     static IS_DONE: AtomicBool = AtomicBool::new(false);
-    if IS_DONE.swap(true, Ordering::Relaxed) {
-        return Ok(());
-    }
+    if IS_DONE.swap(true, Ordering::Relaxed) { Ok(()) } else { catch(&OTHER_TERMINATION_SIGNALS) }
+}
 
+/// Keeps any terminating signal from ending this process. Unlike ignoring the signals, this does
+/// not affect child processes.
+pub fn survive_termination_signals() -> Result<()> {
+    catch(&[SIGINT, SIGTERM]).and_then(|()| catch(&OTHER_TERMINATION_SIGNALS))
+}
+
+fn catch(signals: &[i32]) -> Result<()> {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let ignored = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
-    for signal in [SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGALRM] {
+    for &signal in signals {
         if ignored >> (signal - 1) & 1 == 0 {
             register(signal, flag()).map_err(handler_failure)?;
         }

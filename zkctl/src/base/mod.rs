@@ -12,6 +12,8 @@ pub mod read_access;
 pub mod zoo_cfg;
 pub mod suggest;
 pub mod input_lines;
+mod process_tree;
+pub mod supervisor;
 pub mod child_job;
 pub mod password;
 pub mod parallel;

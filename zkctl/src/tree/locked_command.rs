@@ -124,7 +124,8 @@ fn run(
         confirmed_at = confirmations.try_iter().last().unwrap_or(confirmed_at);
         let is_lost = acquired.holding() == Holding::Lost;
         if is_lost || confirmed_at.elapsed() >= timeout * 2 / 3 {
-            job.terminate(if is_lost { GRACE_PERIOD } else { GRACE_PERIOD.min(timeout / 4) })?;
+            // The next holder of a lost lock may already be running.
+            job.terminate(if is_lost { Duration::ZERO } else { GRACE_PERIOD.min(timeout / 4) })?;
             let reason = if is_lost {
                 "the session has ended, or the lock's znode was deleted"
             } else {

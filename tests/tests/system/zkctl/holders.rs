@@ -53,6 +53,22 @@ fn the_session_of_a_live_client_is_always_ended() {
     }
 }
 
+/// Goal: a command does not outlive its lock, even if it ignores SIGTERM and has a child.
+#[test]
+fn a_command_ends_with_a_killed_zkctl() {
+    let server = super::server(ServerKind::Ours);
+    let scratch = ScratchDir::new("killed-holder");
+    let pid_file = scratch.path().join("pid");
+    let script = format!("trap '' TERM; sleep 100 & echo $! > {}; wait", pid_file.display());
+    let words = ["lock", "/l", "--", "sh", "-c", &script];
+    let mut holder = spawn(&server.address().to_string(), &words);
+    let pid: u32 = wait::value("the command runs", || {
+        std::fs::read_to_string(&pid_file).ok()?.trim().parse().ok()
+    });
+    holder.kill().and_then(|()| holder.wait()).unwrap();
+    wait::until("its child has ended", || !std::fs::exists(format!("/proc/{pid}/fd/1")).unwrap());
+}
+
 #[test]
 fn the_data_of_a_contender_stays_in_its_field() {
     let server = super::server(ServerKind::Ours);

@@ -1,0 +1,66 @@
+//! Runs between zkctl and a command that holds a lock, and kills the command if zkctl dies.
+//!
+//! zkctl cannot react to SIGKILL, and its lock passes to the next holder when its session expires.
+//! The supervisor is another process of the same executable. It has a different name, so that
+//! `pkill zkctl` does not kill both.
+
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode};
+
+use nix::sys::prctl::set_child_subreaper;
+use nix::sys::wait::{WaitStatus, wait};
+use nix::unistd::{Pid, getppid};
+
+use super::failure::{CommandFailure, Result, exit};
+use super::interrupt::{self, POLL_INTERVAL};
+use super::process_tree;
+
+/// The name under which the executable acts as the supervisor.
+pub const PROGRAM_NAME: &str = "lock-supervisor";
+
+/// Returns a command that runs `words` under a supervisor.
+pub fn command(words: &[String]) -> Command {
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0(PROGRAM_NAME).arg(std::process::id().to_string()).args(words);
+    command
+}
+
+/// Runs the supervisor. `arguments` are the process ID of zkctl and the command.
+///
+/// Returns the command's exit code, or 128 plus the number of the signal that killed it.
+pub fn run(arguments: &[String]) -> Result<ExitCode> {
+    let [parent, program, arguments @ ..] = arguments else {
+        return Err(CommandFailure::usage("the supervisor needs a process ID and a command"));
+    };
+    let parent = parent.parse().map_err(|_| CommandFailure::usage("invalid process ID"))?;
+    // zkctl decides what a signal means for the command.
+    interrupt::survive_termination_signals()?;
+    set_child_subreaper(true).map_err(std::io::Error::from)?;
+    let child = Command::new(program).args(arguments).spawn().map_err(|error| {
+        let code = if error.kind() == std::io::ErrorKind::NotFound { 127 } else { 126 };
+        CommandFailure::new(code, format!("cannot run command {program:?}: {error}"))
+    })?;
+    let child = Pid::from_raw(child.id().cast_signed());
+
+    let is_orphaned = move || getppid() != Pid::from_raw(parent);
+    std::thread::spawn(move || {
+        while !is_orphaned() {
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        process_tree::kill_descendants(&[]);
+    });
+    // This also reaps the processes that the command leaves behind.
+    let code = loop {
+        match wait() {
+            Ok(WaitStatus::Exited(pid, code)) if pid == child => break code,
+            Ok(WaitStatus::Signaled(pid, signal, _)) if pid == child => break 128 + signal as i32,
+            // nix has no name for a real-time signal.
+            Err(nix::Error::ECHILD) => break exit::FAILED.into(),
+            _ => {}
+        }
+    };
+    if is_orphaned() {
+        process_tree::kill_descendants(&[]);
+    }
+    Ok(ExitCode::from(code as u8))
+}
