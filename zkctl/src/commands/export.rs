@@ -15,11 +15,13 @@ use crate::output::printer::{OutputPrinter, print_notice};
 use crate::output::progress::start_progress;
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
-use crate::tree::keeper_source::warn_if_keeper;
+use crate::tree::keeper_source::KeeperSourceArgs;
 use crate::tree::subtree::{INCOMPLETE_LINE, absolute_path, check_acl, read, to_json};
 
 /// The number of bytes to buffer before writing to standard output.
 const CHUNK_BYTES: usize = 32 << 10;
+/// The permissions of an export, which may contain secrets. The umask applies as well.
+const FILE_MODE: u32 = 0o660;
 
 /// Writes a subtree as one JSON line per znode, with parents before their children.
 #[derive(Clone, Debug, clap::Args)]
@@ -35,6 +37,8 @@ pub struct ExportArgs {
     /// Include ephemeral znodes
     #[arg(long)]
     pub ephemerals: bool,
+    #[command(flatten)]
+    pub keeper: KeeperSourceArgs,
 }
 
 impl ExportArgs {
@@ -58,14 +62,14 @@ pub fn export(ctx: &mut CommandContext<'_>, args: &ExportArgs) -> Result<()> {
     }
     let root = ctx.path(&args.path)?;
     let conn = ctx.conn()?;
-    warn_if_keeper(&conn);
+    args.keeper.check(&conn)?;
     let Some(name) = args.file_name() else { return export_to_stdout(ctx, &conn, &root, args) };
 
     let failed = |error: std::io::Error| {
         CommandFailure::new(exit::FAILED, format!("export to {name}: {error}; choose another file"))
     };
-    let pending =
-        PendingFile::create(Path::new(name), FileAccess::UMASK, IfExists::Fail).map_err(failed)?;
+    let pending = PendingFile::create(Path::new(name), FileAccess::Mode(FILE_MODE), IfExists::Fail)
+        .map_err(failed)?;
     let mut file = BufWriter::new(pending.file());
     let progress = start_progress(ctx.shows_progress(), "exporting", 0);
     export_lines(&conn, &root, args, |line| {
@@ -75,8 +79,7 @@ pub fn export(ctx: &mut CommandContext<'_>, args: &ExportArgs) -> Result<()> {
     })?;
     drop(progress);
 
-    let file = file.into_inner().map_err(|error| failed(error.into_error()))?;
-    warn_if_world_readable(file, name);
+    file.into_inner().map_err(|error| failed(error.into_error()))?;
     pending.commit().map_err(failed)
 }
 
@@ -106,15 +109,17 @@ fn export_to_stdout(
 pub fn finish_stdout(printer: &mut OutputPrinter<'_>) -> Result<()> {
     printer.flush()?;
     let file = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
-    warn_if_world_readable(&file, "the output file");
+    warn_if_world_readable(&file);
     Ok(durable_file::sync(&file)?)
 }
 
-fn warn_if_world_readable(file: &File, name: &str) {
+/// Warns about a file that the shell has created for standard output.
+fn warn_if_world_readable(file: &File) {
     if file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.mode() & 0o004 != 0) {
-        print_notice(&format!(
-            "warning: {name} is world-readable and may contain secrets; use chmod o-r or umask 077"
-        ));
+        print_notice(
+            "warning: the output file is world-readable and may contain secrets; use chmod o-r or \
+             umask 077",
+        );
     }
 }
 

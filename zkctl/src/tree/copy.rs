@@ -8,7 +8,7 @@ use crate::base::failure::{CommandFailure, Result};
 use crate::output::progress::start_progress;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::context::CommandContext;
-use crate::tree::keeper_source::warn_if_keeper;
+use crate::tree::keeper_source::KeeperSourceArgs;
 use crate::tree::sequence_counters::SequenceCounters;
 use crate::tree::subtree::{absolute_path, check_acl, list, read, relative};
 use crate::tree::writer::{OnExistingZnode, SubtreeWriter, WriteSummary};
@@ -42,6 +42,8 @@ pub struct CopyArgs {
     pub to_servers: Option<String>,
     #[command(flatten)]
     pub how: CopyOptions,
+    #[command(flatten)]
+    pub keeper: KeeperSourceArgs,
 }
 
 impl CopyOptions {
@@ -127,7 +129,7 @@ pub fn copy_subtree(
         return Err(CommandFailure::usage(message));
     }
 
-    warn_if_keeper(from);
+    args.keeper.check(from)?;
     crate::tree::znode::create_parents(to, &target)?;
     let progress = start_progress(ctx.shows_progress(), "copying", 0);
     let mut writer = args.how.writer(to, counters);

@@ -1,4 +1,4 @@
-//! Warns when the source of a copy is ClickHouse Keeper.
+//! Refuses a copy whose source is ClickHouse Keeper.
 //!
 //! Keeper's stats do not reveal its sequence counters. For a znode that Keeper has converted from
 //! ZooKeeper, the counter that zkctl derives can be half the true value. ClickHouse then reuses
@@ -6,25 +6,31 @@
 
 use zk_wire::Code;
 
-use crate::base::failure::Result;
-use crate::output::printer::print_notice;
+use crate::base::failure::{Result, refuse};
 use crate::session::client_session::ClientSession;
 
 /// A system znode of Keeper. zk-agent does not have it, even with `agent.keeperFeatures`.
 const API_VERSION_ZNODE: &str = "/keeper/api_version";
 
-/// Prints a warning if the source appears to be Keeper, or if that cannot be checked.
-pub fn warn_if_keeper(source: &ClientSession) {
-    match is_keeper(source) {
-        Ok(false) => {}
-        Ok(true) => print_notice(&format!(
-            "warning: the source appears to be ClickHouse Keeper, because {API_VERSION_ZNODE} \
-             exists. Its sequence counters can only be estimated, even with --exact, so ClickHouse \
-             can lose inserts if it uses the copy; see docs/guides/connect-clickhouse.md"
-        )),
-        Err(failure) => print_notice(&format!(
-            "warning: cannot check whether the source is ClickHouse Keeper: {failure}"
-        )),
+/// The option that allows a copy from Keeper.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct KeeperSourceArgs {
+    /// Copy from ClickHouse Keeper, although its sequence counters can only be estimated
+    #[arg(long)]
+    pub from_keeper: bool,
+}
+
+impl KeeperSourceArgs {
+    /// Fails if the source appears to be Keeper, unless the option allows that.
+    pub fn check(self, source: &ClientSession) -> Result<()> {
+        if self.from_keeper || !is_keeper(source)? {
+            return Ok(());
+        }
+        refuse(format!(
+            "the source appears to be ClickHouse Keeper, because {API_VERSION_ZNODE} exists. Its \
+             sequence counters can only be estimated, so ClickHouse can lose inserts if it uses \
+             the copy; see docs/guides/connect-clickhouse.md, or add --from-keeper"
+        ))
     }
 }
 

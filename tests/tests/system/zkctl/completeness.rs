@@ -41,14 +41,10 @@ fn no_failed_export_can_be_imported() {
 }
 
 #[test]
-fn a_world_readable_export_comes_with_a_warning() {
+fn other_users_cannot_read_an_export_unless_the_shell_has_created_it() {
     let server = server(ServerKind::Ours);
-    assert_eq!(sh(&server, "umask 027; ctl export / -f a; stat -c %a a").trim(), "640");
-    for target in ["-f b", "> c"] {
-        assert!(
-            sh(&server, &format!("umask 022; ctl export / {target}")).contains("world-readable")
-        );
-    }
+    assert_eq!(sh(&server, "umask 022; ctl export / -f a; stat -c %a a").trim(), "640");
+    assert!(sh(&server, "umask 022; ctl export / > b").contains("world-readable"));
 }
 
 #[test]
