@@ -206,11 +206,7 @@ fn confirm_users(
     }
     let descriptions = Vec::from_iter(differences.iter().map(ToString::to_string));
     let problem = format!("the members' users differ ({})", descriptions.join("; "));
-    if users::may_have_missed_change(&users) {
-        return job.confirm(&format!("{problem}, and {host} would get those of {}", model.name()));
-    }
-    checks::warn(host, &format!("{problem}, and this host gets those of {}", model.name()));
-    Ok(())
+    job.confirm(&format!("{problem}, and {host} would get those of {}", model.name()))
 }
 
 /// Lets the members reach a host that maps its own name to a loopback address.

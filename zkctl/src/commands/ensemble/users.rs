@@ -3,7 +3,7 @@
 //! The first user and any change of administrators take effect only at a restart. A marker file
 //! records that this restart is due, because a repeated job finds the users already changed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use zk_config::names::SASL_USERS;
@@ -216,33 +216,4 @@ pub fn password_checksums(member: &ManagedMember) -> Result<BTreeMap<String, u64
     let hasher = BuildHasherDefault::<DefaultHasher>::default();
     let users = passwords(member)?.into_iter();
     Ok(users.map(|(name, password)| (name, hasher.hash_one(password))).collect())
-}
-
-/// Returns whether a member may have missed a user's removal or new password. A missed change
-/// leaves an old and a new password. With more, each member has its own.
-pub fn may_have_missed_change(members: &[BTreeMap<String, u64>]) -> bool {
-    members.iter().flat_map(BTreeMap::keys).any(|name| {
-        let passwords = BTreeSet::from_iter(members.iter().map(|users| users.get(name)));
-        passwords.contains(&None) || passwords.len() == 2
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_password_of_its_own_on_each_member_is_no_missed_change() {
-        let is_missed = |passwords: &[Option<u64>]| {
-            let users = |password: &Option<u64>| {
-                BTreeMap::from_iter(password.map(|password| ("bob".to_owned(), password)))
-            };
-            may_have_missed_change(&Vec::from_iter(passwords.iter().map(users)))
-        };
-        assert!(!is_missed(&[1, 1, 1].map(Some)));
-        assert!(is_missed(&[2, 1, 1].map(Some)));
-        assert!(is_missed(&[Some(1), Some(2), Some(3), None]));
-        // The last member has joined with a copy of the leader's users.
-        assert!(!is_missed(&[1, 2, 3, 3].map(Some)));
-    }
 }
