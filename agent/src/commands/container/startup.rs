@@ -17,7 +17,9 @@ pub fn prepare(variables: &EnvVariables, host: &ContainerHost) -> Result<Prepare
     let mut prepared = configure(variables, host)?;
     let applied = ConfigWithJavaOptions::read(&prepared.config, variables);
     if let Some(directories) = applied.and_then(|applied| applied.directories()) {
-        prepared.warnings.extend(unused_data::warning(&directories, &host.volumes));
+        let is_explicit = variables.get("ZOO_DATA_DIR").is_some_and(|dir| !dir.is_empty())
+            || ConfigSelection::find(variables)?.file.is_some();
+        prepared.warnings.extend(unused_data::check(&directories, &host.volumes, is_explicit)?);
     }
     Ok(prepared)
 }

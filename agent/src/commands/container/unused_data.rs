@@ -1,7 +1,7 @@
 //! Looks for ZooKeeper's data on the mounted volumes when the server is about to start empty.
 //!
-//! Images keep their data in many places, such as `/opt/zookeeper-3.4.13/data`. Such data alone
-//! causes only a warning, because it may be a backup or belong to another server.
+//! Images keep their data in many places, such as `/opt/zookeeper-3.4.13/data`. Such data may also be
+//! a backup or belong to another server, so it does not stop a server whose directory is explicit.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::DirEntry;
@@ -20,28 +20,37 @@ const DEPTH_MAX: usize = 2;
 pub const ENTRIES_MAX: usize = 20_000;
 /// The time for the whole search. Each volume gets an equal share of the remaining time.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(2);
-/// The number of directories that the warning names. The rest are omitted.
+/// The number of directories that a message names. The rest are omitted.
 const REPORTED_MAX: usize = 5;
 
-/// Returns a warning if the server has no data, but a mounted volume does.
-pub fn warning([data, log]: &[PathBuf; 2], volumes: &[PathBuf]) -> Option<String> {
+/// Fails if the server has no data, but a mounted volume does. If the operator has chosen the data
+/// directory explicitly, this only returns a warning.
+pub fn check(
+    [data, log]: &[PathBuf; 2],
+    volumes: &[PathBuf],
+    is_explicit: bool,
+) -> Result<Option<String>, String> {
     if StoredDataFormat::of(DirectoryRole::Data, data) != StoredDataFormat::None
         || StoredDataFormat::of(DirectoryRole::Log, log) != StoredDataFormat::None
     {
-        return None;
+        return Ok(None);
     }
     let found = find(volumes);
     let names: Vec<_> =
         found.iter().take(REPORTED_MAX).map(|path| path.to_string_lossy()).collect();
-    (!names.is_empty()).then(|| {
-        format!(
-            "starting empty in {}, although a mounted volume has ZooKeeper data in {}; to use that \
-             data, set $ZOO_DATA_DIR and $ZOO_DATA_LOG_DIR, or dataDir and dataLogDir in a mounted \
-             configuration file",
-            data.display(),
-            names.join(", ")
-        )
-    })
+    if names.is_empty() {
+        return Ok(None);
+    }
+    let (data, names) = (data.display(), names.join(", "));
+    let advice = format!(
+        "a mounted volume has ZooKeeper data in {names}; to use that data, set $ZOO_DATA_DIR and \
+         $ZOO_DATA_LOG_DIR, or dataDir and dataLogDir in a mounted configuration file"
+    );
+    if is_explicit {
+        Ok(Some(format!("starting empty in {data}, although {advice}")))
+    } else {
+        Err(format!("{data} is empty, but {advice}. To start empty, set ZOO_DATA_DIR={data}"))
+    }
 }
 
 /// Returns the directories in `volumes` that hold ZooKeeper's or zk-agent's data.
@@ -156,6 +165,18 @@ mod tests {
         ] {
             assert_eq!(is_found(mount, file, Duration::from_secs(60)), expected, "{file}");
         }
+    }
+
+    #[test]
+    fn only_an_explicit_directory_may_start_empty_beside_data() {
+        let volume = tempfile::tempdir().unwrap();
+        let empty = ["data", "datalog"].map(|name| volume.path().join(name));
+        let check = |is_explicit| check(&empty, &[volume.path().to_owned()], is_explicit);
+        assert_eq!(check(false), Ok(None));
+        fs::create_dir_all(volume.path().join("old/version-2")).unwrap();
+        fs::write(volume.path().join("old/version-2/log.1"), "").unwrap();
+        assert!(check(false).unwrap_err().contains("To start empty, set ZOO_DATA_DIR="));
+        assert!(check(true).unwrap().unwrap().starts_with("starting empty"));
     }
 
     #[test]
