@@ -81,7 +81,9 @@ fn print_changes(
 ) -> Result<(), ToolError> {
     let (mut list, lag_warning) =
         search(settings, |search| ChangeList::search(search, &options.query))?;
-    let unprinted_warnings = list.warnings.clone();
+    let mut unprinted_warnings = list.warnings.clone();
+    let error = list.error.as_ref().map(ToString::to_string);
+    unprinted_warnings.retain(|warning| Some(warning) != error.as_ref());
     list.warnings.extend(lag_warning);
     let written = match options.output {
         HistoryOutputFormat::Json => writeln!(out, "{}", printable(&list.to_json().compact())),

@@ -54,7 +54,7 @@ pub struct ChangeList {
     pub unlisted_sessions: u64,
     /// Warnings about gaps in the listed range and about ambiguous times.
     pub warnings: Vec<String>,
-    /// The error that ended the search early, if any.
+    /// The reason why the list is incomplete, if it is.
     pub error: Option<HistoryError>,
     /// The number of changes in `entries`, and the total size of their text in bytes.
     pub size: (usize, usize),
@@ -100,6 +100,7 @@ impl ChangeList {
     pub fn search(search: HistorySearch<'_>, query: &HistoryQuery) -> Result<ChangeList> {
         let mut list = ChangeList::default();
         let mut unread: Option<Range<Zxid>> = None;
+        let mut gap = None;
         let searched = search.run(|history| {
             list.begins_ms = history.begins_ms;
             let range = match unread.take() {
@@ -113,8 +114,10 @@ impl ChangeList {
                     list.warnings.push(warning);
                 }
             }
+            gap = history.check_no_gap(&listed).err();
             extended
         });
+        list.error = gap;
 
         match (searched, unread) {
             (Ok(()), _) => {}

@@ -272,6 +272,12 @@ impl<'a> HistoryReader<'a> {
         gaps.chain(clock).collect()
     }
 
+    /// Fails if the server lacks any of the transactions in `txns`.
+    pub fn check_no_gap(&self, txns: &Range<Zxid>) -> Result<()> {
+        let gap = self.gaps.iter().find(|gap| gap.overlaps(txns));
+        gap.map_or(Ok(()), |gap| Err(HistoryError::InGap(*gap)))
+    }
+
     /// Splits the readable range at the segment boundaries, and returns the parts oldest first.
     pub(super) fn segment_ranges(&self) -> Vec<Range<Zxid>> {
         let Range { start, end } = self.txns;

@@ -318,6 +318,8 @@ pub(crate) fn remove_temporaries(dir: &Path) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
     use crate::disk::error::EXIT_LOCKED;
 
@@ -336,6 +338,21 @@ mod tests {
         drop(again);
         let error = DataDir::open(&dir, None, 2, 8).unwrap_err();
         assert!(error.to_string().contains("belongs to server 1"), "{error}");
+    }
+
+    #[test]
+    fn other_users_lose_their_access_and_the_group_keeps_it() {
+        let temp = tempfile::tempdir().unwrap();
+        let [data, logs] = ["data", "logs"].map(|name| temp.path().join(name));
+        let subdirectories = [&data, &logs].map(|dir| dir.join("zk-agent"));
+        for dir in &subdirectories {
+            fs::create_dir_all(dir).unwrap();
+            fs::set_permissions(dir, fs::Permissions::from_mode(0o2775)).unwrap();
+        }
+        DataDir::open(&data, Some(&logs), 1, 5).unwrap();
+        for dir in subdirectories {
+            assert_eq!(dir.metadata().unwrap().permissions().mode() & 0o7777, 0o2770);
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Resolves and locks the subdirectories of `dataDir` and `dataLogDir`.
 
-use std::os::unix::fs::MetadataExt;
+use std::fs::Permissions;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use zk_config::stored_data;
@@ -180,5 +181,16 @@ pub(crate) fn lock(dir: &Path) -> Result<FileLock> {
         return Err(DiskError::Locked { path });
     };
     copy_owner(&path, dir)?;
+    close_to_others(dir);
     Ok(lock)
+}
+
+/// Denies other users access to a directory, whose files hold all data regardless of ACLs.
+fn close_to_others(dir: &Path) {
+    let Ok(metadata) = dir.metadata() else { return };
+    if metadata.mode() & libc::S_IRWXO != 0 {
+        // Only the owner can do this. A container with an arbitrary user ID has access through its
+        // group, and must start all the same.
+        let _ = std::fs::set_permissions(dir, Permissions::from_mode(metadata.mode() & 0o7770));
+    }
 }
