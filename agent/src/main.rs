@@ -6,6 +6,7 @@ use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use nix::sys::stat::{Mode, umask};
 use zk_agent::commands::args::{self, AgentCommand};
 use zk_agent::commands::config_source::{default_config_file, load_offline, settings_source};
 use zk_agent::commands::offline::{self, DataDirCommand};
@@ -175,6 +176,9 @@ fn run_tool(tool: FileTool, mut arguments: ToolArguments) -> ExitCode {
     if config.is_none() && arguments.path.is_none() && !arguments.help {
         config = default_config_file();
     }
+
+    // An export contains all data, regardless of ACLs.
+    umask(umask(Mode::S_IRWXO) | Mode::S_IRWXO);
 
     let has_config = config.is_some();
     let default_dir = match load_offline(config, Vec::new(), false) {

@@ -56,6 +56,7 @@ pub fn run(
     let is_newest = past_state.is_none();
     let committed = if is_newest { committed_log(settings) } else { None };
     let is_incomplete = committed.is_some_and(|log| log.warning().is_some());
+    let problem = committed.and_then(|_| storage_problem(settings));
     let options = BackupOptions {
         data_dir: &settings.data_dir,
         log_dir: &settings.log_dir,
@@ -64,6 +65,7 @@ pub fn run(
         // A backup that is known to be incomplete must not displace others.
         keep: if is_incomplete { None } else { keep },
         now_ms: clock::now().wall_ms,
+        is_confirmed: committed.is_some() && !is_incomplete && problem.is_none(),
     };
     let BackupSummary { path, zxid, znodes, removed, member_id } = if to_stdout {
         let written = stream_backup(&options, past_state, &settings.core, &mut stdout().lock())?;
@@ -74,7 +76,7 @@ pub fn run(
     };
 
     if is_newest {
-        match staleness_warning(settings, committed, member_id, zxid) {
+        match staleness_warning(problem, committed, member_id, zxid) {
             Some(warning) => print_message(&format!("warning: {warning}")),
             None if committed.is_some() => report_backup(settings),
             None => {}
@@ -94,7 +96,7 @@ pub fn run(
 
 /// Returns a warning if a backup that ends at `zxid` may differ from the ensemble's latest state.
 fn staleness_warning(
-    settings: &OfflineToolSettings,
+    storage_problem: Option<String>,
     committed: Option<CommittedLog>,
     member_id: Option<i64>,
     zxid: Zxid,
@@ -110,7 +112,7 @@ fn staleness_warning(
         ));
     }
     // A member that cannot write its log stops applying transactions, while the others continue.
-    let problem = storage_problem(settings)?;
+    let problem = storage_problem?;
     Some(format!(
         "server {member} is unhealthy ({problem}), so the backup may lack committed transactions \
          after {zxid}; back up another member"

@@ -8,14 +8,13 @@
 use std::path::{Path, PathBuf};
 
 use zk_core::start::count_client_znodes;
-use zk_core::txn::TxnHeader;
 use zk_core::{Config, EnsembleId, LoadedState, StoredEpochs};
+use zk_wire::Zxid;
 use zk_wire::tool_output::ASIDE_DIRECTORY;
-use zk_wire::{Reader, Zxid};
 
 use super::restored_access::close_open_znodes;
 use super::tools::backup_writer::snapshot_bytes;
-use super::tools::stored_state::{self, StoredState};
+use super::tools::stored_state::{self, StoredState, newest_time_ms};
 use super::tools::txn_format::format_utc;
 use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::apache::import::read_epoch;
@@ -286,14 +285,6 @@ fn is_unused(paths: &DataPaths, epoch: i64) -> bool {
             LogExtentRecord::load(&paths.data),
             Ok(Some(LogExtentRecord { has_log: false, .. }))
         )
-}
-
-/// Returns the time of the last transaction. If only a snapshot is available, falls back to the
-/// latest modification time of any znode.
-fn newest_time_ms(state: &LoadedState, txn: Option<&[u8]>) -> i64 {
-    let header = txn.and_then(|txn| TxnHeader::decode(&mut Reader::new(txn)).ok());
-    let times = state.tree.in_slots(0, u32::MAX).0.map(|number| state.tree.stat(number).mtime_ms);
-    header.map(|header| header.time_ms).or_else(|| times.max()).unwrap_or(0)
 }
 
 /// Advances the state to `epoch`, and clears its sessions and membership. The sessions must end

@@ -8,13 +8,14 @@ use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
 use zk_core::start::count_client_znodes;
 use zk_core::{Config, LoadedState};
 use zk_wire::Zxid;
 
 use super::state_export::{load_snapshot, write_state};
-use super::stored_state::{self, BACKUP_PREFIX, StoredState, is_backup_name};
+use super::stored_state::{self, BACKUP_PREFIX, StoredState, is_backup_name, newest_time_ms};
 use crate::disk::apache::export::ExportDirectory;
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::paths::{DataPaths, timestamped_name};
@@ -44,6 +45,9 @@ pub struct BackupOptions<'a> {
     pub keep: Option<usize>,
     /// The current Unix time, which becomes part of the backup's name.
     pub now_ms: i64,
+    /// Whether a serving server has confirmed that the data is up to date. Only a standalone server
+    /// is up to date without that.
+    pub is_confirmed: bool,
 }
 
 /// A summary of a completed backup.
@@ -63,6 +67,9 @@ pub struct BackupSummary {
 /// Backs up the latest state, or `past` if it is given, and then removes the oldest backups in
 /// excess of `options.keep`.
 ///
+/// The backup of a member that may be outdated removes nothing, and is dated by its newest
+/// transaction. It therefore ranks below any backup with newer data.
+///
 /// # Errors
 /// Fails if the source is unreadable or inconsistent, or if the copy cannot be written and read
 /// back. Older backups are kept in that case.
@@ -72,12 +79,16 @@ pub fn write_backup(
     config: &Config,
 ) -> Result<BackupSummary> {
     let prefix = if past.is_some() { PAST_PREFIX } else { BACKUP_PREFIX };
+    let may_be_outdated = past.is_none() && !options.is_confirmed;
     let (StoredState { recovered, last_txn, .. }, member_id) = load_source(options, past, config)?;
+    let outdated_ms = (may_be_outdated && member_id.is_some())
+        .then(|| newest_time_ms(&recovered, last_txn.as_deref()).clamp(0, options.now_ms));
     let zxid = recovered.tree.last_zxid();
     create_dirs(options.to).context("create", options.to)?;
     clear_unfinished(options.to);
 
-    let name = format!("{}-{:x}", timestamped_name(prefix, options.now_ms), zxid.0);
+    let time_ms = outdated_ms.unwrap_or(options.now_ms);
+    let name = format!("{}-{:x}", timestamped_name(prefix, time_ms), zxid.0);
     let path = options.to.join(&name);
     let znodes = recovered.tree.len();
     if path.is_dir() {
@@ -93,13 +104,19 @@ pub fn write_backup(
         let finished = export.finish(&file, last_txn.as_deref(), recovered.epochs, member_id);
         finished.context("write", &staging)?;
         check_copy(&staging, recovered, || load_snapshot(&staging, config))?;
+        if let Some(time_ms) = outdated_ms {
+            // Checks of a backup's age look at this time.
+            let modified = UNIX_EPOCH + Duration::from_millis(time_ms.unsigned_abs());
+            let dated = fs::File::open(&staging).and_then(|dir| dir.set_modified(modified));
+            dated.context("set the time of", &staging)?;
+        }
         fs::rename(&staging, &path).context("rename the new backup to", &path)?;
     }
     sync_dir(options.to).context("sync", options.to)?;
 
     let removed = match options.keep {
-        Some(keep) => prune(options.to, keep, &name)?,
-        None => Vec::new(),
+        Some(keep) if outdated_ms.is_none() => prune(options.to, keep, &name)?,
+        _ => Vec::new(),
     };
     Ok(BackupSummary { path, zxid, znodes, removed, member_id })
 }

@@ -11,8 +11,7 @@ use zk_wire::tool_output::{EXPORTED_ZXID, VERIFIED_GOOD};
 use super::dump_log::{DumpOptions, TxnFilter, dump};
 use super::json_lines::write_subtree;
 use super::state_export::{
-    ExportSource, ExportSummary, SnapshotOutputFormat, TtlPolicy, export, load_snapshot,
-    print_state,
+    ExportSource, ExportSummary, SnapshotOutputFormat, export, load_snapshot, print_state,
 };
 use super::stored_state;
 use super::truncate_log::truncate_segment;
@@ -218,25 +217,15 @@ fn run_export(
 ) -> Result<(), ToolError> {
     let usage = |line: &str| ToolError::Usage(line.to_owned());
     let target = arguments.path.ok_or_else(|| usage("export needs a directory to write to"))?;
-    // Exporting a configured server is a rollback, which must not lose any znodes. An export with
-    // `--data-dir` may be meant only for inspection, so a warning is enough.
-    let ttl_policy = match (arguments.extended_types, &arguments.data_dir) {
-        (true, _) => TtlPolicy::Allow,
-        (false, Some(_)) => TtlPolicy::Warn,
-        (false, None) => TtlPolicy::Reject,
-    };
     let from = arguments.data_dir.or(default_dir);
     let from = from.ok_or_else(|| usage("no data directory was specified"))?;
-    let source =
-        ExportSource { data_dir: &from, log_dir: arguments.log_dir.as_deref(), ttl_policy };
-    let ExportSummary { zxid, znodes, sessions, member_id, ttl_warning } =
-        export(source, config, &target)?;
+    let source = ExportSource {
+        data_dir: &from,
+        log_dir: arguments.log_dir.as_deref(),
+        keeps_ttls: arguments.extended_types,
+    };
+    let ExportSummary { zxid, znodes, sessions, member_id } = export(source, config, &target)?;
 
-    if let Some(warning) = ttl_warning {
-        print_notice(&format!(
-            "warning: {warning}; start ZooKeeper with -Dzookeeper.extendedTypesEnabled=true"
-        ));
-    }
     if let Some(member) = member_id {
         print_notice(&uncommitted_warning(member, zxid));
     }

@@ -192,28 +192,16 @@ pub struct ExportSummary {
     /// The server ID, if the server was an ensemble member. A member's latest transactions may not
     /// be committed.
     pub member_id: Option<i64>,
-    /// A warning that lists the TTL znodes that ZooKeeper would delete.
-    pub ttl_warning: Option<String>,
 }
 
-/// The policy for exporting TTL znodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TtlPolicy {
-    /// Export TTL znodes, because ZooKeeper will run with `zookeeper.extendedTypesEnabled=true`.
-    Allow,
-    /// Export TTL znodes, but list them in a warning.
-    Warn,
-    /// Fail if there are any TTL znodes.
-    Reject,
-}
-
-/// The source directories and the TTL policy of an export.
+/// The source directories of an export, and what ZooKeeper will accept.
 #[derive(Clone, Copy, Debug)]
 pub struct ExportSource<'a> {
     pub data_dir: &'a Path,
     /// The `dataLogDir`, if it differs from the data directory.
     pub log_dir: Option<&'a Path>,
-    pub ttl_policy: TtlPolicy,
+    /// Whether ZooKeeper will run with `zookeeper.extendedTypesEnabled=true`.
+    pub keeps_ttls: bool,
 }
 
 /// Exports a stopped server's data to `out/version-2`, from which ZooKeeper can start. That
@@ -225,7 +213,7 @@ pub struct ExportSource<'a> {
 /// Returns [`DiskError::Locked`] if a server is running, and [`DiskError::Refused`] if ZooKeeper
 /// would delete some of the data or could not run with it. Recovery and write errors are passed on.
 pub fn export(source: ExportSource<'_>, config: &Config, out: &Path) -> Result<ExportSummary> {
-    let ExportSource { data_dir, log_dir, ttl_policy } = source;
+    let ExportSource { data_dir, log_dir, keeps_ttls } = source;
     let identity = data_dir.join("zk-agent/identity");
     let Some(identity) = DirectoryIdentity::load(&identity)? else {
         return Err(DiskError::Refused {
@@ -239,9 +227,7 @@ pub fn export(source: ExportSource<'_>, config: &Config, out: &Path) -> Result<E
     let recovery = recover(&mut dir, &mut load)?;
     let state = load.loader.finish();
 
-    let ttl_warning =
-        if ttl_policy == TtlPolicy::Allow { None } else { describe_ttl_znodes(&state.tree) };
-    if let (TtlPolicy::Reject, Some(detail)) = (ttl_policy, ttl_warning.as_ref()) {
+    if !keeps_ttls && let Some(detail) = describe_ttl_znodes(&state.tree) {
         return Err(DiskError::Refused {
             detail: format!("nothing was exported: {detail}"),
             remedy: "run ZooKeeper with -Dzookeeper.extendedTypesEnabled=true and confirm this \
@@ -272,7 +258,7 @@ pub fn export(source: ExportSource<'_>, config: &Config, out: &Path) -> Result<E
     finished.context("export to", out)?;
     let znodes = state.tree.len();
     let sessions = state.sessions.len();
-    Ok(ExportSummary { zxid, znodes, sessions, member_id: server_id, ttl_warning })
+    Ok(ExportSummary { zxid, znodes, sessions, member_id: server_id })
 }
 
 /// Returns a message that lists the TTL znodes, if there are any.

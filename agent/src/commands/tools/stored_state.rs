@@ -3,8 +3,9 @@
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
+use zk_core::txn::TxnHeader;
 use zk_core::{Config, LoadedState, StoredEpochs};
-use zk_wire::Zxid;
+use zk_wire::{Reader, Zxid};
 
 use super::state_export::{detect_compression, load_snapshot};
 use crate::disk::apache::stream::open;
@@ -153,6 +154,14 @@ pub fn load_file(path: &Path, config: &Config) -> Result<LoadedState> {
         restore::load(io::stdin().lock(), config)
     };
     loaded.map_err(|error| invalid(error.to_string()))
+}
+
+/// Returns the time of the last transaction. If only a snapshot is available, falls back to the
+/// latest modification time of any znode.
+pub(crate) fn newest_time_ms(state: &LoadedState, txn: Option<&[u8]>) -> i64 {
+    let header = txn.and_then(|txn| TxnHeader::decode(&mut Reader::new(txn)).ok());
+    let times = state.tree.in_slots(0, u32::MAX).0.map(|number| state.tree.stat(number).mtime_ms);
+    header.map(|header| header.time_ms).or_else(|| times.max()).unwrap_or(0)
 }
 
 /// Returns the newest backup if `path` is a directory of backups, and `path` itself otherwise.

@@ -349,16 +349,10 @@ fn znodes_with_a_ttl_are_exported_only_for_a_server_that_knows_them() {
     assert!(refused.contains("/t00, /t01") && refused.contains("/t09, ...;"), "{refused}");
     assert!(refused.contains("-Dzookeeper.extendedTypesEnabled=true"), "{refused}");
     assert!(!test.path().join("out").exists(), "nothing is written");
-    for (line, warnings) in
-        [(format!("--extended-types {dir}/a"), 0), (format!("--data-dir {dir} {dir}/b"), 1)]
-    {
-        let mut notices = Vec::new();
-        let done = export(&line, &mut notices).unwrap();
-        assert!(done.starts_with("exported zxid=0x5 znodes=16 "), "{done}");
-        // Ignore the separate warning about exporting an ensemble member.
-        notices.retain(|line| line.contains("/t00, /t01"));
-        assert_eq!(notices.len(), warnings, "{notices:?}");
-    }
+    let named = export(&format!("--data-dir {dir} {dir}/out"), &mut Vec::new());
+    assert_eq!(named.unwrap_err(), refused);
+    let done = export(&format!("--extended-types {dir}/out"), &mut Vec::new()).unwrap();
+    assert!(done.starts_with("exported zxid=0x5 znodes=16 "), "{done}");
 }
 
 /// Goal: quotas that would crash ZooKeeper prevent the export, and the error lists their znodes.
@@ -449,7 +443,15 @@ fn a_repeated_backup_is_checked_and_removes_old_ones() {
     let dir = test.path();
     let to = &test.path().join("backups");
     let make = |now_ms, keep| {
-        let wanted = BackupOptions { data_dir: dir, log_dir: dir, through: None, to, keep, now_ms };
+        let wanted = BackupOptions {
+            data_dir: dir,
+            log_dir: dir,
+            through: None,
+            to,
+            keep,
+            now_ms,
+            is_confirmed: true,
+        };
         write_backup(&wanted, None, &zk_core::Config::default())
     };
     let [oldest, older, newest] = [1000, 2000, 3000].map(|ms| make(ms, None).unwrap().path);
@@ -458,6 +460,37 @@ fn a_repeated_backup_is_checked_and_removes_old_ones() {
     fs::write(newest.join("version-2/snapshot.1"), b"damaged").unwrap();
     assert!(make(3500, Some(1)).is_err());
     assert!(older.is_dir(), "the last good backup stays");
+}
+
+/// Goal: the backups of a stopped member neither remove a newer backup nor outrank it.
+#[test]
+fn a_member_that_may_be_outdated_displaces_no_backup() {
+    let test = tempfile::tempdir().unwrap();
+    let (_dir, recovery, _) = recover_all(test.path()).unwrap();
+    let mut log = TestLog::start_at(RecoveredLogState { current: None, ..recovery.log });
+    log.writer.append(Zxid(1), &create_txn(1, TXN_TIME_MS));
+    log.writer.close().unwrap();
+    let dir = test.path();
+    let to = &test.path().join("backups");
+    let newer = to.join("zk-29990101T000000Z-9");
+    fs::create_dir_all(&newer).unwrap();
+    let later_ms = 40_000_000_000_000;
+    let paths = [later_ms, later_ms + 5000].map(|now_ms| {
+        let keep = Some(1);
+        let options = BackupOptions {
+            data_dir: dir,
+            log_dir: dir,
+            through: None,
+            to,
+            keep,
+            now_ms,
+            is_confirmed: false,
+        };
+        write_backup(&options, None, &zk_core::Config::default()).unwrap().path
+    });
+    assert_eq!(paths[0], paths[1], "the same data is stored once");
+    assert!(paths[0].metadata().unwrap().modified().unwrap().elapsed().unwrap().as_secs() > 86_400);
+    assert_eq!(super::stored_state::newest_backup(to), newer);
 }
 
 /// Goal: startup and `verify` reject a damaged segment if and only if the snapshot does not cover
@@ -620,6 +653,7 @@ fn a_member_is_backed_up_only_after_it_has_caught_up() {
             to,
             keep: Some(1),
             now_ms: 5000,
+            is_confirmed: true,
         };
         let result = write_backup(&options, None, &zk_core::Config::default());
         assert_eq!(result.is_ok(), is_allowed, "{accepted} {current} {txn:?}: {result:?}");
