@@ -127,9 +127,7 @@ pub fn recover(
 fn guard_imported_files(dir: &DataDir) {
     for imported in BTreeSet::from([dir.zookeeper_data(), dir.zookeeper_logs()]) {
         if let Err(error) = guard::add(imported) {
-            log::warn!(
-                "start: unguarded_switch reason=\"{error}; run `zkctl migrate guard` as root\""
-            );
+            log::warn!("start: guard_failed reason=\"{error}\"");
         }
     }
 }

@@ -5,11 +5,12 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use nix::unistd::{AccessFlags, Uid, User, eaccess, geteuid};
-use zk_config::stored_data::{MIGRATION_ORIGIN, MIGRATION_UNIT};
+use zk_config::stored_data::{MIGRATION_ORIGIN, MIGRATION_UNIT, ZOOKEEPER_GUARD};
 
 use super::ServerError;
+use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::directory::log_extent::LogExtentRecord;
-use crate::disk::directory::paths::{AGENT_DIR, ZOOKEEPER_DIR};
+use crate::disk::directory::paths::{AGENT_DIR, DataPaths, ZOOKEEPER_DIR};
 use crate::settings::ServerSettings;
 
 /// ZooKeeper's exit code for an inaccessible data directory.
@@ -40,7 +41,7 @@ pub(super) fn check(settings: &ServerSettings) -> Result<(), ServerError> {
 }
 
 /// Warns if `dataDir` is new while the default directory contains transactions. This is not an
-/// error, because the package starts a server there before the operator has chosen a directory.
+/// error, because a server may have run there before the operator has chosen a directory.
 pub(super) fn warn_of_data_left_behind(settings: &ServerSettings, default: Option<&Path>) {
     let is_new =
         [AGENT_DIR, ZOOKEEPER_DIR].iter().all(|name| !settings.data_dir.join(name).exists());
@@ -57,12 +58,16 @@ pub(super) fn warn_of_data_left_behind(settings: &ServerSettings, default: Optio
     }
 }
 
-/// Warns if the host was switched by a release that did not guard the replaced server's files.
-pub(super) fn warn_of_unguarded_switch(config: Option<&Path>) {
-    if let Some(config) = config
-        && config.with_added_extension(MIGRATION_ORIGIN).exists()
-        && !config.with_added_extension(MIGRATION_UNIT).exists()
-    {
+/// Warns if the server has replaced ZooKeeper, or was replaced by it, without a guard.
+pub(super) fn warn_of_unguarded_switch(paths: &DataPaths, config: Option<&Path>) {
+    let Some(config) = config else { return };
+    let is_unguarded = if config.with_added_extension(MIGRATION_ORIGIN).exists() {
+        !config.with_added_extension(MIGRATION_UNIT).exists()
+    } else {
+        ZooKeeperFiles::list(&paths.zookeeper_data).is_ok_and(|files| !files.is_empty())
+            && !paths.zookeeper_logs.join(ZOOKEEPER_GUARD).exists()
+    };
+    if is_unguarded {
         log::warn!(
             "start: unguarded_switch reason=\"the server that was replaced on this host can still \
              start on its outdated files; run `zkctl migrate guard --to {}`\"",

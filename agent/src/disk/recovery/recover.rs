@@ -8,7 +8,6 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use zk_config::stored_data::ZOOKEEPER_GUARD;
 use zk_core::StoredEpochs;
 use zk_wire::Zxid;
 
@@ -394,16 +393,10 @@ fn zookeeper_files_warning(dir: &DataDir) -> Option<String> {
         );
         return None;
     }
-    let is_guarded = dir.zookeeper_logs().join(ZOOKEEPER_GUARD).exists();
-    let guard_advice = if is_guarded {
-        ""
-    } else {
-        ". To keep ZooKeeper from starting, run `zkctl migrate guard`"
-    };
     Some(format!(
         "{zookeeper_dir} is stale: it ends at {imported}, and the current data is in {agent_dir}; \
          make backups with `zk-agent backup`, and remove the stale logs and snapshots when you no \
-         longer need them{guard_advice}"
+         longer need them"
     ))
 }
 

@@ -192,6 +192,18 @@ fn a_host_without_guards_gets_one_on_request() {
 }
 
 #[test]
+fn a_first_migration_does_not_replace_a_server_that_is_in_use() {
+    let host = Host::new();
+    says(&host.forth(&host.start_agent()), Some(0), &[]);
+    assert_eq!(zkctl(host.address, &["create", "/since"]).exit, 0);
+    // This is how a member looks that has joined later, once ZooKeeper is installed on its host.
+    fs::remove_dir_all(host.path("zookeeper/version-2").join(ZOOKEEPER_GUARD)).unwrap();
+    fs::remove_file(host.path("agent.cfg.migrated-from")).unwrap();
+    says(&host.forth("false"), Some(10), &["zk-agent already has data of its own"]);
+    assert!(host.has("/since"));
+}
+
+#[test]
 fn a_rollback_plans_the_current_membership_and_access_settings() {
     let host = Host::new();
     let members =

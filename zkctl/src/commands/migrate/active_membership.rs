@@ -28,7 +28,7 @@ pub fn find(
             return refuse("the membership is changing; wait until that has finished");
         }
         Some(report) => report.membership,
-        None => stored(agent, program)?,
+        None => stored_data(program, &agent.conf)?.members,
     };
     let Some(mut active) = active else { return Ok(Some(configured)) };
     if let Some(id) = agent.id.filter(|id| !active.servers.contains_key(id)) {
@@ -85,13 +85,13 @@ fn has_same_peers(one: &Ensemble, other: &Ensemble) -> bool {
     without_client_ports(one).same_members(&without_client_ports(other))
 }
 
-/// Reads the membership that the server has stored with its data.
-fn stored(agent: &ServerInstallation, program: &Path) -> Result<Option<Ensemble>> {
+/// Summarizes the data of the server with the configuration `config`, including its membership.
+pub fn stored_data(program: &Path, config: &Path) -> Result<StoredDataSummary> {
     let mut summary = Command::new(program);
-    summary.args(["recover", "--dry-run", "--json", "--config"]).arg(&agent.conf);
+    summary.args(["recover", "--dry-run", "--json", "--config"]).arg(config);
     let json = serde_json::from_str(&host::run_checked(&mut summary)?).unwrap_or_default();
     match StoredDataSummary::from_json(&json) {
-        Some(summary) => Ok(summary.members),
+        Some(summary) => Ok(summary),
         None => refuse(
             "zk-agent recover did not report the membership; install the same version of zk-agent \
              and zkctl",

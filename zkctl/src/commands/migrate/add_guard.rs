@@ -10,7 +10,7 @@ use super::records;
 use super::running_units::LoadedUnit;
 use super::service::{AGENT_UNIT, ServerService};
 use super::steps::print_progress;
-use super::switch::{STEP_TIMEOUT, ServerSwitch};
+use super::switch::ServerSwitch;
 use super::systemd_units::SystemdUnit;
 use super::undo::UndoStack;
 use crate::base::failure::{Result, refuse};
@@ -18,7 +18,7 @@ use crate::base::host::find_agent;
 use crate::base::zoo_cfg::SERVICE_CONFIG;
 use crate::session::context::CommandContext;
 
-pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to }: &GuardArgs) -> Result<()> {
+pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to, force }: &GuardArgs) -> Result<()> {
     let mut agent = ServerInstallation::read(to, ServerProgram::ZkAgent, None, "")?;
     agent.select(ctx);
     // After a migration in place, both servers use the same file.
@@ -35,6 +35,17 @@ pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to }: &GuardArgs) -> Result
         ));
     }
     let current = find_current(ctx, [&agent, &zookeeper], &data_dirs).map_err(unchanged)?;
+    if current == ServerProgram::ZooKeeper
+        && !force
+        && guard::current_program(&data_dirs)?.is_none()
+        && !data_dirs.has_export()
+    {
+        return refuse(
+            "migrate: ZooKeeper seems to have started on its files from before the migration, so it \
+             may lack writes that zk-agent has acknowledged; to keep zk-agent's data, stop \
+             ZooKeeper, start zk-agent and repeat this command. To keep ZooKeeper's data, add --force",
+        );
+    }
 
     let packaged = LoadedUnit::query(AGENT_UNIT).filter(|_| to == SERVICE_CONFIG);
     let agent_unit = agent.pid.and_then(LoadedUnit::of_process).or(packaged);
@@ -53,14 +64,18 @@ pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to }: &GuardArgs) -> Result
         ServerProgram::ZkAgent => (zookeeper_service, agent_service),
         ServerProgram::ZooKeeper => (agent_service, zookeeper_service),
     };
-    // The guard is added even if a dependent unit needs a change, because the data comes first.
-    match old.check_dependents() {
-        Ok(remarks) => remarks.iter().for_each(|remark| print_progress(ctx, remark)),
+    let guard = DataGuard::of(&data_dirs, old.program).path();
+    let switch = ServerSwitch::new(old, new, data_dirs, &agent);
+    // The guard is added even if a unit needs a change, because the data comes first.
+    match switch.old.check_no_conflict(&switch.new).and_then(|()| switch.old.check_dependents()) {
+        Ok(remarks) => {
+            for remark in remarks {
+                print_progress(ctx, &remark);
+            }
+        }
         Err(problem) => eprintln!("zkctl: warning: {problem}"),
     }
-
-    let guard = DataGuard::of(&data_dirs, old.program).path();
-    ServerSwitch { old, new, data_dirs, server: &agent, step_timeout: STEP_TIMEOUT }.add_guard()?;
+    switch.add_guard()?;
     if origin.is_some() {
         records::save_zookeeper(to, &zookeeper.conf, unit.as_deref(), &mut UndoStack::default())?;
     }

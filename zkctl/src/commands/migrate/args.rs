@@ -83,4 +83,7 @@ pub struct GuardArgs {
     /// zk-agent's configuration file
     #[arg(long, value_name = "FILE", default_value = crate::base::zoo_cfg::SERVICE_CONFIG)]
     pub to: PathBuf,
+    /// Keep ZooKeeper as the current server even if no rollback has given it zk-agent's data
+    #[arg(long)]
+    pub force: bool,
 }

@@ -15,9 +15,9 @@ use super::newest_data::ServerProgram;
 use super::plan::{DestinationPaths, MigrationPlan, PlanRow, SettingDisposition};
 use super::service::ServerService;
 use super::steps::{self, print_progress};
-use super::switch::{STEP_TIMEOUT, ServerSwitch};
+use super::switch::ServerSwitch;
 use super::undo::UndoStack;
-use super::{file_access, own_files, records};
+use super::{active_membership, file_access, own_files, records};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, find_agent};
 use crate::session::context::CommandContext;
@@ -32,21 +32,24 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Result<()>
     source.read_release(ctx);
     let agent = find_agent()?;
     let [data, log] = configured_dirs(common);
-    let mut switch = ServerSwitch {
-        old: ServerService::zookeeper(stop, source.pid, &source.conf, records::zookeeper_unit(to)),
-        new: ServerService::agent(common.start.as_deref(), None),
-        data_dirs: source.data_dirs_with(&agent, [&data, &log]),
-        server: &source,
-        step_timeout: STEP_TIMEOUT,
-    };
+    let mut switch = ServerSwitch::new(
+        ServerService::zookeeper(stop, source.pid, &source.conf, records::zookeeper_unit(to)),
+        ServerService::agent(common.start.as_deref(), None),
+        source.data_dirs_with(&agent, [&data, &log]),
+        &source,
+    );
     if switch.is_decided().map_err(unchanged)? {
         return resume(ctx, args, switch);
     }
 
     let dirs = AgentDirectories::choose(&source, args)?;
     let (plan, baseline) = check_settings(ctx, &source, &dirs, args)?;
-    let is_first_migration = records::zookeeper_config(to)?.is_none();
-    switch.check(ctx, is_first_migration).map_err(unchanged)?;
+    if records::zookeeper_config(to)?.is_some() {
+        switch.check_is_behind(ctx).map_err(unchanged)?;
+    } else if switch.is_unguarded()? && switch.data_dirs.has_files(ServerProgram::ZkAgent) {
+        check_is_unused(&agent, to).map_err(unchanged)?;
+    }
+    switch.check_units().map_err(unchanged)?;
     if common.dry_run {
         return Ok(());
     }
@@ -75,6 +78,20 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Result<()>
     let rollback = format!("zkctl migrate back-to-zookeeper --to {}", to.display());
     print_progress(ctx, &format!("to roll back, run: {rollback}"));
     Ok(())
+}
+
+/// Checks that a first migration would not replace the data of a zk-agent that is in use. A server
+/// that has only been started once does not count.
+fn check_is_unused(program: &Path, config: &Path) -> Result<()> {
+    if active_membership::stored_data(program, config).is_ok_and(|data| data.is_unused()) {
+        return Ok(());
+    }
+    let message = format!(
+        "zk-agent already has data of its own on this host; to replace it with ZooKeeper's, stop \
+         zk-agent and run zk-agent set-aside --config {}",
+        config.display()
+    );
+    Err(CommandFailure::new(exit::CHECK_FAILED, message))
 }
 
 /// Starts zk-agent on the data that it already has.

@@ -14,7 +14,7 @@
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
-use zk_config::stored_data::{GUARD_NOTE_FILE, guard_note};
+use zk_config::stored_data::{GUARD_NOTE_FILE, ZOOKEEPER_SUBDIRECTORY, guard_note};
 
 use super::newest_data::{MigrationDataDirs, ServerProgram};
 use crate::base::durable_file::{create_dirs, sync_directory};
@@ -89,12 +89,12 @@ impl DataGuard {
             }
             (true, _) => mark(&guard, state),
             (false, _) => {
-                create_like_parent(dir)?;
+                create_for_server(dir)?;
                 std::fs::create_dir(&staging)?;
                 let note = guard_note(self.program.name(), self.program.other().name());
                 std::fs::write(staging.join(GUARD_NOTE_FILE), note)?;
                 mark(&staging, state)?;
-                take_parents_owner(&staging)?;
+                take_owner(&staging, dir)?;
                 std::fs::rename(&staging, &guard)?;
                 sync_directory(&guard)
             }
@@ -151,21 +151,25 @@ fn mark(guard: &Path, state: GuardState) -> std::io::Result<()> {
     sync_directory(guard)
 }
 
-/// Creates `dir` for the owner of its parent, unless it exists.
-fn create_like_parent(dir: &Path) -> std::io::Result<()> {
+/// Creates a server's subdirectory for the user that owns the data, unless it exists.
+fn create_for_server(dir: &Path) -> std::io::Result<()> {
     if dir.is_dir() {
         return Ok(());
     }
     create_dirs(dir, 0o750)?;
-    take_parents_owner(dir)
+    // ZooKeeper may have access to a `dataDir` of root through its group.
+    let parent = host::parent(dir);
+    let zookeepers = parent.join(ZOOKEEPER_SUBDIRECTORY);
+    let is_roots = parent.metadata()?.uid() == 0;
+    take_owner(dir, if is_roots && zookeepers.is_dir() { &zookeepers } else { parent })
 }
 
-fn take_parents_owner(path: &Path) -> std::io::Result<()> {
+fn take_owner(path: &Path, model: &Path) -> std::io::Result<()> {
     if !nix::unistd::geteuid().is_root() {
         return Ok(());
     }
-    let parent = host::parent(path).metadata()?;
-    lchown(path, Some(parent.uid()), Some(parent.gid()))
+    let model = model.metadata()?;
+    lchown(path, Some(model.uid()), Some(model.gid()))
 }
 
 #[cfg(test)]

@@ -187,13 +187,13 @@ fn plan_switch<'a>(args: &InPlaceArgs, member: &'a LocalMember) -> ServerSwitch<
         };
         ServerService { shell: "bash", ..service }
     };
-    ServerSwitch {
-        old: service(target.other(), &args.stop, old.pid),
-        new: service(*target, &args.start, None),
-        data_dirs: old.data_dirs_with(agent, [&old.data_dir, &old.log_dir]),
-        server: old,
-        step_timeout: Duration::from_secs(args.wait.into()),
-    }
+    let switch = ServerSwitch::new(
+        service(target.other(), &args.stop, old.pid),
+        service(*target, &args.start, None),
+        old.data_dirs_with(agent, [&old.data_dir, &old.log_dir]),
+        old,
+    );
+    ServerSwitch { step_timeout: Duration::from_secs(args.wait.into()), ..switch }
 }
 
 /// Runs all checks, and returns the access rules that the new server must have.
@@ -205,7 +205,8 @@ fn check(
 ) -> Result<AccessBaseline> {
     let LocalMember { agent, old, addresses, .. } = member;
     let (target, conf) = (member.target, &args.config);
-    switch.check(ctx, false)?;
+    switch.check_is_behind(ctx)?;
+    switch.check_units()?;
     let required = match target {
         ServerProgram::ZkAgent => check_for_zk_agent(args, old, agent)?,
         ServerProgram::ZooKeeper => check_for_zookeeper(ctx, args, old, agent)?,

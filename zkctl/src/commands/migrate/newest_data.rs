@@ -90,6 +90,13 @@ impl MigrationDataDirs {
         self.files(program, "log").chain(self.files(program, "snapshot")).next().is_some()
     }
 
+    /// Returns whether ZooKeeper's directory is younger than zk-agent's, which shows that a rollback
+    /// without guards has replaced it with an export.
+    pub fn has_export(&self) -> bool {
+        let created = |dir: &Path| dir.metadata().and_then(|metadata| metadata.created()).ok();
+        created(&self.zookeeper_dirs[0]) > created(&self.agent_dirs[0])
+    }
+
     /// Returns whether `program` has logged transactions that the other program's files lack.
     pub fn is_ahead(&self, program: ServerProgram) -> bool {
         let last_modified = |program| {

@@ -12,7 +12,7 @@ use super::lost_protections::LostProtections;
 use super::newest_data::ServerProgram;
 use super::service::ServerService;
 use super::steps::{self, print_progress};
-use super::switch::{STEP_TIMEOUT, ServerSwitch};
+use super::switch::ServerSwitch;
 use super::undo::UndoStack;
 use super::zookeeper_config::ZooKeeperConfig;
 use super::{active_membership, records, request_limit, rollback_warnings, session_passwords};
@@ -26,18 +26,12 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -> Result<(
     agent.select(ctx);
     let program = find_agent()?;
     let recorded = records::zookeeper_unit(&common.to);
-    let switch = ServerSwitch {
-        old: ServerService::agent(common.stop.as_deref(), agent.pid),
-        new: ServerService::zookeeper(
-            common.start.as_deref(),
-            zookeeper.pid,
-            &zookeeper.conf,
-            recorded,
-        ),
-        data_dirs: zookeeper.data_dirs_with(&program, [&agent.data_dir, &agent.log_dir]),
-        server: &agent,
-        step_timeout: STEP_TIMEOUT,
-    };
+    let switch = ServerSwitch::new(
+        ServerService::agent(common.stop.as_deref(), agent.pid),
+        ServerService::zookeeper(common.start.as_deref(), zookeeper.pid, &zookeeper.conf, recorded),
+        zookeeper.data_dirs_with(&program, [&agent.data_dir, &agent.log_dir]),
+        &agent,
+    );
     if switch.is_decided().map_err(unchanged)? {
         print_progress(ctx, "ZooKeeper has the newest data, so nothing needs to be exported");
         if common.dry_run {
@@ -50,7 +44,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -> Result<(
         });
     }
 
-    switch.check(ctx, false).map_err(unchanged)?;
+    switch.check_is_behind(ctx).and_then(|()| switch.check_units()).map_err(unchanged)?;
     let membership = active_membership::find(ctx, &agent, &program).map_err(unchanged)?;
     let config =
         ZooKeeperConfig::plan(&agent, &zookeeper, membership.as_ref()).map_err(unchanged)?;

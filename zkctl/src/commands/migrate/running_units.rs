@@ -11,14 +11,13 @@ use crate::base::host::{self, run_checked};
 const SHELLS: [&str; 3] = ["sh", "bash", "dash"];
 
 /// The properties that list the units which depend on a unit, each with the setting that they use.
-const DEPENDENCIES: [(&str, &str); 7] = [
+const DEPENDENCIES: [(&str, &str); 6] = [
     ("RequiredBy", "Requires"),
     ("WantedBy", "Wants"),
     ("ConsistsOf", "PartOf"),
     ("RequisiteOf", "Requisite"),
     ("BoundBy", "BindsTo"),
     ("UpheldBy", "Upholds"),
-    ("ConflictedBy", "Conflicts"),
 ];
 
 /// A unit that systemd has loaded, with its properties at the time of the query.
@@ -73,6 +72,36 @@ impl LoadedUnit {
             || unit.property("SourcePath").contains("/init.d/")
             || unit.name.contains("zookeeper");
         is_own.then_some(unit)
+    }
+
+    /// Returns whether the unit runs a JVM other than `pid`, such as a Kafka broker.
+    pub fn runs_other_java(&self, pid: u32) -> bool {
+        let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+        let ids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
+        ids.filter(|id| *id != pid).any(|id| {
+            let read = |name| std::fs::read_to_string(format!("/proc/{id}/{name}"));
+            read("comm").is_ok_and(|name| name == "java\n")
+                && read("cgroup").is_ok_and(|cgroups| service_in(&cgroups) == Some(&self.name))
+        })
+    }
+
+    /// Returns whether the unit is running a main process.
+    pub fn has_main_process(&self) -> bool {
+        self.is_active() && self.property("MainPID") != "0"
+    }
+
+    /// Returns whether this unit names `other` in `Conflicts=`.
+    pub fn conflicts_with(&self, other: &LoadedUnit) -> bool {
+        let mut names = other.property("Names").split_whitespace();
+        names.any(|name| self.property("Conflicts").split_whitespace().any(|it| it == name))
+    }
+
+    /// Returns whether `systemctl disable` would remove a name of the unit, because that name is an
+    /// alias or a link to a file elsewhere.
+    pub fn is_named_by_link(&self) -> bool {
+        self.property("Names").contains(' ')
+            || !self.file().contains("/systemd/")
+            || Path::new(self.file()).is_symlink()
     }
 
     fn property(&self, name: &str) -> &str {

@@ -1,5 +1,6 @@
 //! Starts and stops one of the two servers, and keeps the services that depend on it running.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
@@ -60,10 +61,14 @@ impl ServerService {
         let of_stopped_server = || {
             let usual = command.is_none().then(|| USUAL_ZOOKEEPER_UNIT.to_owned());
             let starting = || SystemdUnit::find(conf, "").map(|unit| unit.name);
+            // A unit that is running something else is not this server's.
             LoadedUnit::query(&recorded.or_else(starting).or(usual)?)
+                .filter(|unit| !unit.has_main_process())
         };
         let unit = match pid {
-            Some(pid) => LoadedUnit::of_process(pid).or_else(|| named_in(command?)),
+            Some(pid) => LoadedUnit::of_process(pid)
+                .or_else(|| named_in(command?))
+                .filter(|unit| !unit.runs_other_java(pid)),
             None => command.and_then(named_in).or_else(of_stopped_server),
         };
         ServerService::new(ServerProgram::ZooKeeper, unit.map(|unit| unit.name), command)
@@ -79,7 +84,7 @@ impl ServerService {
             return Ok(());
         }
         let message = format!(
-            "no systemd unit of {} was found; specify a command with {option}, as in {option} \
+            "no systemd unit was found that runs only {}; specify a command with {option}, as in {option} \
              'systemctl {} NAME'",
             self.program.name(),
             option.trim_start_matches('-')
@@ -92,12 +97,29 @@ impl ServerService {
         let quorum = (self.unit.as_deref() == Some(AGENT_UNIT)).then_some(QUORUM_TARGET);
         let units = self.unit.as_deref().into_iter().chain(quorum).filter_map(LoadedUnit::query);
         let mut dependents: Vec<_> = units.flat_map(|unit| unit.dependents()).collect();
-        dependents.retain(|dependent| match dependent.setting {
-            // A copy of an older unit file may still conflict with ZooKeeper's unit.
-            "Conflicts" => dependent.name.starts_with("zk-agent"),
-            _ => !dependent.name.starts_with("zk-agent"),
-        });
+        dependents.retain(|dependent| !dependent.name.starts_with("zk-agent"));
         dependents
+    }
+
+    /// Fails if an attempt to start one of the two servers would stop the other.
+    pub fn check_no_conflict(&self, other: &ServerService) -> Result<()> {
+        let [Some(one), Some(other)] =
+            [self, other].map(|service| LoadedUnit::query(service.unit.as_ref()?))
+        else {
+            return Ok(());
+        };
+        for (unit, named) in [(&one, &other), (&other, &one)] {
+            if unit.conflicts_with(named) {
+                let message = format!(
+                    "an attempt to start the replaced server would stop the current one; remove \
+                     Conflicts={} from {} or its drop-in, and run systemctl daemon-reload",
+                    named.name,
+                    unit.file()
+                );
+                return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+            }
+        }
+        Ok(())
     }
 
     /// Describes what replacing this server means for each dependent unit. Fails if one of them
@@ -110,21 +132,25 @@ impl ServerService {
 
     /// Stops the old server. Units that require it keep running, or are started again.
     pub fn stop(&self, undo: &mut UndoStack) -> Result<()> {
-        let is_active = |name: &String| LoadedUnit::query(name).is_some_and(|it| it.is_active());
-        let names = self.dependents().into_iter().map(|dependent| dependent.name);
-        let running: Vec<String> = names.filter(is_active).collect();
+        let running = active_dependents(self.dependents());
         self.disable_companions(undo)?;
         match &self.command {
-            Some(command) => self.run(command, "stop")?,
-            None => self.stop_unit()?,
+            Some(command) if !self.is_plain_stop(command) => self.run(command, "stop")?,
+            _ => self.stop_unit()?,
         }
         if running.is_empty() {
             return Ok(());
         }
-        // An operator's `systemctl stop` has stopped these units too.
+        // An operator's command may have stopped these units too.
         let mut start = Command::new("systemctl");
         start.args(["start", "--no-block", "--job-mode=ignore-requirements", "--"]);
         run_checked(start.args(running)).map(drop)
+    }
+
+    /// Returns whether `command` only stops this server's unit.
+    fn is_plain_stop(&self, command: &str) -> bool {
+        matches!(Vec::from_iter(command.split_whitespace())[..], ["systemctl", "stop", _])
+            && named_in(command).is_some_and(|unit| self.unit == Some(unit.name))
     }
 
     /// Stops the unit, if there is one, without stopping the units that require ZooKeeper.
@@ -151,13 +177,19 @@ impl ServerService {
         self.unit.as_deref().map_or(Ok(()), |unit| systemctl(&["start", unit]))
     }
 
-    /// Sets whether the server starts at boot.
+    /// Sets whether the server starts at boot. A unit stays enabled if disabling it would remove a
+    /// name that other units use, because its guard keeps it from starting anyway.
     pub fn set_enabled(&self, is_enabled: bool, undo: &mut UndoStack) -> Result<()> {
         let Some(unit) = self.unit.clone() else { return Ok(()) };
-        let verb = |is_enabled| if is_enabled { "enable" } else { "disable" };
+        let must_stay = LoadedUnit::query(&unit).is_some_and(|unit| unit.is_named_by_link());
         let was_enabled = running_units::is_enabled(&unit);
-        systemctl(&[verb(is_enabled), "--quiet", &unit])?;
-        undo.push(move || systemctl(&[verb(was_enabled), "--quiet", &unit]));
+        let set = move |is_enabled| match (is_enabled, must_stay) {
+            (true, _) => systemctl(&["enable", "--quiet", &unit]),
+            (false, false) => systemctl(&["disable", "--quiet", &unit]),
+            (false, true) => Ok(()),
+        };
+        set(is_enabled)?;
+        undo.push(move || set(was_enabled));
         Ok(())
     }
 
@@ -180,7 +212,7 @@ impl ServerService {
         Ok(())
     }
 
-    /// Makes systemd skip ZooKeeper's unit while `guard` exists, or its directory is missing. A
+    /// Makes systemd skip ZooKeeper's unit while `guard` exists, or there is no snapshot. A
     /// skipped unit does not fail the units that require it, and is not restarted.
     pub fn skip_while_guarded(&self, guard: &Path) -> Result<()> {
         let (ServerProgram::ZooKeeper, Some(unit)) = (self.program, &self.unit) else {
@@ -191,7 +223,7 @@ impl ServerService {
         let escaped = |path: &Path| path.display().to_string().replace('%', "%%");
         let text = format!(
             "# zk-agent has replaced this server. A rollback with zkctl migrate removes this \
-             file.\n[Unit]\nConditionPathIsDirectory={}\nConditionPathExists=!{}\n",
+             file.\n[Unit]\nConditionPathExistsGlob={}/snapshot.*\nConditionPathExists=!{}\n",
             escaped(host::parent(&guard)),
             escaped(&guard)
         );
@@ -231,6 +263,19 @@ impl ServerService {
     }
 }
 
+/// Returns the running units among `dependents`, and those that depend on them in turn.
+fn active_dependents(mut dependents: Vec<DependentUnit>) -> BTreeSet<String> {
+    let mut active = BTreeSet::new();
+    while let Some(DependentUnit { name, .. }) = dependents.pop() {
+        if let Some(unit) = LoadedUnit::query(&name).filter(LoadedUnit::is_active)
+            && active.insert(name)
+        {
+            dependents.extend(unit.dependents());
+        }
+    }
+    active
+}
+
 /// Returns the unit that a systemctl command starts or stops.
 fn named_in(command: &str) -> Option<LoadedUnit> {
     // `supervisorctl stop zookeeper` does not refer to a unit, even if one has that name.
@@ -256,9 +301,6 @@ fn describe_dependents(
                 remarks.push(format!(
                     "{name} has {setting}={on}; it keeps running, and needs no change"
                 ));
-            }
-            ("Conflicts", _) => {
-                changes.push(format!("remove Conflicts={on} from {file} or its drop-in"));
             }
             _ => changes
                 .push(format!("replace {setting}={on} with Wants={on} in {file} or its drop-in")),

@@ -376,7 +376,7 @@ pub fn back_up(ctx: &CommandContext<'_>, config: &Path, data_dir: &Path, is_pack
         find_agent().and_then(|agent| {
             let mut backup = Command::new(agent);
             run_checked(backup.args(["backup", "--config"]).arg(config).arg("--to").arg(&to))?;
-            copy_owner(&to, data_dir)
+            copy_owner(&to, &data_dir.join("zk-agent"))
         })
     };
     if let Err(failure) = result {

@@ -22,7 +22,7 @@ use crate::session::context::CommandContext;
 use crate::session::four_letter::connect;
 
 /// How long to wait by default for the old server to stop, and for the new one to start serving.
-pub const STEP_TIMEOUT: Duration = Duration::from_secs(120);
+const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A switch from the server `old` to the server `new` on this host.
 pub struct ServerSwitch<'a> {
@@ -34,7 +34,20 @@ pub struct ServerSwitch<'a> {
     pub step_timeout: Duration,
 }
 
-impl ServerSwitch<'_> {
+impl<'a> ServerSwitch<'a> {
+    pub fn new(
+        mut old: ServerService,
+        mut new: ServerService,
+        data_dirs: MigrationDataDirs,
+        server: &'a ServerInstallation,
+    ) -> ServerSwitch<'a> {
+        // If one unit runs both programs in turn, only the operator's commands may change it.
+        if old.unit == new.unit {
+            (old.unit, new.unit) = (None, None);
+        }
+        ServerSwitch { old, new, data_dirs, server, step_timeout: STEP_TIMEOUT }
+    }
+
     fn guard(&self, service: &ServerService) -> DataGuard {
         DataGuard::of(&self.data_dirs, service.program)
     }
@@ -45,18 +58,33 @@ impl ServerSwitch<'_> {
         Ok(guard::current_program(&self.data_dirs)? == Some(self.new.program))
     }
 
-    /// Checks that the old server can be replaced, and prints the units that depend on it.
-    pub fn check(&self, ctx: &CommandContext<'_>, is_first_migration: bool) -> Result<()> {
-        // Without guards, only the files show who wrote last. Before the first migration, zk-agent
-        // may have newer files from a trial.
-        if guard::current_program(&self.data_dirs)?.is_none() && !is_first_migration {
-            let serving = self.server.srvr(ctx).map(|status| status.program);
-            self.data_dirs.check_is_behind(self.new.program, serving)?;
+    /// Returns whether neither server has a guard, so that only their files show who wrote last.
+    pub fn is_unguarded(&self) -> Result<bool> {
+        Ok(guard::current_program(&self.data_dirs)?.is_none())
+    }
+
+    /// Checks that the new server's own files are not newer than the old server's.
+    pub fn check_is_behind(&self, ctx: &CommandContext<'_>) -> Result<()> {
+        if !self.is_unguarded()? {
+            return Ok(());
         }
+        let serving = self.server.srvr(ctx).map(|status| status.program);
+        self.data_dirs.check_is_behind(self.new.program, serving)
+    }
+
+    /// Checks that the old server can be replaced, and prints the units that this affects.
+    pub fn check_units(&self) -> Result<()> {
         if self.is_port_open() {
             self.old.check_is_known("--stop")?;
         }
         self.new.check_is_known("--start")?;
+        self.old.check_no_conflict(&self.new)?;
+        if let Some(unit) = &self.old.unit {
+            eprintln!(
+                "zkctl: {} runs as {unit}, which will not start again",
+                self.old.program.name()
+            );
+        }
         for remark in self.old.check_dependents()? {
             eprintln!("zkctl: {remark}");
         }
