@@ -12,6 +12,7 @@ packages:
   - zk-agent
   - zkctl
 runcmd:
+  - [systemctl, enable, zk-agent]
   # Each host finds its id by its name. The quorum forms when the last one has started.
   - [zkctl, cluster, init, zk1, zk2, zk3]
   - [zkctl, --timeout, "600", wait, --quorum]
