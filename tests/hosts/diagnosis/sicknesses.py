@@ -129,6 +129,7 @@ def disk_wiped_while_one_is_stopped(roles: Roles) -> Expectation:
 @sickness
 def host_reinstalled(roles: Roles) -> Expectation:
     roles.sick.shell(f"{STOP} && dpkg --purge zk-agent && rm -rf {VOLUME}/* /etc/zk-agent && dpkg -i zk-agent_*.deb")
+    roles.sick.shell("systemctl enable --now zk-agent")
     return Expectation({roles.sick: "standalone"}, MISSING)
 
 

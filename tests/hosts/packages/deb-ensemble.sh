@@ -9,12 +9,12 @@ ensemble_is_upgraded() { # ensemble_is_upgraded NETWORK
         give "$name"
         apt_on "$name" first > /dev/null
         # Follow the instructions in the file's comments.
-        sh_on "$name" "systemctl stop zk-agent
+        sh_on "$name" "install -d -o zk-agent -g zk-agent -m 750 /var/lib/zk-agent
             sed -i '/^clientPort/d' /etc/zk-agent/zoo.cfg
             printf 'initLimit=10\nsyncLimit=5\n$lines' >> /etc/zk-agent/zoo.cfg
-            rm -rf /var/lib/zk-agent/zk-agent; echo ${name#h} > /var/lib/zk-agent/myid"
+            echo ${name#h} > /var/lib/zk-agent/myid"
     done
-    for name in h1 h2 h3; do on "$name" systemctl start zk-agent; done
+    for name in h1 h2 h3; do on "$name" systemctl enable --quiet --now zk-agent; done
     check "three hosts are an ensemble" wait_for on h1 zkctl -s "$servers" --timeout 2 create /three x
     for name in h1 h2 h3; do check "$name serves in it" wait_for is x on "$name" zkctl get /three; done
     load_on h1 "$servers"

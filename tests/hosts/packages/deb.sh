@@ -29,16 +29,29 @@ give() { # give NAME: the packages of both versions
     host_copy "$next"/zk-agent_*.deb "$next"/zkctl_*.deb "$1:/srv/next"
 }
 version_on() { on "$1" dpkg-query -W -f '${Version}' zk-agent; }
+enabled_units() { on h1 systemctl list-unit-files --no-legend --state=enabled 'zk-agent*' | cut -d' ' -f1; }
+running_units() { on h1 systemctl list-units --plain --no-legend --state=active,activating 'zk-agent*' | cut -d' ' -f1; }
+
+# A stand-in for ZooKeeper, which listens on the client port.
+start_zookeeper() { # start_zookeeper UNIT [PORT]
+    on h1 systemd-run --quiet --collect --unit "$1" python3 -m http.server -b 127.0.0.1 -d /srv "${2:-2181}"
+    wait_for says ":${2:-2181} .*python3" on h1 ss -Hltnp
+}
 
 is_installed() {
     check "apt install" apt_on h1 first
+    check "... says how to start" grep -q 'systemctl enable --now zk-agent' "$packages_before"
+    check "... enables no unit" is "" enabled_units
+    check "... starts no unit" is "" running_units
+    # systemd does this at the first boot of an image.
+    on h1 systemctl preset-all --preset-mode=enable-only 2> /dev/null
+    check "the presets enable no unit" is "" enabled_units
+    check "systemctl enable --now" on h1 systemctl enable --now zk-agent
     local us
     us=$(($(property h1 ActiveEnterTimestampMonotonic) - $(property h1 InactiveExitTimestampMonotonic)))
-    check "it serves when apt returns" says '^zookeeper$' serves h1
+    check "... serves when it returns" says '^zookeeper$' serves h1
     check "... at its first start, after ${us} us" is 0 property h1 NRestarts
-    check "it is enabled" is enabled on h1 systemctl is-enabled zk-agent
-    check "timers and socket are the administrator's" sh_on h1 '! systemctl is-enabled -q zk-agent.socket &&
-        ! systemctl is-enabled -q zk-agent-backup.timer'
+    check "timers and socket are the administrator's" is zk-agent.service enabled_units
     check "it listens on loopback only" sh_on h1 'ss -Hltn | grep 127.0.0.1:2181 > /dev/null &&
         ! ss -Hltnp | grep zk-agent | grep -v 127.0.0.1:2181'
     check "as its own user" is zk-agent on h1 stat -c %U /var/lib/zk-agent/zk-agent
@@ -131,6 +144,7 @@ is_upgraded() {
     check "... it is the new version" is "$packages_version-2" version_on h1
     starts=$(sh_on h1 'journalctl -u zk-agent --cursor-file=/tmp/cursor -o cat | grep -c "^Started zk-agent"')
     check "... restarted once: $starts" test "$starts" = 1
+    check "... still enabled" is zk-agent.service enabled_units
     refuses "... another process" is "$before" property h1 MainPID
     check "... serves" wait_for serves h1
     sh_on h1 'kill -TERM $(cat /tmp/connects.pid)'
@@ -157,12 +171,13 @@ is_upgraded() {
 }
 
 lives_beside_zookeeper() {
-    sh_on h1 'printf "[Service]\nExecStart=/bin/sleep 1000\n" > /run/systemd/system/zookeeper.service
-        systemctl daemon-reload; systemctl start zookeeper'
-    check "starting zookeeper stops zk-agent" wait_for is inactive property h1 ActiveState
-    on h1 systemctl start zk-agent
-    check "... and the other way round" wait_for is inactive property h1 ActiveState zookeeper
-    sh_on h1 'rm /run/systemd/system/zookeeper.service; systemctl daemon-reload'
+    local pid
+    pid=$(property h1 MainPID)
+    start_zookeeper zookeeper 2182
+    check "starting zookeeper does not stop zk-agent" is "$pid" property h1 MainPID
+    on h1 systemctl restart zk-agent
+    check "... nor the other way round" is active property h1 ActiveState zookeeper
+    on h1 systemctl stop zookeeper
 }
 
 is_removed() {
@@ -171,33 +186,46 @@ is_removed() {
     check "... keeps settings and data" sh_on h1 'test -e /etc/zk-agent/zoo.cfg && test -e /var/lib/zk-agent/zk-agent'
     check "and it comes back" apt_on h1 first
     check "... with its data" wait_for is here on h1 zkctl get /kept
+    check "... still enabled" is zk-agent.service enabled_units
+    on h1 apt-get remove -q -y zk-agent > /dev/null
+    start_zookeeper confluent-zookeeper
+    check "it comes back after ZooKeeper has taken its port" apt_on h1 first
+    check "... says so" grep -q 'another program listens on port 2181' "$packages_before"
+    check "... and is neither enabled nor started" is "" eval 'enabled_units; running_units'
+    on h1 systemctl stop confluent-zookeeper
+    on h1 apt-get remove -q -y zk-agent > /dev/null
+    check "a disabled one comes back" apt_on h1 first
+    check "... and stays disabled" is "" eval 'enabled_units; running_units'
+    on h1 systemctl enable --quiet zk-agent
+    on h1 apt-get remove -q -y zk-agent > /dev/null
+    sh_on h1 'printf "#!/bin/sh\nexit 101\n" > /usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d'
+    check "it comes back where the host's policy says no" apt_on h1 first
+    check "... and is not started" is "" running_units
+    on h1 rm /usr/sbin/policy-rc.d
     check "apt purge" sh_on h1 'apt-get purge -q -y zk-agent > /tmp/purge 2>&1; ! test -e /etc/zk-agent'
     check "... keeps data, and says so" sh_on h1 'test -e /var/lib/zk-agent/zk-agent &&
         grep -q "/var/lib/zk-agent is kept" /tmp/purge'
     check "... leaves no unit" sh_on h1 '! find /etc/systemd /lib/systemd -name "zk-agent*" | grep .'
-    sh_on h1 'printf "#!/bin/sh\nexit 101\n" > /usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d'
-    check "apt install where the host's policy says no" apt_on h1 first
-    check "... enables it and does not start it" sh_on h1 'systemctl is-enabled -q zk-agent &&
-        ! systemctl is-active -q zk-agent'
+    apt_on h1 first > /dev/null
     check "purge with ZK_AGENT_PURGE_DATA=1 takes the data" \
         sh_on h1 'ZK_AGENT_PURGE_DATA=1 apt-get purge -q -y zk-agent && ! test -e /var/lib/zk-agent'
-    on h1 rm /usr/sbin/policy-rc.d
 }
 
 comes_beside_zookeeper() {
-    sh_on h1 'printf "[Service]\nExecStart=/bin/sleep 1000\n" > /run/systemd/system/zookeeper.service
-        systemctl daemon-reload; systemctl start zookeeper'
-    check "apt install beside a zookeeper that runs" apt_on h1 first
+    start_zookeeper confluent-zookeeper
+    check "apt install beside a ZooKeeper that runs" apt_on h1 first
     check "... says how to take its place" grep -q 'zkctl migrate from-zookeeper' "$packages_before"
-    check "... leaves it alone" is active property h1 ActiveState zookeeper
-    check "... neither starts nor is enabled" sh_on h1 '! systemctl is-active -q zk-agent &&
-        ! systemctl is-enabled -q zk-agent'
-    check "... not by an upgrade either" apt_on h1 next
-    check "... which leaves both as they are" sh_on h1 'systemctl is-active -q zookeeper &&
-        ! systemctl is-active -q zk-agent && ! systemctl is-enabled -q zk-agent'
-    sh_on h1 'systemctl stop zookeeper; rm /run/systemd/system/zookeeper.service; systemctl daemon-reload'
+    check "... neither starts nor is enabled" is "" eval 'enabled_units; running_units'
+    check "an upgrade there" apt_on h1 next
+    check "... does not enable or start it either" is "" eval 'enabled_units; running_units'
+    check "... and leaves ZooKeeper alone" is active property h1 ActiveState confluent-zookeeper
+    on h1 systemctl stop confluent-zookeeper
     check "it is enabled and started by hand" on h1 systemctl enable --now zk-agent
     check "... and serves" serves h1
+    on h1 systemctl disable --quiet zk-agent
+    check "a downgrade after it was disabled" apt_on h1 first
+    check "... leaves it disabled" is "" enabled_units
+    check "... and running" wait_for serves h1
     sh_on h1 'ZK_AGENT_PURGE_DATA=1 apt-get purge -q -y zk-agent' > /dev/null
 }
 

@@ -127,7 +127,11 @@ prints() { # prints HOST LINE WORDS
     said=$(try "$1" "$2" | xargs) || true
     [ "$said" = "$3" ] || fail "$1: $2: \"$said\" instead of \"$3\""
 }
-reinstall() { on "$1" 'rm -rf test && (ZK_AGENT_PURGE_DATA=1 apt purge zk-agent && apt install ./*.deb) > /dev/null 2>&1'; }
+install_on() { on "$1" '(apt install ./*.deb && systemctl enable --now zk-agent) > /dev/null 2>&1'; } # install_on HOSTS
+reinstall() { # reinstall HOSTS
+    on "$1" 'rm -rf test && ZK_AGENT_PURGE_DATA=1 apt purge zk-agent > /dev/null 2>&1'
+    install_on "$1"
+}
 
 stays_secured() { # stays_secured HOST: no procedure may reopen the plaintext port or stop requiring a login
     prints "$1" "ss -Hltn sport = 2181
@@ -191,7 +195,7 @@ install_hosts() {
     on "$three zk4 zk5" "mkdir -p ~/.ssh && echo '$(try "$admin_host" 'cat ~/.ssh/id_ed25519.pub')' > ~/.ssh/authorized_keys"
 
     admin_host=zk1 job 'Build from source and install the packages'
-    on 'zk4 zk5' 'apt install ./*.deb > /dev/null 2>&1'
+    install_on 'zk4 zk5'
 }
 
 secure_the_ensemble() {

@@ -111,7 +111,7 @@ def boot_vm(root: Path) -> bool:
             run("dpkg-deb", "--extract", deb, root)
     (kernel,) = root.glob("boot/vmlinuz-*")
     run("chroot", root, "depmod", kernel.name.removeprefix("vmlinuz-"))
-    run("chroot", root, "sh", "-c", "dpkg --install /srv/debs/*.deb")
+    run("chroot", root, "sh", "-c", "dpkg --install /srv/debs/*.deb && systemctl enable zk-agent")
     (root / "etc/sysctl.d").mkdir(exist_ok=True)
     (root / "etc/sysctl.d/99-hardening.conf").write_text("user.max_user_namespaces = 0\n")
     # Without udev, systemd would wait forever for a device in /dev, so the mount names a link to it.

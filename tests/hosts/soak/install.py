@@ -28,7 +28,7 @@ def install_packages(host: Host, directory: str) -> str:
 def create_ensemble() -> None:
     for host in HOSTS:
         install_packages(host, "previous")
-        host.shell(f"zkctl cluster init {NAMES}")
+        host.shell(f"systemctl enable zk-agent; zkctl cluster init {NAMES}")
     for host in HOSTS:
         host.wait_until_synced()
 

@@ -32,14 +32,16 @@ boots() { # boots SUITE
     check "$1: systemd $version is PID 1, 254 or newer" test "$version" -ge 254
     host_copy "$DEBS"/zk-agent_*.deb "$DEBS"/zkctl_*.deb "$here/connects.py" h1:/srv
     check "apt install" sh_on 'DEBIAN_FRONTEND=noninteractive apt-get install -q -y /srv/*.deb'
-    check "it serves when apt returns" says '^zookeeper$' serves
+    check "... starts nothing" is inactive property ActiveState
+    check "systemctl enable --now" on systemctl enable --now zk-agent
+    check "... serves when it returns" says '^zookeeper$' serves
 }
 
 has_the_drop_in() {
     local unit key
     for unit in zk-agent zk-agent@two; do
         check "$unit has the drop-in" says '/10-systemd-254\.conf' property DropInPaths "$unit"
-        for key in RestartSteps=5 RestartMaxDelayUSec=5s RestartMode=direct; do
+        for key in RestartSteps=5 RestartMaxDelayUSec=5s RestartMode=normal; do
             check "... $key" is "${key#*=}" property "${key%%=*}" "$unit"
         done
     done
@@ -106,16 +108,10 @@ refuses_nobody() { # refuses_nobody WHAT SCRIPT: what makes another process of i
 }
 
 keeps_its_sockets() {
-    local bound
     check "systemd has the socket" says kept-client on systemd-analyze fdstore zk-agent.service
     check "... for restarts only" is restart property FileDescriptorStorePreserve
     refuses_nobody restart 'systemctl restart zk-agent'
-    sh_on 'printf "[Unit]\nBindsTo=zk-agent.service\nAfter=zk-agent.service\n[Service]\nExecStart=sleep infinity\n" \
-        > /run/systemd/system/bound.service; systemctl daemon-reload; systemctl start bound'
-    bound=$(property MainPID bound)
     refuses_nobody SIGKILL 'kill -9 $(systemctl show -P MainPID zk-agent)'
-    check "... and what is bound to it runs (RestartMode)" wait_for is active property ActiveState bound
-    [ "$version" -lt 257 ] || check "... as the same process" is "$bound" property MainPID bound
 }
 
 # Each failure is waited for a little longer than the one before, until reset-failed.
@@ -129,6 +125,26 @@ fails_again_and_again() {
     on systemctl reset-failed zk-agent
     check "reset-failed makes it 1 s again, of a server that runs" is 1s property RestartUSecNext
     check "... and it is the same process" serves
+}
+
+# systemd keeps trying in the background, but whoever asked for the start must get an answer.
+reports_a_failed_start() {
+    local drop_in=/run/systemd/system/zk-agent.service.d
+    sh_on "mkdir -p $drop_in && printf '[Service]\nReadWritePaths=/srv/disk\n' > $drop_in/disk.conf && systemctl daemon-reload"
+    check "a restart without a directory fails" fails_with 'Job for zk-agent.service failed' \
+        on timeout "$DEADLINE_S" systemctl restart zk-agent
+    on mkdir /srv/disk
+    check "... and the server returns with the directory" wait_for serves
+    sh_on "printf '[Service]\nExecStartPre=+/usr/bin/test -e /srv/allowed\n' > $drop_in/disk.conf && systemctl daemon-reload"
+    check "an upgrade whose restart fails ends" on timeout "$DEADLINE_S" sh -c 'dpkg -i /srv/zk-agent_*.deb'
+    check "... and says so" grep 'zk-agent.service did not restart' "$packages_before"
+    sh_on "systemctl stop zk-agent; rm -r $drop_in; systemctl daemon-reload
+        systemd-run --quiet --unit other python3 -m http.server -b 127.0.0.1 -d /srv/disk 2181"
+    wait_for says :2181 on ss -Hltn
+    check "a start on a taken port fails" fails_with 'Job for zk-agent.service failed' \
+        on timeout "$DEADLINE_S" systemctl start zk-agent
+    on systemctl stop other
+    check "... and the server returns when the port is free" wait_for serves
 }
 
 is_watched() {
@@ -181,6 +197,7 @@ for suite in "$@"; do
     is_run
     keeps_its_sockets
     fails_again_and_again
+    reports_a_failed_start
     is_watched
     has_company
     is_stopped
