@@ -276,6 +276,7 @@ everything() {
     folder clickhouse-venv venv "$python" "$here/clients/applications/clickhouse-requirements.txt"
     folder clickhouse-engine-venv venv "$python" "$here/clients/applications/clickhouse-engine-requirements.txt"
     folder examples-venv venv "$python" "$here/../docs/examples/python/requirements.txt"
+    folder ansible-venv venv "$python" "$here/hosts/deploy/ansible-requirements.txt"
     folder root-bookworm host_root bookworm locales
     installation_roots
     for name in bullseye bookworm trixie; do folder needrestart-$name host_debs $name needrestart; done

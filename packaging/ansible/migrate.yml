@@ -1,4 +1,4 @@
-# Replaces Debian's zookeeper by zk-agent, member by member, the leader last:
+# Replaces ZooKeeper with zk-agent, member by member, the leader last:
 #   ansible-playbook -i inventory.yml migrate.yml
 #
 # The group zk_agent names the hosts of the old ensemble. Settings and data come from the hosts, so the role's
@@ -16,10 +16,10 @@
         tasks_from: prepare
     - name: Refuse a running zk-agent that was not migrated
       ansible.builtin.assert:
-        that: not zk_agent_is.unit.startswith('active') or zk_agent_is.migrated
+        that: not zk_agent_is.unit.startswith('active') or zk_agent_is.migrated != ''
         fail_msg: >-
           zk-agent runs here, and nothing was migrated to it. Put the old server back first:
-          systemctl disable --now zk-agent, systemctl start zookeeper
+          run systemctl disable --now zk-agent, and start ZooKeeper
         quiet: true
     - name: Skip migrated hosts
       ansible.builtin.group_by:
@@ -33,7 +33,7 @@
   become: true
   gather_facts: false
   tasks:
-    - name: Install the packages without starting them
+    - name: Install the packages
       ansible.builtin.include_role:
         name: zk_agent
         tasks_from: packages-at-rest

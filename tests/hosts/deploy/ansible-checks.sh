@@ -14,6 +14,7 @@
 #   writes_are_there ZNODE    fails unless each host has all writes, and no wait was too long
 #
 #   BINARIES   folder of zkctl for the client (target/dist)
+#   ANSIBLE_NEWEST=1 uses the newest supported ansible-core instead of Debian's, which is the oldest
 #   ANSIBLE_SPENT=1  prints the time of each task
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 target=$(realpath -m "${CARGO_TARGET_DIR:-$top/target}")
@@ -24,6 +25,12 @@ temp_dir
 export HOSTS_DIR=$work/docker
 . "$top/tests/hosts/systemd/hosts.sh"
 export ANSIBLE_CONFIG=$top/packaging/ansible/ansible.cfg
+# Later releases of Ansible provide facts only in ansible_facts.
+export ANSIBLE_INJECT_FACT_VARS=false
+if [ -n "${ANSIBLE_NEWEST:-}" ]; then
+    need "$ZKPEER/ansible-venv/bin/ansible-playbook"
+    PATH=$ZKPEER/ansible-venv/bin:$PATH
+fi
 [ -z "${ANSIBLE_SPENT:-}" ] || export ANSIBLE_CALLBACKS_ENABLED=ansible.posix.profile_tasks
 
 on_failure() {

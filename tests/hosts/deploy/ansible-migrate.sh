@@ -8,7 +8,7 @@
 # Method: three hosts with systemd as PID 1 and Debian's packages zookeeper and zookeeperd, their settings
 # where Debian has them; the packages of this tree; clients on this machine.
 #   DEBS       folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
-#   BINARIES, ANSIBLE_SPENT    as in ansible-checks.sh
+#   BINARIES, ANSIBLE_NEWEST, ANSIBLE_SPENT    as in ansible-checks.sh
 # Needs root.
 set -euo pipefail
 HOSTS_ROOT=java
@@ -101,6 +101,12 @@ units_are() { # units_are WHEN RUNS RESTS: the one is active and enabled, the ot
     done
 }
 
+# --- the role does not set up an empty server beside ZooKeeper, even on another port
+! play beside site.yml -e zk_agent_client_port=2182 2> /dev/null || fail "site.yml has run beside ZooKeeper"
+[ "$(grep -c '^fatal.*ZooKeeper runs on this host' "$work/beside.log")" = 3 ] || fail "$(tail -n 20 "$work/beside.log")"
+! host_exec zk1 test -e /usr/bin/zk-agent || fail "site.yml has installed the packages beside ZooKeeper"
+say "site.yml refuses the hosts of ZooKeeper"
+
 # --- a setting that is not supported, on one host of three
 conf() { host_exec zk$1 sh -c 'cat /etc/zookeeper/conf/* /etc/zk-agent/* 2> /dev/null; ls /var/lib/zk-agent' | sha256sum; }
 host_exec zk2 sh -c 'echo secureClientPort=2182 >> /etc/zookeeper/conf/zoo.cfg'
@@ -118,8 +124,7 @@ host_exec zk2 sed -i '/^secureClientPort/d' /etc/zookeeper/conf/zoo.cfg
 say "a setting that is not supported stopped it on all hosts, $((SECONDS - began)) s"
 
 # --- one that was started beside the old server and took its place, without its data
-# Its first try may find the port still taken.
-host_exec zk3 systemctl start zk-agent 2> /dev/null || wait_for host_exec zk3 systemctl is-active zk-agent
+host_exec zk3 sh -c 'systemctl stop zookeeper && systemctl start zk-agent'
 ! play unasked migrate.yml 2> /dev/null || fail "an empty zk-agent was taken for one that is migrated"
 grep -q 'nothing was migrated to it' "$work/unasked.log" || fail "the reason is not said: $(tail -n 20 "$work/unasked.log")"
 host_exec zk3 systemctl stop zk-agent
@@ -127,6 +132,8 @@ host_exec zk3 systemctl start zookeeper
 wait_for "$zkctl" -s "$servers" --timeout 5 wait --synced || fail "zk3 did not come back"
 all_are 3.8.0 || fail "a host was changed although zk-agent had taken its place by itself"
 say "an empty zk-agent is not taken for one that is migrated"
+# This one keeps trying to get the port, and the playbook must stop it first.
+! host_exec zk3 systemctl enable --now zk-agent 2> /dev/null || fail "zk-agent has started beside ZooKeeper"
 
 # --- forth
 writer_starts forth

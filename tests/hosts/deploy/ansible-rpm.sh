@@ -9,7 +9,7 @@
 # provides what the host's C library does. Nothing of this is a Fedora host: not its systemd, not its
 # SELinux, not its repositories.
 #   RPMS       folder of zk-agent-*.rpm and zkctl-*.rpm (target/packages/rpm; made by cargo xtask rpm)
-#   BINARIES, ANSIBLE_SPENT    as in ansible-checks.sh
+#   BINARIES, ANSIBLE_NEWEST, ANSIBLE_SPENT    as in ansible-checks.sh
 # Needs root.
 set -euo pipefail
 HOSTS_ROOT=rpm

@@ -8,7 +8,7 @@
 # Method: hosts in containers, the packages of this tree, and for the upgrade the same ones with a
 # higher version; a client on this machine creates a znode after the other and writes down each answer.
 #   DEBS       folder of zk-agent_*.deb and zkctl_*.deb (target/deb; made by cargo xtask deb)
-#   BINARIES, ANSIBLE_SPENT    as in ansible-checks.sh
+#   BINARIES, ANSIBLE_NEWEST, ANSIBLE_SPENT    as in ansible-checks.sh
 # Needs root and tests/setup.sh.
 set -euo pipefail
 . "$(dirname "$0")/ansible-checks.sh"

@@ -6,7 +6,7 @@ zk_agent_package_state: present
 # The ensemble.
 zk_agent_group: zk_agent
 # The address at which the other members reach this host.
-zk_agent_address: "{{ ansible_default_ipv4.address | default(inventory_hostname) }}"
+zk_agent_address: "{{ ansible_facts.default_ipv4.address | default(inventory_hostname) }}"
 # The member's id.
 zk_agent_id: "{{ groups[zk_agent_group].index(inventory_hostname) + 1 }}"
 # An observer has no vote.

@@ -18,7 +18,7 @@
 - name: TLS
   ansible.builtin.include_tasks: tls.yml
 
-# The unit would create the default directory at its first start, but an rpm does not start the unit.
+# The unit would create the default directory at its first start, but myid must be written before that.
 - name: Create the data and log directories
   ansible.builtin.file: {path: "{{ item }}", state: directory, owner: zk-agent, group: zk-agent, mode: "0750"}
   loop: "{{ zk_agent_new_dirs | union([zk_agent_data_dir] if zk_agent_new_id else []) }}"

@@ -1,20 +1,10 @@
-# Installs beside a running zookeeper. Our units must not start, now or at the next boot: they would stop it.
-- name: Install without starting
+# Installs beside a running ZooKeeper.
+- name: Install
+  ansible.builtin.include_tasks: packages.yml
   when: zk_agent_new_packages
-  block:
-    - name: Keep the units from starting
-      ansible.builtin.file:
-        src: /dev/null
-        dest: "/run/systemd/system/{{ item }}"
-        state: link
-      loop: [zk-agent.service, zk-agent.socket]
-    - name: Install
-      ansible.builtin.include_tasks: packages.yml
-  always:
-    - name: Unmask the units
-      ansible.builtin.file:
-        path: "/run/systemd/system/{{ item }}"
-        state: absent
-      loop: [zk-agent.service, zk-agent.socket]
-    - name: Disable the service
-      ansible.builtin.systemd: {name: zk-agent.service, enabled: false, daemon_reload: true}
+
+# A server that was started by mistake retries the port every second, and would take it as soon as ZooKeeper stops.
+- name: Keep an empty zk-agent off ZooKeeper's port
+  ansible.builtin.systemd: {name: "{{ item }}", state: stopped, enabled: false}
+  loop: [zk-agent.socket, zk-agent.service]
+  when: zk_agent_has_unit and zk_agent_is.migrated == ''

@@ -3,7 +3,7 @@
 - name: Read the state of the host
   ansible.builtin.shell: |
     exec 2> /dev/null
-    {% if ansible_pkg_mgr == 'apt' %}
+    {% if ansible_facts.pkg_mgr == 'apt' %}
     installed() { dpkg-query -W -f '${db:Status-Status} ${Package}=${Version}\n' zk-agent zkctl | sed -n 's/^installed //p'; }
     version() { dpkg-deb -W --showformat='${Package}=${Version}\n' "$@"; }
     {% else %}
@@ -28,6 +28,17 @@
     echo listed "$(zk-agent check-config /etc/zk-agent/zoo.cfg |
         sed -En 's/^server[.]([0-9]+)=(.*):(participant|observer).*/\1=\3=\2/p' | xargs)"
     echo unit "$(systemctl is-active zk-agent.service) $(systemctl is-enabled zk-agent.service)"
+    other_server() {
+        ! systemctl is-active --quiet zk-agent.service zk-agent.socket > /dev/null || return
+        for file in $(grep -lE 'zookeeper[.]server[.](quorum[.]QuorumPeerMain|ZooKeeperServerMain)' /proc/[0-9]*/cmdline); do
+            # A container with its own network does not compete for the ports.
+            [ "${file%cmdline}ns/net" -ef /proc/self/ns/net ] && echo ZooKeeper runs && return
+        done
+        # 0A is the state of a listening socket.
+        grep -q ":$(printf %04X {{ zk_agent_client_port }}) 0*:0000 0A " /proc/net/tcp /proc/net/tcp6 &&
+            echo another program listens on port {{ zk_agent_client_port }}
+    }
+    echo other "$(other_server)"
     echo migrated "$(cat /etc/zk-agent/zoo.cfg.migrated-from)"
     echo waits "$(ls /run/zk-agent-restart-required)"
     echo installed $(installed)

@@ -1,4 +1,12 @@
 # Checks before any change.
+- name: Keep zk-agent off ZooKeeper's port
+  ansible.builtin.assert:
+    that: zk_agent_is.other == ''
+    fail_msg: >-
+      {{ zk_agent_is.other }} on this host, and zk-agent would replace it without its data: run migrate.yml to replace
+      ZooKeeper, or stop and disable that server first
+    quiet: true
+
 - name: Protect the data of a standalone server
   ansible.builtin.assert:
     that: groups[zk_agent_group][0] == inventory_hostname and not zk_agent_serving
