@@ -37,8 +37,9 @@ tls:
   port: 2281
   # Whether clients have to show a certificate: need, want or none.
   clientAuth: need
-  # Whether clients reach port 2181, which has no TLS. zkctl in the pods and the servers always do.
-  plain: true
+  # Whether clients also reach port 2181, where they need no certificate. With a TLS port, you must set this to true or
+  # false. zkctl in the pods and the servers always reach it.
+  plain: ""
   # TLS between servers: only, or "" for none. To switch a running ensemble without downtime, upgrade three times:
   # with accept, then dial, then only.
   quorum: ""

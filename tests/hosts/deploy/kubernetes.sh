@@ -34,7 +34,7 @@ render watched --set metrics.enabled=true,metrics.port=7001
 render unwatched --set metrics.enabled=true --set-json 'metrics.from=[]'
 render open --set networkPolicy.enabled=false,image.tag=7,image.repository=registry.example/zk
 render secure --set tls.secret=zk-tls,tls.plain=false,tls.quorum=only
-render clients --set 'tls.secret=zk-tls,tls.port=3181,tls.certificate=$(POD_NAME).pem,log.enabled=true'
+render clients --set 'tls.secret=zk-tls,tls.plain=true,tls.port=3181,tls.certificate=$(POD_NAME).pem,log.enabled=true'
 render servers --set tls.secret=zk-tls,tls.port=0,tls.quorum=dial
 render single --set replicas=1
 render extras --values - << 'END'
@@ -64,7 +64,8 @@ while read -r values text; do
     ! "$helm" template zk "$chart" --set "$values" > "$work/refused" 2>&1 || fail "$values is taken"
     grep -qF "$text" "$work/refused" || fail "$values: $(cat "$work/refused")"
 done << 'END'
-tls.secret=zk-tls,tls.quorum=yes neither accept nor dial nor only
+tls.secret=zk-tls tls.plain is not set
+tls.secret=zk-tls,tls.plain=true,tls.quorum=yes neither accept nor dial nor only
 tls.enabled=true tls would stay off
 tls.secret=zk-tls,tls.qourum=only did you mean tls.quorum
 auth.secrets=users secrets
@@ -98,7 +99,7 @@ metrics: {enabled: "true"}|
 fullnameOverride: other|use ensembleName
 ensembleName: other|ensembleName has no effect
 replicaCount: 5|replicaCount has no effect
-tls: {enabled: true, secret: zk-tls}|tls.enabled has no effect
+tls: {enabled: true, secret: zk-tls, plain: true}|tls.enabled has no effect
 auth: {client: {enabled: false}}|auth.client has no effect
 log: {enabled: "false"}|counts as true
 tls: {secret: zk-tls, plain: false}|

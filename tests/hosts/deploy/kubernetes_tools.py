@@ -136,7 +136,7 @@ class ChartTests(unittest.TestCase):
     def test_unquoted_numbers_keep_their_digits(self) -> None:
         values = """
             image: {tag: 20270101}
-            tls: {secret: 20270102}
+            tls: {secret: 20270102, plain: false}
             data: {size: 8000000000, storageClass: 20270103}
             backup: {schedule: "@daily", claim: c, keep: 1000000}
             handOver: 2000000

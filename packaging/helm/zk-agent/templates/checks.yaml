@@ -4,7 +4,8 @@
 {{- if and .Values.tls.quorum (not .Values.tls.secret) -}}
 {{- fail "tls.quorum without tls.secret: the servers would talk without TLS; name the Secret" -}}
 {{- end -}}
-{{- if and (not .Values.tls.plain) (not (include "zk-agent.secure" .)) -}}
+{{- $isPlainUnset := eq (toString .Values.tls.plain) "" -}}
+{{- if and (not .Values.tls.plain) (not $isPlainUnset) (not (include "zk-agent.secure" .)) -}}
 {{- fail "tls.plain=false: clients have no port with TLS; give tls.secret and tls.port" -}}
 {{- end -}}
 {{- if and (kindIs "string" .Values.tls.plain) (regexMatch "^(?i:false|no|off|0)$" (toString .Values.tls.plain)) -}}
@@ -49,6 +50,11 @@
 {{- end -}}
 {{- end -}}
 {{- end -}}
+{{- end -}}
+
+{{- /* Neither default is safe, and without a cluster to ask, an upgrade looks like a new release. */ -}}
+{{- if and $isPlainUnset (include "zk-agent.secure" .) -}}
+{{- fail "tls.plain is not set: set it to false to admit only TLS clients, or to true if clients without a certificate need port 2181" -}}
 {{- end -}}
 
 {{- range .Values.extraEnv -}}

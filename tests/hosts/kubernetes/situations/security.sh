@@ -14,7 +14,7 @@ tls_() {
     for n in 0 1 2 3; do files+=("--from-file=zk-$n.pem=$dir/zk-$n.$domain.pem"); done
     secret zk-tls "${files[@]}"
     # shellcheck disable=SC2016
-    install --set 'tls.secret=zk-tls,tls.quorum=only,tls.certificate=$(POD_NAME).pem'
+    install --set 'tls.secret=zk-tls,tls.plain=true,tls.quorum=only,tls.certificate=$(POD_NAME).pem'
     write "zk.$space:2281" "$(by_tls "$dir/ca.pem" "$dir/client.pem")"
     # kazoo checks no names; zkctl does, as Apache's client does.
     for server in $(helm -n "$space" get notes zk | grep -oE '[a-z0-9.-]+:2281'); do
@@ -46,7 +46,7 @@ tls_switch_() {
     secret zk-tls --from-file="$work/ca.crt" --from-file="$work/tls-combined.pem"
     install && write
     for step in accept dial only; do
-        upgrade --set tls.secret=zk-tls,tls.quorum=$step || fault "helm fails for $step"
+        upgrade --set tls.secret=zk-tls,tls.plain=true,tls.quorum=$step || fault "helm fails for $step"
         settles $step 400 || break
     done
     "$zkctl" -s "zk.$space:2281" --ca "$work/ca.crt" --cert "$work/tls-combined.pem" ls / || fault "no client by TLS"
