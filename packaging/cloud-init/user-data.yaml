@@ -2,11 +2,16 @@
 # One member of an ensemble of three on a fresh Debian machine; the same text for all three, which are
 # called zk1, zk2 and zk3 and know each other by these names.
 #
-# The packages come from a repository of your own: there is none of the project's yet.
+# The packages come from a repository of your own: there is none of the project's yet. Replace its address, and
+# replace the key with the contents of its zk-agent.asc.
 apt:
   sources:
     zk-agent.list:
-      source: "deb [trusted=yes] https://packages.example/debian bookworm main"
+      source: "deb [signed-by=$KEY_FILE] https://packages.example/apt stable main"
+      key: |
+        -----BEGIN PGP PUBLIC KEY BLOCK-----
+        ...
+        -----END PGP PUBLIC KEY BLOCK-----
 package_update: true
 packages:
   - zk-agent
