@@ -123,6 +123,9 @@ zk1_is_refused 'accepts only TLS'
 # A byte order mark does not hide a protection on the first line.
 host_exec zk1 sed -i '1s/.*/\xef\xbb\xbfsessionRequireClientSASLAuth=true/' /etc/zk-agent/zoo.cfg
 zk1_is_refused 'would turn off sessionRequire'
+# The first run does not open a port that the host's file restricts.
+host_exec zk1 sed -i '1s/.*/clientPortAddress=127.0.0.1\nclientPort=2181/' /etc/zk-agent/zoo.cfg
+zk1_is_refused 'listens only on 127.0.0.1'
 host_exec zk1 mv /etc/zk-agent/zoo.cfg{.saved,}
 
 raise "$agent"

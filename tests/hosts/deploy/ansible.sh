@@ -17,6 +17,7 @@ agent=$(one "$debs/zk-agent_*.deb") ctl=$(one "$debs/zkctl_*.deb")
 need ansible cloud-init
 
 cloud-init schema --config-file "$top/packaging/cloud-init/user-data.yaml" > "$work/schema" 2>&1 || fail "$(cat "$work/schema")"
+! grep trusted=yes "$top/packaging/cloud-init/user-data.yaml" || fail "the cloud-init example does not verify the packages"
 say "cloud-init: $(head -n 1 "$work/schema")"
 
 # As the example has them: beside the inventory.
@@ -64,12 +65,20 @@ say "upgraded after $((SECONDS - began)) s"
 
 # --- a setting is changed, and clients get TLS; between the servers it comes in three steps, of which this is the first
 "$zkctl" tls init --dir "$work/tls" "$net.11" "$net.12" "$net.13" > /dev/null
-secure() { # secure NAME STEP ARGUMENT..
-    play "$1" site.yml -e "$next" -e "{\"zk_agent_tls_dir\": \"$work/tls\", \"zk_agent_tls_quorum\": \"$2\",
-        \"zk_agent_tls_certificate\": \"{{ zk_agent_tls_dir }}/{{ zk_agent_address }}.pem\"}" "${@:3}"
+tls="{\"zk_agent_tls_dir\": \"$work/tls\", \"zk_agent_tls_certificate\": \"{{ zk_agent_tls_dir }}/{{ zk_agent_address }}.pem\"}"
+# The writer uses the plaintext port.
+plaintext='{"zk_agent_config": {"clientPortAddress": "::"}}'
+secure() { play "$1" site.yml -e "$next" -e "$tls" -e "$plaintext" -e "zk_agent_tls_quorum=$2" "${@:3}"; } # secure NAME STEP ARGUMENT..
+refuses() { # refuses REASON ARGUMENT..
+    ! play refused site.yml -e "$next" "${@:2}" 2> /dev/null || fail "this was not refused: $1"
+    grep -q "$1" "$work/refused.log" || fail "the reason is not said: $(tail -n 20 "$work/refused.log")"
+    ! grep 'changed=[1-9]' "$work/refused.log" || fail "something was changed before: $1"
 }
+# The defaults for TLS must cut off neither the clients nor the members of a running ensemble.
+refuses "set clientPortAddress in zk_agent_config to '::'" -e "$tls"
+refuses 'zk_agent_tls_quorum set to accept' -e "$tls" -e "$plaintext"
 began=$SECONDS
-secure change accept -e '{"zk_agent_config": {"snapCount": 7777, "ssl.trustStore.password": "unused"}}' ||
+secure change accept -e '{"zk_agent_config": {"clientPortAddress": "::", "snapCount": 7777, "ssl.trustStore.password": "unused"}}' ||
     fail "the settings were not changed"
 for n in 1 2 3; do
     host_exec zk$n grep -qx snapCount=7777 /etc/zk-agent/zoo.cfg || fail "zk$n has the old settings"
@@ -121,14 +130,10 @@ writer_ends
 writes_are_there w
 
 # --- unsafe changes are refused
-refuses() { # refuses REASON ARGUMENT..
-    ! play refused site.yml -e "$next" "${@:2}" 2> /dev/null || fail "this was not refused: $1"
-    grep -q "$1" "$work/refused.log" || fail "the reason is not said: $(tail -n 20 "$work/refused.log")"
-    ! grep 'changed=[1-9]' "$work/refused.log" || fail "something was changed before: $1"
-}
 refuses 'reconfigEnabled: a server would rewrite' -e '{"zk_agent_config": {"reconfigEnabled": true}}'
 host_exec zk2 sed -i '1s/Made/Not made/' /etc/zk-agent/zoo.cfg
 refuses 'would turn off .*sslQuorum'
+refuses 'would turn off ssl.clientAuth=need:' -e "$tls" -e "$plaintext" -e zk_agent_tls_client_auth=want
 host_exec zk2 sed -i '1s/Not made/Made/' /etc/zk-agent/zoo.cfg
 # Only the protection that a job has added counts, not the TLS that this inventory turns off.
 host_exec zk2 sed -i.saved '$a enforce.auth.enabled=true' /etc/zk-agent/zoo.cfg
@@ -151,3 +156,20 @@ wait_for host_exec zk1 sh -c '! zkctl health'
 without 23
 refuses 'those have no quorum'
 say "what would do harm is refused"
+
+# --- with TLS, a new ensemble admits nobody without a certificate
+for n in 1 2 3; do host_exec zk$n sh -c 'ZK_AGENT_PURGE_DATA=1 apt-get purge -q -y zk-agent' > /dev/null; done
+without 0
+play closed site.yml -e "$next" -e "$tls" || fail "it was not made with TLS"
+for n in 1 2 3; do
+    ! "$zkctl" -s "$net.1$n:2181" --timeout 2 ls / 2> /dev/null || fail "zk$n serves remote clients without TLS"
+    "$zkctl" -s "$net.1$n:2281" --ca "$work/tls/ca.pem" --cert "$work/tls/client.pem" ls / > /dev/null
+    host_exec zk$n grep -qx sslQuorum=true /etc/zk-agent/zoo.cfg || fail "zk$n has no TLS between servers"
+done
+host_exec zk1 zkctl cluster status > "$work/status" 2>&1 || fail "$(cat "$work/status")"
+play restarted site.yml -e "$next" -e "$tls" -e zk_agent_sync_limit=6 || fail "its settings were not changed"
+one_by_one restarted:
+without 3
+play smaller site.yml -e "$next" -e "$tls" -e zk_agent_sync_limit=6 || fail "it did not shrink"
+members_are '1 2'
+say "a new ensemble with TLS has no open plaintext port"

@@ -29,13 +29,14 @@ zk_agent_tls_dir: ""
 # This host's certificate with its key, which names zk_agent_address, and the certificate of the CA.
 zk_agent_tls_certificate: "{{ zk_agent_tls_dir }}/{{ inventory_hostname }}.pem"
 zk_agent_tls_ca: "{{ zk_agent_tls_dir }}/ca.pem"
-# The TLS port for clients, in addition to the plain one; 0 for none.
+# The TLS port for clients; 0 for none. With this port, the plaintext port listens only on 127.0.0.1, unless
+# zk_agent_config sets clientPortAddress.
 zk_agent_tls_port: 2281
 # Whether clients have to show a certificate: need, want or none.
 zk_agent_tls_client_auth: need
 # TLS between servers: only, or '' for none. To switch a running ensemble without downtime, run three times: with
 # accept, then dial, then only.
-zk_agent_tls_quorum: ""
+zk_agent_tls_quorum: "{{ 'only' if zk_agent_tls_dir else '' }}"
 
 # Seconds to wait until a host is safe to stop, and until it has caught up.
 zk_agent_wait: 120

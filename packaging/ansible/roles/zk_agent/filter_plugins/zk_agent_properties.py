@@ -108,17 +108,16 @@ def lost_protections(current: str, wanted: str) -> list[str]:
     """Returns the current file's lines whose protection would end, although the inventory has not turned it off."""
     wanted_settings = properties(wanted)
     wanted_states = _protections(wanted_settings)
-    is_from_role = current.startswith(ROLE_HEADER)
-    written = _written_protections(current) if is_from_role else {}
+    # Without a record, nothing shows whether the inventory's author knows of a protection.
+    has_record = current.startswith(ROLE_HEADER) and RECORD_PREFIX in current
+    written = _written_protections(current)
     lost = []
     for key, value in ended_protections(current, wanted).items():
-        if is_from_role:
-            # The inventory has withdrawn its own setting, has begun to say "off", or has turned off the port's TLS.
-            is_intended = written.get(key, key in wanted_states) or (
-                key.endswith("crlFile") and key.replace("crlFile", "keyStore.location") not in wanted_settings
-            )
-        else:
-            is_intended = key in STRICT_DEFAULTS
+        # The inventory has withdrawn its own setting, has begun to say "off", or has turned off the port's TLS.
+        is_intended = has_record and (
+            written.get(key, key in wanted_states)
+            or (key.endswith("crlFile") and key.replace("crlFile", "keyStore.location") not in wanted_settings)
+        )
         if not is_intended:
             lost.append(f"{key}={value}")
     return lost

@@ -36,11 +36,8 @@
     - zk_agent_is.migrated != '' or zk_agent_is.listed != '' or not zk_agent_is_empty
 
 - name: Keep the plaintext port of a TLS-only server closed
-  vars:
-    settings: "{{ zk_agent_current | combine(zk_agent_named_files.dynamic | b64decode | zk_agent_properties) }}"
-    members: "{{ settings | dict2items | selectattr('key', 'match', 'server[.]') | map(attribute='value') | join(' ') }}"
   ansible.builtin.assert:
-    that: settings.secureClientPort | default('') == '' or 'clientPort' in settings or ';' in members
+    that: zk_agent_current.secureClientPort | default('') == '' or zk_agent_has_plaintext_port
     fail_msg: >-
       the server accepts only TLS, but the role opens the plaintext port: manage this ensemble with zkctl ensemble, or
       add clientPort to /etc/zk-agent/zoo.cfg to accept that
@@ -62,7 +59,7 @@
     that: lost | length == 0
     fail_msg: >-
       the new zoo.cfg would turn off {{ lost | join(', ') }}: add these and the other security settings of
-      /etc/zk-agent/zoo.cfg to the inventory (zk_agent_config, or the zk_agent_tls variables), or remove them from that file
+      /etc/zk-agent/zoo.cfg to the inventory (zk_agent_config, or the zk_agent_tls variables), or turn them off in that file
     quiet: true
 
 - name: Show the protections that the inventory turns off
@@ -71,6 +68,29 @@
   ansible.builtin.debug:
     msg: "warning: the inventory replaces {{ ended.items() | map('join', '=') | join(', ') }}; to keep that, set it there"
   when: ended | length > 0
+
+- name: Keep the address of the plaintext port
+  vars:
+    address: "{{ zk_agent_current.clientPortAddress | default('::', true) }}"
+    closes: "{{ zk_agent_tls_dir | length > 0 and zk_agent_tls_port | int > 0 }}"
+  when: zk_agent_has_plaintext_port and 'clientPortAddress' not in zk_agent_config
+  block:
+    - name: Keep the plaintext clients of a server with TLS
+      ansible.builtin.assert:
+        that: address in ['127.0.0.1', 'localhost']
+        fail_msg: >-
+          with TLS, the plaintext port would stop accepting remote clients: set clientPortAddress in zk_agent_config to
+          '{{ address }}' to keep them, or to 127.0.0.1 if they all use TLS
+        quiet: true
+      when: closes
+    - name: Keep a restricted port from opening at the first run
+      ansible.builtin.assert:
+        that: address in ['::', '0.0.0.0']
+        fail_msg: >-
+          the plaintext port listens only on {{ address }}, and would listen on all addresses: set clientPortAddress in
+          zk_agent_config to '{{ address }}', or to '::' to accept that
+        quiet: true
+      when: not closes and not zk_agent_manages_config and zk_agent_is.listed ~ zk_agent_is.migrated != ''
 
 - name: Keep the id of a member
   ansible.builtin.assert:
@@ -112,6 +132,15 @@
     fail_msg: >-
       zk_agent_tls_quorum={{ zk_agent_tls_quorum }}: must be accept, dial or only, and needs zk_agent_tls_dir
     quiet: true
+
+- name: Turn on TLS between servers in steps
+  ansible.builtin.assert:
+    that: zk_agent_current.sslQuorum | default('') | lower == 'true'
+    fail_msg: >-
+      the members connect to each other without TLS, and would lose their quorum: run with zk_agent_tls_quorum set to
+      accept, then dial, then only, or set it to '' to keep plaintext
+    quiet: true
+  when: zk_agent_tls_quorum == 'only' and zk_agent_is.listed != '' and (zk_agent_now | length > 1 or zk_agent_resizes)
 
 - name: Refuse reconfigEnabled
   ansible.builtin.assert:

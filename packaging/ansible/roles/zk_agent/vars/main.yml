@@ -30,6 +30,10 @@ zk_agent_resizes: >-
 # The settings in the host's zoo.cfg. The guards cannot use check-config, because they must also work on a file that it
 # rejects, for example because a key store is missing.
 zk_agent_current: "{{ zk_agent_is.settings | b64decode | zk_agent_properties }}"
+zk_agent_current_with_members: "{{ zk_agent_current | combine(zk_agent_named_files.dynamic | b64decode | zk_agent_properties) }}"
+zk_agent_has_plaintext_port: >-
+  {{ 'clientPort' in zk_agent_current or ';' in zk_agent_current_with_members | dict2items
+     | selectattr('key', 'match', 'server[.]') | map(attribute='value') | join(' ') }}
 zk_agent_current_data_dir: "{{ zk_agent_current.dataDir | default('') }}"
 zk_agent_current_log_dir: "{{ zk_agent_current.dataLogDir | default('') }}"
 # `stored` is the server's directory if it exists, and `dynamic` is the encoded dynamic configuration file.
