@@ -95,9 +95,10 @@ ends_and_comes_back() {
 
 # Follow the instructions in the file's comments.
 is_set_up() {
-    sh_on "sed -i '/^Image=/i Environment=ZOO_CFG_EXTRA=clientPortAddress=127.0.0.1' $unit && systemctl daemon-reload"
-    check "for this host only" on systemctl restart zk-agent
-    check "... it listens there only" sh_on "ss -Hltn | grep 127.0.0.1:2181 > /dev/null && ! ss -Hltn | grep -v 127.0.0 | grep :2181"
+    check "it listens only on loopback" sh_on "ss -Hltn | grep 127.0.0.1:2181 > /dev/null && ! ss -Hltn | grep -v 127.0.0 | grep :2181"
+    sh_on "sed -i '/^Environment=ZOO_CFG_EXTRA/d' $unit && systemctl daemon-reload"
+    check "for remote clients" on systemctl restart zk-agent
+    check "... it listens on all addresses" says '(\*|0\.0\.0\.0|\[::\]):2181' on ss -Hltn
     sh_on "sed -i '/^Environment=/d; s/^#Environment/Environment/; s/=zk1:/=127.0.0.1:/' $unit && systemctl daemon-reload"
     check "as one of three" on systemctl restart zk-agent
     check "... it looks for the others" wait_for says 'NO QUORUM.*server 2.*server 3' property StatusText
