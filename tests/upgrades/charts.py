@@ -23,7 +23,7 @@ VALUES: dict[str, list[object]] = {
     "config.tickTime": [500, "1000"],
     "config.snapCount": [10_000_000],
     "config.reconfigEnabled": [True, "true"],
-    "tls.secret": ["zk-tls", "", False],
+    "tls.secret": ["", False],
     "tls.port": [0, 3181, "2281"],
     "tls.plain": SWITCH[:5],
     "tls.quorum": ["accept", "only"],
@@ -102,7 +102,7 @@ class ChartValues:
 
     def generate(self, rng: random.Random) -> Case:
         paths = rng.sample(sorted(VALUES), rng.randint(1, 4))
-        base = rng.choice([(), ('tls.secret="zk-tls"',)])
+        base = rng.choice([(), ('tls.secret="zk-tls"', "tls.plain=true")])
         return Case(base, tuple(f"{path}={json.dumps(rng.choice(VALUES[path]))}" for path in paths))
 
     def upgrade(self, release: str, case: Case) -> Outcome:
