@@ -324,7 +324,8 @@ fn write_data_dir(
     };
 
     let path = snapshot_path(dir, zxid);
-    restore::write_snapshot(state, path.clone(), identity.directory_id).context("write", &path)?;
+    restore::write_snapshot(state, path.clone(), identity.directory_id, |_| {})
+        .context("write", &path)?;
     files::copy_owner(&path, dir)?;
     save_epochs(&dir.join(EPOCHS), StoredEpochs { accepted: epoch, current: epoch })?;
     LogExtentRecord { zxid, ..LogExtentRecord::default() }.save(dir)?;

@@ -1,5 +1,6 @@
 //! Drives the core from the event loop by buffering its effects and scheduling its ticks.
 
+use zk_core::replica::ServerRole;
 use zk_core::request::cost::result_cost;
 use zk_core::session_key::SessionKeys;
 use zk_core::{Config, ConnId, Effect, Effects, Event, LoadedState, Now, Replica};
@@ -16,7 +17,7 @@ const EFFECT_BYTES_KEPT_MAX: usize = 4 << 20;
 pub enum TimerWork {
     Nothing,
     Tick,
-    /// The first tick, followed by a snapshot that speeds up the next startup.
+    /// A tick, followed by a snapshot that speeds up the next startup.
     Snapshot,
 }
 
@@ -32,7 +33,7 @@ pub struct CoreDriver {
 }
 
 impl CoreDriver {
-    /// Wraps `replica`. If `wants_snapshot` is true, a snapshot is requested after the first tick.
+    /// Wraps `replica`. If `wants_snapshot` is true, a snapshot is requested once it is serving.
     pub fn new(replica: Replica, wants_snapshot: bool) -> CoreDriver {
         CoreDriver {
             replica,
@@ -43,8 +44,14 @@ impl CoreDriver {
         }
     }
 
+    /// The core ignores a request for a snapshot while a member has no leader.
+    fn is_snapshot_due(&self) -> bool {
+        self.wants_snapshot
+            && !matches!(self.replica.role(), ServerRole::Looking | ServerRole::ReadOnly)
+    }
+
     pub(super) fn deadline_ms(&self) -> i64 {
-        if self.is_after_stall() || self.wants_snapshot {
+        if self.is_after_stall() || self.is_snapshot_due() {
             AT_ONCE
         } else {
             self.replica.deadline(self.last_step)
@@ -98,7 +105,8 @@ impl CoreDriver {
                 self.stall_turns -= 1;
             }
             TimerWork::Nothing
-        } else if std::mem::take(&mut self.wants_snapshot) {
+        } else if self.is_snapshot_due() {
+            self.wants_snapshot = false;
             TimerWork::Snapshot
         } else if now_ms >= self.replica.deadline(self.last_step) {
             TimerWork::Tick

@@ -17,7 +17,7 @@ use crate::disk::directory::identity::{DirectoryIdentity, load_epochs};
 use crate::disk::directory::layout::LOCK_PAUSE;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::directory::{provenance, session_keys, set_aside};
-use crate::disk::recovery::load::{LoadSummary, load, without_data};
+use crate::disk::recovery::load::{LoadSummary, load, save_import, without_data};
 use crate::disk::recovery::lost_files;
 use crate::disk::{DataDir, DiskError, DiskService, EXIT_REFUSED, RecoveredLogState};
 use crate::log_events::REPAIR_BEGUN;
@@ -64,7 +64,8 @@ pub fn recover(
     let mut stored = provenance::load(dir.data())?;
     let previous = stored.provenance.clone();
     let has_imported_before = dir.identity().imported_zxid.is_some();
-    let Some((recovered, position, loaded)) = verify(settings, &config, &mut dir, &mut stored)?
+    let Some((mut recovered, position, mut loaded)) =
+        verify(settings, &config, &mut dir, &mut stored)?
     else {
         drop(dir);
         let directory =
@@ -80,6 +81,7 @@ pub fn recover(
         guard_imported_files(&dir);
     }
 
+    save_import(&dir, &mut recovered, &mut loaded);
     let LoadedState { tree, epochs, .. } = &recovered;
     stored.configure(&mut config);
     config.startup_secret = u128::from_ne_bytes(random_bytes());

@@ -4,11 +4,12 @@ use zk_core::{Config, LoadedState, StateLoader};
 
 use super::loader_adapter::LoaderReplayTarget;
 use super::recover::recover;
+use super::restore::write_snapshot;
 use crate::disk::directory::identity::load_epochs;
-use crate::disk::directory::layout::DataDir;
+use crate::disk::directory::layout::{DataDir, snapshot_path};
 use crate::disk::error::DiskError;
 use crate::disk::log::writer::RecoveredLogState;
-use crate::log_events::{DISK_RECOVERED, STORED_DIGEST_MISMATCH};
+use crate::log_events::{DISK_RECOVERED, SNAPSHOT_TAKEN, STORED_DIGEST_MISMATCH};
 use crate::service::systemd::SystemdNotifier;
 use crate::sys::clock;
 
@@ -80,6 +81,32 @@ pub fn load(
         recovery.log,
         LoadSummary { wants_snapshot, took_ms, snapshot_ms, txns: recovery.txns },
     ))
+}
+
+/// Writes a newly imported state as the first snapshot, from which the history replays the log.
+///
+/// This must happen before a member joins, because catching up changes the state. The snapshot may
+/// include transactions that were never committed. The log cannot be truncated to a zxid before the
+/// import in any case, so the leader's snapshot then replaces this one. After a failure, the server
+/// tries again once it is serving.
+pub fn save_import(dir: &DataDir, state: &mut LoadedState, summary: &mut LoadSummary) {
+    let zxid = state.tree.last_zxid();
+    if !summary.wants_snapshot || dir.identity().imported_zxid != Some(zxid) {
+        return;
+    }
+    let systemd = SystemdNotifier::from_environment();
+    let mut progress = systemd.progress(clock::now().mono_ms);
+    let path = snapshot_path(dir.data(), zxid);
+    match write_snapshot(state, path, dir.identity().directory_id, |bytes| progress.add(bytes)) {
+        Ok(()) => {
+            log::info!("{SNAPSHOT_TAKEN} zxid={zxid}");
+            summary.wants_snapshot = false;
+        }
+        Err(error) => log::warn!(
+            "disk: the imported data cannot be saved as a snapshot yet, so the history will begin \
+             later: {error}"
+        ),
+    }
 }
 
 /// Returns an empty state with the stored epochs, for a member whose log or snapshots are damaged.

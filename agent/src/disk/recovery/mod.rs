@@ -5,6 +5,6 @@ pub mod loader_adapter;
 pub mod lost_files;
 pub mod recover;
 pub mod salvage;
+pub mod restore;
 pub mod load;
 pub mod preload;
-pub mod restore;

@@ -48,14 +48,15 @@ pub fn load(snapshot: impl Read, config: &Config) -> Result<LoadedState, ZooKeep
 
 /// Durably writes `state` to the `received` file in `dir`. The partial file is removed on failure.
 pub fn write_received(state: &mut LoadedState, dir: &Path, cluster: u128) -> io::Result<()> {
-    write_snapshot(state, received_path(dir), cluster)
+    write_snapshot(state, received_path(dir), cluster, |_| {})
 }
 
-/// Durably writes `state` as a snapshot at `path`.
+/// Durably writes `state` as a snapshot at `path`. `on_piece` receives the size of each piece.
 pub(crate) fn write_snapshot(
     state: &mut LoadedState,
     path: PathBuf,
     cluster: u128,
+    mut on_piece: impl FnMut(usize),
 ) -> io::Result<()> {
     let mut file = SnapshotFile::create_as(path, state.tree.last_zxid(), cluster)?;
     let mut written = Ok(());
@@ -64,6 +65,7 @@ pub(crate) fn write_snapshot(
     let mut put = |bytes: &[u8]| {
         if written.is_ok() {
             written = file.write_piece(bytes);
+            on_piece(bytes.len());
         }
     };
 

@@ -36,7 +36,7 @@ fn listed(server: &TestServer, options: &str, fields: &[&str]) -> Vec<String> {
     changes.iter().map(|change| cells(change).join(" ").replace('"', "")).collect()
 }
 
-fn tool(server: &TestServer, line: &str) -> String {
+pub fn tool(server: &TestServer, line: &str) -> String {
     let mut command = Command::new(agent_binary());
     run(command.current_dir(server.home()).args(line.split(' ')).args(["--config", "zoo.cfg"]))
 }

@@ -113,3 +113,13 @@ fn a_restore_replaces_the_data_of_every_member() {
     has_znodes("newer saved zookeeper");
     hosts.on_all("test ! -e etc/restore-in-progress");
 }
+
+#[test]
+fn the_first_deletion_after_a_restore_is_undone_on_every_member() {
+    let hosts = SshHosts::unsecured(3);
+    hosts.ok("zkctl create /config precious");
+    hosts.ok("./ssh @1 'zkctl sync / && zk-agent backup --config etc/zoo.cfg --to backups'");
+    hosts.job(0, "restore @1:$TOP/@1/backups --yes");
+    hosts.ok("zkctl rm /config");
+    hosts.on_all("zkctl undelete /config --dry-run --conf etc/zoo.cfg | grep /config");
+}

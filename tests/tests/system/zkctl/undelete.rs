@@ -9,7 +9,8 @@ use zk_tests::record;
 use zk_tests::rng::Rng;
 use zk_wire::{Acl, Op, perms};
 
-use super::history::{conf, on_files, segment, with_long_log};
+use super::history::{conf, on_files, segment, tool, with_long_log};
+use super::ssh_hosts::has;
 use super::terminal::{Terminal, zkctl_at};
 use super::*;
 
@@ -255,4 +256,54 @@ fn a_gap_in_the_history_is_reported_in_json() {
     let report: Value = serde_json::from_str(&ran.out).unwrap();
     assert!(report["warnings"].to_string().contains("has a gap after 0x1 "), "{ran:?}");
     assert_eq!(ran.error.matches("has a gap").count(), 1, "{ran:?}");
+}
+
+/// Goal: every member can undo the first deletion after an import, and a transaction that only one
+/// member has imported, and that was never committed, stays lost.
+/// Method: the members' data is exported to ZooKeeper's format while the leader has such a
+/// transaction. The former leader starts last, so it has to discard its first snapshot.
+#[test]
+fn the_first_deletion_after_an_import_is_undone_on_every_member() {
+    let roles = ["participant", "participant", "participant", "observer"];
+    let mut ensemble = TestEnsemble::start(&roles.map(|role| (ServerKind::Ours, role)), &[]);
+    let leader = ensemble.wait_serving(4);
+    let others = Vec::from_iter((0..4).filter(|index| *index != leader));
+    let mut conn = RawSession::open(ensemble.address(leader));
+    conn.ok(Op::CREATE, &record::create("/config", b"precious", 0));
+    for index in &others {
+        good(&ensemble.servers[*index], &["sync", "/"]);
+    }
+    for index in &others {
+        ensemble.servers[*index].signal("STOP");
+    }
+    conn.send(Op::CREATE, &record::create("/uncommitted", b"", 0));
+    wait::until("the leader has logged the proposal", || {
+        let log = std::fs::read(segment(&ensemble.servers[leader], 0)).unwrap();
+        log.windows(12).any(|bytes| bytes == b"/uncommitted")
+    });
+    for server in &mut ensemble.servers {
+        server.kill();
+        tool(server, "export exported");
+        let data = server.home().join("data");
+        std::fs::remove_dir_all(data.join("zk-agent")).unwrap();
+        std::fs::rename(server.home().join("exported/version-2"), data.join("version-2")).unwrap();
+    }
+
+    for index in &others {
+        ensemble.servers[*index].respawn();
+    }
+    ensemble.wait_serving(3);
+    ensemble.servers[leader].respawn();
+    ensemble.wait_serving(4);
+    // All members read the history of this one deletion.
+    good(&ensemble.servers[leader], &["rm", "/config"]);
+    for server in &ensemble.servers {
+        has(&undelete(server, "--dry-run /config").out, "/config");
+    }
+    undelete(&ensemble.servers[leader], "/config");
+    for server in &ensemble.servers {
+        good(server, &["sync", "/"]);
+        assert_eq!(good(server, &["ls", "/"]), "config\nzookeeper\n");
+        assert_eq!(good(server, &["get", "/config"]), "precious");
+    }
 }
