@@ -13,6 +13,7 @@ pub const CLIENT_PORT_ADDRESS: &str = declared("clientPortAddress");
 pub const SECURE_CLIENT_PORT: &str = declared("secureClientPort");
 pub const SECURE_CLIENT_PORT_ADDRESS: &str = declared("secureClientPortAddress");
 pub const CLIENT_PORT_UNIFICATION: &str = declared("client.portUnification");
+pub const LEADER_SERVES: &str = "leaderServes";
 pub const REQUIRE_SASL: &str = declared("sessionRequireClientSASLAuth");
 pub const ENFORCE_AUTH: &str = declared("enforce.auth.enabled");
 pub const FIPS_MODE: &str = declared("fips-mode");

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
-use zk_wire::diagnosis::{EnsembleFacts, MemberFacts, diagnose};
+use zk_wire::diagnosis::{EnsembleFacts, MemberFacts, MemberState, diagnose};
 use zk_wire::status::{ServerMode, ServerStatus};
 
 use crate::base::error_messages::describe_connect_error;
@@ -88,7 +88,16 @@ fn describe<'a>(
     }
     // The attempt may have spent all of its time on one server, so the others are not blamed.
     let mut causes = Vec::from_iter(diagnose(&facts).into_iter().map(|finding| finding.cause));
-    if causes.is_empty() {
+    if causes.is_empty()
+        && let [only] = &facts.members[..]
+        && only.state == MemberState::Serving(ServerMode::Leader)
+    {
+        causes.push(format!(
+            "{} is running but does not accept sessions; the log has the reason, such as \
+             leaderServes=no on this leader",
+            only.name
+        ));
+    } else if causes.is_empty() {
         let addresses = Vec::from_iter(facts.members.into_iter().map(|member| member.name));
         let verb = if addresses.len() == 1 { "is running but does" } else { "are running but do" };
         causes.push(format!(

@@ -160,3 +160,19 @@ fn an_ensemble_that_the_job_would_weaken_is_refused() {
     assert_eq!(hosts.job(0, &format!("{START} --dry-run")).matches(", restart").count(), 6);
     hosts.ok("test ! -e zk-tls && cmp unchanged.cfg @2/etc/zoo.cfg");
 }
+
+/// Goal: no job needs a session on a leader that has `leaderServes=no`.
+#[test]
+fn the_jobs_work_with_a_leader_that_refuses_sessions() {
+    // One of two voters wins every election, so a restarted member also becomes the leader.
+    let hosts = SshHosts::unsecured(2);
+    hosts.job(0, "restart --set leaderServes=no --yes --wait 20");
+    hosts.job(0, &format!("{START} --wait 20"));
+    for n in 1..=2 {
+        let servers =
+            format!("--servers @{n}:$((PORT + 3)) --ca zk-tls/ca.pem --cert zk-tls/admin.pem");
+        hosts.job(0, &format!("add-app app{n} {servers} --ssh ./ssh"));
+    }
+    hosts.job(0, "secure finish --yes --wait 20");
+    hosts.job(0, "status");
+}

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use zk_config::applications::{PROTECTED_ZNODES, enforced_record};
 use zk_config::hosts::is_wildcard;
+use zk_config::names::LEADER_SERVES;
 use zk_wire::ensemble::{Ensemble, HostPort};
 use zkclient::Tls;
 
@@ -43,8 +44,9 @@ pub fn protect_if_new(
     if !local.wait(if may_have_quorum { ELECTION_TIMEOUT } else { SIMULTANEOUS_START })? {
         return Ok(());
     }
+    let attempt = || protect_root(ctx, local, membership);
     // The first attempt fails if another host protects a znode at the same moment.
-    if let Err(failure) = protect_root(ctx, local).or_else(|_| protect_root(ctx, local)) {
+    if let Err(failure) = attempt().or_else(|_| attempt()) {
         print_notice(&format!(
             "warning: cannot protect the root ({failure}); run zkctl ensemble secure finish"
         ));
@@ -53,14 +55,23 @@ pub fn protect_if_new(
 }
 
 /// Logs in with the server's own certificate, which is enough while the root is open.
-fn protect_root(ctx: &CommandContext<'_>, local: &LocalServerConfig<'_>) -> Result<()> {
+fn protect_root(
+    ctx: &CommandContext<'_>,
+    local: &LocalServerConfig<'_>,
+    membership: &Ensemble,
+) -> Result<()> {
     let (Some(HostPort { host, port }), Some(tls)) =
         (&local.endpoints.secure, tls_stores::client_tls(&local.config)?)
     else {
         return refuse("the server has no TLS port, or no certificate");
     };
     let host = if is_wildcard(host) { LOOPBACK } else { host };
-    let servers = join_host_port(host, &port.to_string());
+    let mut hosts = vec![host];
+    if local.settings.value(LEADER_SERVES) == Some("no") {
+        hosts.extend(membership.servers.values().map(|server| server.addresses[0].host.as_str()));
+    }
+    let servers = hosts.iter().map(|host| join_host_port(host, &port.to_string()));
+    let servers = Vec::from_iter(servers).join(",");
     // The certificate does not name the loopback address.
     let target = ConnectOptions { servers, auth: Vec::new(), sasl: None, ..ctx.target.clone() }
         .with_tls(Tls { checks_names: false, ..tls })?;

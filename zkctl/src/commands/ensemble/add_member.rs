@@ -70,7 +70,12 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
         model.remote().execute(&format!("{} {ports}", zkctl(&["cluster", "admit", name])))
     })?;
     job.step(name, "join the ensemble, and start the timers", |job| {
-        join(job, args, model, &conf.remote)?;
+        // A leader may refuse sessions.
+        let contact = others
+            .iter()
+            .filter(|member| member.listed.is_serving)
+            .max_by_key(|member| (!member.listed.is_leader, member.listed.is_voter));
+        join(job, args, model, contact.unwrap_or(model), &conf.remote)?;
         members::wait_until_synced(job, &conf.remote)?;
         copy_standalone_setting(model, &conf)?;
         new_host::enable_units(&conf.remote)
@@ -354,17 +359,19 @@ fn port_options(model: &ManagedMember) -> String {
 }
 
 /// Runs `cluster join` or `cluster replace` on the new host, with the job's SASL login if any.
+/// The host gets the ports of `model`, and connects to `contact`.
 fn join(
     job: &EnsembleJob<'_, '_>,
     args: &AddMemberArgs,
     model: &ManagedMember,
+    contact: &ManagedMember,
     remote: &RemoteHost,
 ) -> Result<()> {
     // Without a port, the command finds the TLS port and certificate in the host's configuration.
-    let server = match &model.endpoints.plain {
-        Some(plain) if !is_loopback(&plain.host) => model.client_address(false),
-        _ if model.name().contains(':') => format!("[{}]", model.name()),
-        _ => model.name().to_owned(),
+    let server = match &contact.endpoints.plain {
+        Some(plain) if !is_loopback(&plain.host) => contact.client_address(false),
+        _ if contact.name().contains(':') => format!("[{}]", contact.name()),
+        _ => contact.name().to_owned(),
     };
     let action = args.replace.map_or_else(|| "join".to_owned(), |id| format!("replace {id}"));
     let mut script = format!(

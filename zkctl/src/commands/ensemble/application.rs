@@ -71,7 +71,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
     let mut applications = ApplicationRecord::merged(&members)?;
     let paths = choose_paths(args, &applications.paths)?;
     applications.paths.set(name, &paths);
-    let session = job.ctx.conn()?;
+    let session = members::open_session(job, &members)?;
     let subtrees = Subtrees::check(&session, name, &paths, &members)?;
     let is_revoked = has_revoked_certificate(&authority, &record, name, &members)?;
     if is_revoked {

@@ -106,8 +106,13 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
             members::wait_until_synced(job, &conf.remote)?;
         }
         // Using every member also proves that the administrator can log in to each.
-        for (name, address) in names.iter().zip(&servers) {
-            job.retry(name, |job| secured_setup::protect_root(job, dir, address))?;
+        for (conf, address) in hosts.iter().zip(&servers) {
+            job.retry(&conf.remote.name, |job| {
+                if members::refuses_sessions(job, conf)? {
+                    return Ok(());
+                }
+                secured_setup::protect_root(job, dir, address)
+            })?;
         }
         Ok(())
     })?;

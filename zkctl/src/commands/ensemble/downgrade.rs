@@ -5,7 +5,7 @@ use zk_config::names::PRIVATE_SUBTREES;
 use super::application_record::has_private_subtrees;
 use super::args::UpgradeArgs;
 use super::job::EnsembleJob;
-use super::members::ManagedMember;
+use super::members::{ManagedMember, open_session};
 use super::session_passwords;
 use crate::base::failure::Result;
 use crate::tree::private_subtrees::describe_loss;
@@ -44,8 +44,8 @@ pub fn prepare(
     }
     for member in members {
         if has_private_subtrees(&member.conf)? {
-            let session = job.ctx.conn();
-            job.confirm(&describe_loss(session.as_deref().map_err(Clone::clone), "that release"))?;
+            let session = open_session(job, members);
+            job.confirm(&describe_loss(session.as_ref().map_err(Clone::clone), "that release"))?;
             break;
         }
     }

@@ -10,7 +10,7 @@ use std::path::Path;
 use serde_json::Value;
 use zk_config::client::ClientEndpoints;
 use zk_config::hosts::is_wildcard;
-use zk_config::names::DATA_DIR;
+use zk_config::names::{DATA_DIR, LEADER_SERVES};
 use zk_config::{ServerConfig, membership};
 use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::PropertiesDocument;
@@ -23,7 +23,7 @@ use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::remote::{RemoteHost, last_lines};
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::output::printer::print_notice;
-use crate::session::client_session::{DEFAULT_SERVERS, addresses};
+use crate::session::client_session::{ClientSession, DEFAULT_SERVERS, addresses};
 use crate::session::four_letter::host;
 
 /// The packaged unit's environment file, which can contain settings.
@@ -199,6 +199,36 @@ pub fn query<T>(
 pub fn wait_until_synced(job: &mut EnsembleJob<'_, '_>, remote: &RemoteHost) -> Result<()> {
     job.retry(&remote.name, |_| remote.execute(&zkctl(&["--timeout=10", "wait", "--synced"])))
         .map_err(|failure| with_server_log(remote, failure))
+}
+
+/// Returns whether a host's server is the leader, and has `leaderServes=no`.
+pub fn refuses_sessions(job: &EnsembleJob<'_, '_>, conf: &RemoteConfig) -> Result<bool> {
+    let remote = &conf.remote;
+    let is_off = conf.document.value(LEADER_SERVES) == Some("no")
+        || String::from_utf8_lossy(&remote.read_file(ENVIRONMENT_FILE)?)
+            .lines()
+            .any(|line| !line.starts_with('#') && line.contains(&format!("{LEADER_SERVES}=no")));
+    if !is_off {
+        return Ok(false);
+    }
+    let listed = MembershipSurvey::default().ask(job, &remote.name)?;
+    Ok(listed.iter().any(|member| member.is_leader && member.is_on(&remote.name)))
+}
+
+/// Opens a session with the job's login. The context may name only a leader that refuses sessions,
+/// in which case another member is used.
+pub fn open_session(job: &EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result<ClientSession> {
+    let target = &job.ctx.target;
+    let (leaders, others): (Vec<_>, Vec<_>) =
+        members.iter().partition(|member| member.listed.is_leader);
+    if let Some(leader) = leaders.first()
+        && !others.is_empty()
+        && refuses_sessions(job, &leader.conf)?
+    {
+        let servers = others.iter().map(|member| member.client_address(target.tls().is_some()));
+        return ClientSession::open_at(target, &Vec::from_iter(servers).join(","));
+    }
+    ClientSession::open(target)
 }
 
 /// Adds a server's last warnings and errors to a failure, because they usually name its cause.

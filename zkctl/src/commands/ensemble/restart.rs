@@ -156,9 +156,9 @@ impl<'a> RollingRestart<'a> {
         // An interrupted job may have left one member with a setting that rejects the login.
         let serving = members.iter().filter(|member| member.listed.is_serving);
         let is_administrator = serving
-            .map(|member| log_in(job, member))
+            .filter_map(|member| log_in(job, member).transpose())
             .max_by_key(|login| login.as_ref().ok().copied())
-            .expect("the leader is serving")
+            .unwrap_or(Ok(false))
             .map_err(|failure| failure.with_context("a restart needs a context that can log in"))?;
         let can_keep_quorum = members.iter().filter(|member| member.listed.is_voter).count() >= 3;
         if !can_keep_quorum {
@@ -192,7 +192,7 @@ impl<'a> RollingRestart<'a> {
         // The restart may have changed the client port.
         let restarted = ManagedMember::read(job, member.listed.clone())?;
         let is_administrator = job.retry(member.name(), |job| log_in(job, &restarted))?;
-        if self.is_administrator && !is_administrator {
+        if self.is_administrator && is_administrator == Some(false) {
             return refuse(format!("{} no longer accepts you as an administrator", member.name()));
         }
         Ok(())
@@ -245,8 +245,12 @@ impl RollingChange for RollingRestart<'_> {
     }
 }
 
-/// Logs in to one member, and returns whether the session has an administrator's rights.
-fn log_in(job: &EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<bool> {
+/// Logs in to one member, and returns whether the session has an administrator's rights. Returns
+/// `None` for a leader that refuses all sessions.
+fn log_in(job: &EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<Option<bool>> {
+    if members::refuses_sessions(job, &member.conf)? {
+        return Ok(None);
+    }
     let mut target = job.ctx.target.clone();
     target.servers = member.client_address(target.tls().is_some());
     let session = ClientSession::open(&target)?;
@@ -257,5 +261,5 @@ fn log_in(job: &EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<bool> {
         _ => true,
     };
     session.close()?;
-    Ok(is_administrator)
+    Ok(Some(is_administrator))
 }

@@ -14,7 +14,7 @@ use crate::commands::context;
 use crate::commands::ensemble::args::SecureEnsembleArgs;
 use crate::commands::ensemble::issued_record::IssuedRecord;
 use crate::commands::ensemble::job::EnsembleJob;
-use crate::commands::ensemble::members::ManagedMember;
+use crate::commands::ensemble::members::{ManagedMember, refuses_sessions};
 use crate::commands::ensemble::restart::{RollingRestart, SettingChanges};
 use crate::commands::ensemble::rolling_change::members_to_advance;
 use crate::commands::ensemble::secured_setup::{self, TLS_FILES};
@@ -68,9 +68,14 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
         tls_rounds::run(job, &restart, &members, edit, withdraw)?;
     }
     if !job.args.dry_run {
-        for (name, address) in names.iter().zip(&servers) {
+        for (member, address) in members.iter().zip(&servers) {
             let target = secured_setup::as_administrator(job, dir, address)?;
-            job.retry(name, |_| ClientSession::open(&target)?.close())?;
+            job.retry(member.name(), |job| {
+                if refuses_sessions(job, &member.conf)? {
+                    return Ok(());
+                }
+                ClientSession::open(&target)?.close()
+            })?;
         }
     }
     let zkctl = secured_setup::save_context(job, &context_name, dir, options)?;

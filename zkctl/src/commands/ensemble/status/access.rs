@@ -162,10 +162,10 @@ pub fn add_client_view(
             _ => Ok(()),
         }
     });
-    if let Some(index) = results.iter().position(std::result::Result::is_ok)
-        && target.tls().is_some()
-    {
-        let servers = addresses[index].clone();
+    let reached = addresses.iter().zip(&results).filter(|(_, result)| result.is_ok());
+    let reached = Vec::from_iter(reached.map(|(address, _)| address.as_str()));
+    if !reached.is_empty() && target.tls().is_some() {
+        let servers = reached.join(",");
         let options =
             ConnectOptions { servers, call_timeout_ms: ROOT_TIMEOUT_MS, ..target.clone() };
         facts.is_root_open = is_root_open(&options).unwrap_or(false);
