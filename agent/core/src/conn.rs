@@ -245,6 +245,7 @@ pub struct ClientConn {
     pub has_read_only_flag: bool,
     /// Whether the client has received ClickHouse Keeper's feature flags on this connection.
     pub is_keeper: bool,
+    pub uses_tls: bool,
     /// The unanswered requests, in reply order. If it is empty, reads are answered immediately.
     pub waiting: VecDeque<QueuedRequest>,
     /// The create that is waiting for a sync. It is the first entry and the only write in
@@ -297,6 +298,7 @@ impl ClientConn {
             timeout_ms: 0,
             has_read_only_flag: false,
             is_keeper: false,
+            uses_tls: false,
             waiting: VecDeque::new(),
             deferred_create: None,
             is_pipelining: false,

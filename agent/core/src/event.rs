@@ -34,6 +34,8 @@ pub enum Event<'a> {
         /// The subject of the client's certificate, which becomes its `x509` identity.
         certificate: Option<&'a str>,
     },
+    /// The newly opened or adopted connection uses TLS.
+    ClientUsesTls { conn: ConnId },
     /// The newly opened connection came through the Unix socket, so it has superuser access.
     ClientTrusted { conn: ConnId },
     /// The newly opened connection has logged in on the admin port with a SASL user's password.

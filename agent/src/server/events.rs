@@ -159,6 +159,9 @@ impl RunningServer {
             let conn = ConnId(opened.slot);
             let certificate = opened.certificate.as_deref();
             self.step(Event::ClientOpened { conn, peer: opened.peer, certificate });
+            if opened.uses_tls {
+                self.step(Event::ClientUsesTls { conn });
+            }
         }
     }
 

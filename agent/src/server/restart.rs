@@ -179,10 +179,15 @@ impl RunningServer {
         }
 
         let mut states = Vec::new();
+        let mut tls_conns = Vec::new();
         let mut closed: BTreeMap<String, usize> = BTreeMap::new();
         for (conn, socket) in inherited.conns {
+            let uses_tls = conn.tls.is_some();
             match self.adopt_client(conn, socket, &mut readmission) {
-                Ok(state) => states.push(state),
+                Ok((conn, state)) => {
+                    tls_conns.extend(uses_tls.then_some(conn));
+                    states.push((conn, state));
+                }
                 Err(reason) => *closed.entry(reason).or_default() += 1,
             }
         }
@@ -198,6 +203,9 @@ impl RunningServer {
         self.now = clock::now();
         let conns: Vec<_> = states.iter().map(|(conn, core)| (*conn, &core[..])).collect();
         self.step(Event::ConnectionsAdopted { head: &inherited.head, conns: &conns });
+        for conn in tls_conns {
+            self.step(Event::ClientUsesTls { conn });
+        }
     }
 
     /// Adds one connection to the table, and returns its ID and the core's state for it.

@@ -87,6 +87,7 @@ impl Replica {
             Event::ClientOpened { conn, peer, certificate } => {
                 clients.on_opened(cx, conn, peer, certificate);
             }
+            Event::ClientUsesTls { conn } => clients.on_uses_tls(conn),
             Event::ClientTrusted { conn } => clients.on_trusted(cx, conn),
             Event::ClientLoggedIn { conn, user } => clients.on_logged_in(cx, conn, user),
             Event::ClientAuthenticated { conn, step } => {

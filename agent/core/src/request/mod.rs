@@ -7,6 +7,7 @@ pub mod generated_multi;
 mod keeper_write;
 mod multi;
 pub mod listing;
+pub mod tracked_membership;
 pub mod read;
 pub mod keeper_read;
 pub mod estimate;

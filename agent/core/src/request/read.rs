@@ -10,9 +10,11 @@ use zk_wire::jute::Reader;
 use zk_wire::multi::{SubRequest, SubRequests, encode_end, encode_error, encode_header};
 use zk_wire::request::{PathIntRequest, PathWatchRequest, SetWatchesRequest, decode_path};
 use zk_wire::watch::{encode_event, event};
-use zk_wire::{Code, DecodeError, Id, Op, Writer, Zxid, frame, header, perms};
+use zk_wire::{Code, DecodeError, Id, Op, Stat, Writer, Zxid, frame, header, perms};
 
 use super::listing::{IncrementalListing, LIST_BYTES_MAX, ListingSource};
+use super::prepare::CONFIG_PATH;
+use super::tracked_membership::without_plaintext_addresses;
 use crate::config::Config;
 use crate::ids::ConnId;
 use crate::session::auth::{PermissionCache, permitted, user_name};
@@ -63,6 +65,8 @@ pub struct ReadHandler<'a> {
     /// The client's identities.
     pub ids: &'a [Id],
     pub conn: ConnId,
+    /// Whether the client's connection uses TLS.
+    pub uses_tls: bool,
     pub session: i64,
     /// Counts the znodes that were visited for a result, which may be much shorter.
     pub scanned_znodes: &'a Cell<usize>,
@@ -211,6 +215,14 @@ impl ReadHandler<'_> {
         let number = self.find_readable(path)?;
         if request.watch {
             self.watches.add(self.conn, path, mark::DATA);
+            if self.uses_tls
+                && path == CONFIG_PATH
+                && let Some(text) = without_plaintext_addresses(self.tree)
+            {
+                out.put_string(&text);
+                Stat { data_length: text.len() as i32, ..self.tree.stat(number) }.encode(out);
+                return Ok(());
+            }
         }
         out.put_buffer(self.tree.data(number));
         self.tree.stat(number).encode(out);

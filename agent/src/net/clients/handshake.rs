@@ -40,6 +40,8 @@ pub struct OpenedClient {
     pub peer: IpAddr,
     /// The client's `x509` identity, if it presented a certificate that contains one.
     pub certificate: Option<String>,
+    /// This is false for a plaintext client of a port that accepts both.
+    pub uses_tls: bool,
 }
 
 /// The state of TLS handshakes with clients.
@@ -372,7 +374,8 @@ impl ClientTable {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         tls.in_progress -= 1;
         let id = certificate.as_ref().and_then(|certificate| certificate.id.clone());
-        tls.opened.push(OpenedClient { slot, peer: conn.peer.ip(), certificate: id });
+        let uses_tls = matches!(conn.owner.stream().map(SocketStream::parts), Some((_, Some(_))));
+        tls.opened.push(OpenedClient { slot, peer: conn.peer.ip(), certificate: id, uses_tls });
         conn.certificate =
             certificate.map(|certificate| self.certificates.add(Arc::new(certificate)));
         conn.stage = HandshakeStage::Done;

@@ -6,6 +6,8 @@
 
 use zk_tests::process::signal;
 use zk_tests::wait;
+use zk_wire::request::ReconfigRequest;
+use zkclient::{Client, Settings, Tls};
 
 use super::ssh_hosts::{SshHosts, has};
 
@@ -53,8 +55,7 @@ fn a_running_ensemble_is_secured_in_two_phases() {
             hosts.on_all("! grep -e portUnification -e enforce -e Https -e sasl etc/zoo.cfg");
             hosts.each(|n| hosts.ok(&as_anyone(n, "set /shop open")));
             has(&hosts.ok("zkctl whoami"), "CN=admin");
-            // Curator would follow a plaintext address in the membership, even if it uses TLS.
-            hosts.each(|n| hosts.ok(&as_anyone(n, "config > config && ! grep ';' config")));
+            hosts.each(|n| hosts.ok(&as_anyone(n, "config | grep ';'")));
         },
     );
     assert!(!hosts.job(0, START).contains("restart"));
@@ -93,6 +94,7 @@ fn a_running_ensemble_is_secured_in_two_phases() {
                 hosts.exits(6, &format!("{with_tls} --auth digest:any:thing ls /"));
                 hosts.ok(&format!("{with_tls} --user admin --password-file zk-tls/admin.pw ls /"));
             }
+            hosts.ok("zkctl config > config && ! grep ';' config");
             hosts.ok("zkctl acl get / > acl && ! grep cdrwa acl");
             hosts.ok("zkctl acl get /idle > acl && ! grep anyone acl");
             hosts.on_all("grep -x agent.privateSubtrees=true etc/zoo.cfg");
@@ -175,4 +177,47 @@ fn the_jobs_work_with_a_leader_that_refuses_sessions() {
     }
     hosts.job(0, "secure finish --yes --wait 20");
     hosts.job(0, "status");
+}
+
+/// Goal: a TLS client that tracks the membership, as Curator does, finds no plaintext address in it,
+/// and removes none by writing it back. Other clients see the addresses until `finish`.
+#[test]
+fn a_tls_client_that_tracks_the_membership_is_not_sent_to_a_plaintext_port() {
+    let hosts = SshHosts::stopped(3);
+    hosts.ok("sed -Ei \"/^clientPort/d; s/^server.*=([^:]*):.*/&;\\1:$PORT/\" @?/etc/zoo.cfg");
+    for n in 1..=3 {
+        let admin_port = format!("admin.serverAddress=@{n} admin.serverPort=$((PORT + 4))");
+        hosts.ok(&format!("printf '%s\\n' reconfigEnabled=true {admin_port} >> @{n}/etc/zoo.cfg"));
+    }
+    hosts.start("");
+    hosts.job(0, START);
+
+    let connect = |n: u8, port: u16, tls| {
+        let servers = format!("127.0.0.{n}:{port}");
+        Settings { servers, tls, ..Settings::default() }.builder().open().unwrap()
+    };
+    let read = |client: &Client, watch| {
+        let (data, stat) = client.get_config(watch).unwrap();
+        let text = String::from_utf8(data.unwrap()).unwrap();
+        assert_eq!(stat.data_length as usize, text.len());
+        text
+    };
+    for n in 1..=3 {
+        let certificate = Some(hosts.path("zk-tls/admin.pem").into());
+        let tls = Tls { certificate, ..Tls::new(hosts.path("zk-tls/ca.pem")) };
+        let secure = connect(n, hosts.port() + 3, Some(tls));
+        let tracked = read(&secure, true);
+        assert!(tracked.contains("server.3=") && !tracked.contains(';'), "{tracked}");
+
+        let members = Some(tracked.replace('\n', ",").into());
+        let request = ReconfigRequest { joining: None, leaving: None, members, config_id: -1 };
+        secure.reconfig(&request).unwrap();
+        assert_ne!(read(&secure, true), tracked);
+        assert_eq!(read(&secure, false).matches(';').count(), 3);
+        assert_eq!(read(&connect(n, hosts.port(), None), true).matches(';').count(), 3);
+    }
+
+    hosts.job(0, "secure finish --yes");
+    hosts.each(|n| hosts.exits(7, &format!("zkctl -s @{n}:$PORT ls /")));
+    hosts.ok("zkctl config > config && ! grep ';' config");
 }

@@ -185,7 +185,8 @@ impl SshHosts {
         self.start("--ca zk-tls/ca.pem --cert zk-tls/admin.pem");
     }
 
-    fn start(&self, credentials: &str) {
+    /// Starts all servers, and saves a context with these options.
+    pub fn start(&self, credentials: &str) {
         let servers = self.each(|n| format!("@{n}:$PORT")).join(",");
         self.ok(&format!("zkctl context set test --servers {servers} {credentials}"));
         self.ok("zkctl context set test --ssh \"$TOP/ssh\" --dir zk-tls && zkctl context use test");

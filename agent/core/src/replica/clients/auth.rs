@@ -108,6 +108,12 @@ impl ClientManager {
         }
     }
 
+    pub fn on_uses_tls(&mut self, id: ConnId) {
+        if let Some(conn) = self.conns.get_mut(id) {
+            conn.uses_tls = true;
+        }
+    }
+
     /// Gives a client the identities of a SASL user whose password the admin port has verified.
     pub fn on_logged_in(&mut self, cx: &StepContext, id: ConnId, user: &str) {
         let Some(conn) = self.conns.get_mut(id) else { return };

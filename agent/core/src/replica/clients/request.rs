@@ -335,6 +335,7 @@ impl ClientManager {
             cache: &mut self.cache,
             ids: &conn.ids,
             conn: id,
+            uses_tls: conn.uses_tls,
             session: conn.session,
             scanned_znodes: Cell::from_mut(&mut cx.metrics.scanned_znodes),
             permissions: None,

@@ -16,6 +16,8 @@ use crate::ids::ConnId;
 use crate::pending::UnappliedWrite;
 use crate::replica::context::StepContext;
 use crate::replica::pipeline::WriteRequest;
+use crate::request::prepare::CONFIG_PATH;
+use crate::request::tracked_membership::with_plaintext_addresses;
 use crate::tree::quota;
 use crate::zab::packet;
 
@@ -60,6 +62,15 @@ impl ClientManager {
         let bulk_cost = write_window::bulk_cost(conn, op, frame.bytes.len());
         request.bulk_cost = bulk_cost;
         request.keeper = keeper;
+
+        let tracks_membership =
+            op == Op::RECONFIG && conn.uses_tls && self.watches.get(id, CONFIG_PATH) != 0;
+        let completed = if tracks_membership {
+            with_plaintext_addresses(server.pipeline.tree(), body.clone())
+        } else {
+            None
+        };
+        let body = completed.as_deref().map_or(body, Reader::new);
 
         let rejected = if !server.upstream.txn_role().forwards() {
             let write = WriteRequest { request, session, ids, ephemeral_error };

@@ -1,7 +1,6 @@
 //! Removes the plaintext client addresses from the membership.
 //!
-//! Curator replaces its connection string with these addresses, even if it uses TLS. Such a client
-//! cannot reconnect, and loses its session.
+//! A member's plaintext port cannot be closed while its `server.N` line has such an address.
 
 use std::path::Path;
 
@@ -11,13 +10,44 @@ use zk_wire::properties::PropertiesDocument;
 
 use crate::base::failure::Result;
 use crate::commands::ensemble::job::EnsembleJob;
-use crate::commands::ensemble::members::{self, ManagedMember};
+use crate::commands::ensemble::members::{self, ManagedMember, refuses_sessions};
 use crate::commands::ensemble::{checks, secured_setup};
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::ensemble::servers::{CONFIG_ZNODE, parse_config, replace_membership};
 use crate::session::client_session::{ClientSession, ConnectOptions};
+use crate::session::event_feed::EventFeed;
 
 const RECONFIG_ENABLED: &str = "reconfigEnabled";
+
+/// Returns whether a member would send a Curator client from its TLS port to a plaintext port, as
+/// release 0.4.0 does. The parameters are those of [`withdraw`].
+pub fn misdirects_tls_clients(
+    job: &mut EnsembleJob<'_, '_>,
+    members: &[ManagedMember],
+    dir: &Path,
+    servers: &[String],
+) -> Result<bool> {
+    // In a dry run, the TLS ports are still closed.
+    if job.args.dry_run {
+        return Ok(false);
+    }
+    for (member, address) in members.iter().zip(servers) {
+        let target = secured_setup::as_administrator(job, dir, address)?;
+        let tracked = job.retry(member.name(), |job| {
+            if refuses_sessions(job, &member.conf)? {
+                return Ok(None);
+            }
+            let session = ClientSession::open(&target)?;
+            let data = session.get_watched(CONFIG_ZNODE, &EventFeed::default())?;
+            session.close()?;
+            parse_config(&data)
+        })?;
+        if tracked.unwrap_or_default().servers.values().any(|server| server.client.is_some()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
 
 /// Removes the addresses, but keeps each member's plaintext port open with `clientPort`.
 ///

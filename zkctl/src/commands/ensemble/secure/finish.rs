@@ -231,7 +231,6 @@ fn restart_secured(
             secured_setup::add_administrator(member.remote(), dir)
         })?;
     }
-    // A member's line may have been given its port again since the first phase.
     advertised::withdraw(job, members, dir, servers)?;
     let description = if outdated.iter().any(|member| member.endpoints.plain.is_some()) {
         "accept only TLS clients that log in, restart"

@@ -63,8 +63,10 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
     if let Some(restart) = restart {
         let edit = |member: &_, settings: &_, step| with_tls(member, settings, step, args.port);
         // This needs the administrator's TLS port, and takes effect in the next round.
-        let withdraw =
-            |job: &mut EnsembleJob<'_, '_>| advertised::withdraw(job, &members, dir, &servers);
+        let withdraw = |job: &mut EnsembleJob<'_, '_>| {
+            Ok(advertised::misdirects_tls_clients(job, &members, dir, &servers)?
+                && advertised::withdraw(job, &members, dir, &servers)?)
+        };
         tls_rounds::run(job, &restart, &members, edit, withdraw)?;
     }
     if !job.args.dry_run {
