@@ -10,6 +10,7 @@ pub mod quoting;
 pub mod service_directories;
 pub mod read_access;
 pub mod zoo_cfg;
+pub mod ansible_role;
 pub mod suggest;
 pub mod input_lines;
 mod process_tree;

@@ -30,6 +30,7 @@ mod maintenance_jobs;
 mod messages;
 mod private_subtrees;
 mod recipes;
+mod role_hosts;
 mod safe;
 mod screens;
 mod secure_job;

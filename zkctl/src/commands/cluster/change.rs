@@ -17,6 +17,7 @@ use zk_wire::tool_output::{aside_directory, certificate_refusal};
 
 use super::args::{START_COMMAND, STOP_COMMAND};
 use super::local_server::{LocalServerConfig, is_loopback, is_wildcard};
+use crate::base::ansible_role;
 use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::host::{self, file_failure};
 use crate::base::zoo_cfg;
@@ -178,8 +179,28 @@ impl ServerChange {
         ServerChange { settings, id: None, data }
     }
 
-    /// Checks that the change can be completed, without modifying the server.
+    /// Checks that the change can be completed and will last, without modifying the server.
     pub fn check(&self, local: &LocalServerConfig<'_>) -> Result<()> {
+        // After a recovery, the members must be able to rejoin, even if their lines are reworded.
+        let members = |settings: &PropertiesDocument| {
+            let servers =
+                zoo_cfg::static_members(settings).ok().flatten().unwrap_or_default().servers;
+            let peers =
+                servers.into_iter().map(|(id, server)| (id, server.addresses, server.observer));
+            (Vec::from_iter(peers), settings.is_on(RECONFIG_ENABLED))
+        };
+        if members(&self.settings) != members(&local.settings) {
+            ansible_role::check_membership_change("this host", &local.settings)?;
+        }
+        self.check_repair(local)
+    }
+
+    /// Like [`Self::check`], for a repair that the Ansible role cannot make. If the role would
+    /// overwrite the change, this only prints a warning.
+    pub fn check_repair(&self, local: &LocalServerConfig<'_>) -> Result<()> {
+        if let Some(undo) = ansible_role::describe_undo(&local.settings, &self.settings) {
+            print_notice(&format!("warning: {undo}"));
+        }
         // With a mistyped `--conf`, the default data directory may belong to a running server.
         if self.data != DataDirAction::Keep
             && !local.args.conf.exists()

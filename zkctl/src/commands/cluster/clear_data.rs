@@ -88,7 +88,7 @@ pub fn reset(ctx: &mut CommandContext<'_>, args: &ClusterResetArgs) -> Result<()
     let local = LocalServerConfig::read(ctx, &args.local)?;
     // Clients of the ensemble must not find an empty server at a member's address.
     let change = ServerChange::standalone(&local, Some(LOOPBACK), DataDirAction::SetAside);
-    change.check(&local)?;
+    change.check_repair(&local)?;
 
     print_notice(&format!(
         "the server will start empty, and its data in {} will be set aside",

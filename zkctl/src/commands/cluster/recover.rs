@@ -57,7 +57,7 @@ pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
     if args.hosts.len() == 1 {
         change.settings.set("standaloneEnabled", "false");
     }
-    change.check(&local)?;
+    change.check_repair(&local)?;
 
     if let Some(warning) = &stored.warning {
         print_notice(&format!("warning: {}", printable(warning)));

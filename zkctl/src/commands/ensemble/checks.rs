@@ -13,6 +13,7 @@ use zk_wire::status::phrases::UNREACHABLE_FROM_PEER;
 
 use super::job::EnsembleJob;
 use super::members::{self, ManagedMember, command_line, query, zkctl};
+use crate::base::ansible_role;
 use crate::base::error_messages::describe_connect_error;
 use crate::base::failure::{Result, refuse};
 use crate::ensemble::client_addresses::join_host_port;
@@ -132,6 +133,33 @@ pub fn check_settings(changes: &[(&RemoteConfig, PropertiesDocument)]) -> Result
         warn(&hosts.join(", "), &format!("{key}: {text}"));
     }
     Ok(())
+}
+
+/// Asks before a job makes a change that the Ansible role would overwrite. `changes` has each
+/// host's configuration, and its settings at the end of the job.
+pub fn confirm_edits<'a>(
+    job: &EnsembleJob<'_, '_>,
+    changes: impl IntoIterator<Item = (&'a RemoteConfig, PropertiesDocument)>,
+) -> Result<()> {
+    let mut hosts_by_undo: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for (conf, next) in changes {
+        if let Some(undo) = ansible_role::describe_undo(&conf.document, &next) {
+            hosts_by_undo.entry(undo).or_default().push(&conf.remote.name);
+        }
+    }
+    for (undo, hosts) in hosts_by_undo {
+        job.confirm(&format!("on {}, {undo}", hosts.join(", ")))?;
+    }
+    Ok(())
+}
+
+/// Fails if the Ansible role manages the membership of one of these hosts.
+pub fn check_membership_change<'a>(
+    hosts: impl IntoIterator<Item = &'a RemoteConfig>,
+) -> Result<()> {
+    hosts.into_iter().try_for_each(|conf| {
+        ansible_role::check_membership_change(&conf.remote.name, &conf.document)
+    })
 }
 
 /// Returns the members that another member cannot connect to, with the causes, as seen by `remote`.

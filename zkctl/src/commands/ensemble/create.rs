@@ -51,6 +51,7 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
         }
         hosts.push(conf);
     }
+    checks::check_membership_change(&hosts)?;
     let settings = |conf: &RemoteConfig| {
         secured_settings(conf, args, !sharing_ports.contains(&conf.remote.name.as_str()))
     };

@@ -11,6 +11,7 @@ use super::members::{self, AvailableMembers, ListedMember, ManagedMember, zkctl}
 use super::revocation::Revocation;
 use super::stores::{self, KEY_STORE};
 use super::{checks, new_host, saved_applications, saved_context};
+use crate::base::ansible_role;
 use crate::base::failure::{Result, refuse};
 use crate::commands::tls::authority::{self, CertificateAuthority};
 use crate::ensemble::remote_config::RemoteConfig;
@@ -25,6 +26,7 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &RemoveHostArgs) -> Result<()
     }
     let available = AvailableMembers::reach(job, remaining.clone())?;
     available.warn_of_missed();
+    check_role(&available.members, &removed, &remaining)?;
     let (serving, stopped): (Vec<_>, Vec<_>) =
         available.members.iter().partition(|member| member.listed.is_serving);
     let Some(model) = serving.iter().max_by_key(|member| member.listed.is_leader) else {
@@ -70,6 +72,10 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &RemoveHostArgs) -> Result<()
         Err(failure) => Err(failure.clone()),
     };
 
+    if matches!(revocation, Ok(Some(_))) {
+        stores::confirm_crl_settings(job, &available.members)?;
+    }
+
     for member in &removed {
         job.step(
             model.name(),
@@ -77,7 +83,7 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &RemoveHostArgs) -> Result<()
             |_| model.remote().execute(&zkctl(&["cluster", "remove", &member.id.to_string()])),
         )?;
     }
-    for member in &serving {
+    for member in serving.iter().filter(|member| !ansible_role::manages(&member.conf.document)) {
         members::save_membership(job, member.remote())?;
     }
     for host in stopped.iter().map(|member| member.name()).chain(available.missed_hosts()) {
@@ -111,6 +117,19 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &RemoveHostArgs) -> Result<()
     job.finish(&format!(
         "{name} is no longer a member. Remove it from the clients' connection strings."
     ))
+}
+
+/// Fails if the Ansible role would add the host again. Once the playbook has removed the host, this
+/// job only takes away its access.
+fn check_role(
+    members: &[ManagedMember],
+    removed: &[ListedMember],
+    remaining: &[ListedMember],
+) -> Result<()> {
+    let listing = members
+        .iter()
+        .filter(|member| !removed.is_empty() || !member.is_configured_with(remaining.iter()));
+    checks::check_membership_change(listing.map(|member| &member.conf))
 }
 
 /// Fails if the remaining voters would have no quorum, and asks before they lose their redundancy.

@@ -136,7 +136,9 @@ impl<'a> RollingRestart<'a> {
     ) -> Result<RollingRestart<'a>> {
         let changed =
             members.iter().map(|member| (&member.conf, changes.applied_to(&member.conf.document)));
-        checks::check_settings(&changed.collect::<Vec<_>>())?;
+        let changed = Vec::from_iter(changed);
+        checks::check_settings(&changed)?;
+        checks::confirm_edits(job, changed)?;
         Self::prepare_with_unchecked_settings(job, members, changes)
     }
 

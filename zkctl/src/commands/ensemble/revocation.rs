@@ -36,6 +36,7 @@ pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Res
         }
     }
     revocation.confirm_own_certificate(job)?;
+    stores::confirm_crl_settings(job, &available.members)?;
     revocation.run(job)?;
     checks::confirm_in_sync(job, &available.members)?;
     job.finish("The certificates are revoked.")

@@ -71,7 +71,10 @@ pub fn rotate(job: &mut EnsembleJob<'_, '_>, args: &RotateCaArgs) -> Result<()> 
     members.iter().try_for_each(stores::check_separate)?;
     match args.phase {
         RotationPhase::Start => start(job, &args.issuer, &members),
-        RotationPhase::Finish => finish(job, &args.issuer, &members),
+        RotationPhase::Finish => {
+            stores::confirm_crl_settings(job, &members)?;
+            finish(job, &args.issuer, &members)
+        }
     }
 }
 

@@ -9,7 +9,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store;
+use zk_wire::properties::PropertiesDocument;
 
+use super::checks::confirm_edits;
+use super::job::EnsembleJob;
 use super::members::{ManagedMember, command_line};
 use crate::base::failure::{Result, refuse};
 use crate::base::host;
@@ -153,17 +156,28 @@ pub fn with_revocations_of(conf: &RemoteConfig, mut list: CrlFile) -> Result<Crl
     Ok(list)
 }
 
-/// Installs `file`, the signed form of `list`, for every port that has a trust store.
-pub fn install_revocations(member: &ManagedMember, list: &mut CrlFile, file: &Path) -> Result<()> {
-    let mut conf = member.conf.read_again()?;
-    let mut next = conf.clone();
+/// Returns a host's settings with a revocation list for every port that has a trust store.
+pub fn with_crl_files(conf: &RemoteConfig) -> PropertiesDocument {
+    let mut next = conf.document.clone();
     for prefix in conf.document.entries().filter_map(|(key, _)| key.strip_suffix(TRUST_STORE)) {
         // A `server.trustStore` shares the CRL setting of its port.
         let key = format!("{}{CRL_FILE}", prefix.trim_end_matches("server."));
-        if next.document.value(&key).is_none() {
-            next.document.set(&key, &conf.sibling_path("revoked.crl"));
+        if next.value(&key).is_none() {
+            next.set(&key, &conf.sibling_path("revoked.crl"));
         }
     }
+    next
+}
+
+/// Asks before [`install_revocations`] adds settings that the Ansible role would overwrite.
+pub fn confirm_crl_settings(job: &EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result<()> {
+    confirm_edits(job, members.iter().map(|member| (&member.conf, with_crl_files(&member.conf))))
+}
+
+/// Installs `file`, the signed form of `list`, for every port that has a trust store.
+pub fn install_revocations(member: &ManagedMember, list: &mut CrlFile, file: &Path) -> Result<()> {
+    let mut conf = member.conf.read_again()?;
+    let next = RemoteConfig { document: with_crl_files(&conf), ..conf.clone() };
     for path in paths(&next, CRL_FILE) {
         let foreign = merge_revocations(member.remote(), &path, list)?;
         let text = host::read(file)? + &encode_pem("X509 CRL", &foreign);

@@ -19,6 +19,7 @@ use super::restart::{RollingRestart, SettingChanges};
 use super::{checks, stores};
 use crate::base::failure::{Result, exit, refuse};
 use crate::commands::tls::authority::{self, KEY_MODE};
+use crate::commands::user::is_superuser_key;
 use crate::ensemble::remote::RemoteHost;
 use crate::output::printer::print_notice;
 
@@ -28,12 +29,21 @@ const RESTART_MARKER: &str = "/run/zkctl-users-need-restart";
 pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddEnsembleUserArgs) -> Result<()> {
     let name = &args.user.name;
     let members = members::reach_all(job)?;
-    let mut needs_restart = false;
+    let mut edits = Vec::new();
     for member in &members {
+        // `zkctl user add` makes these changes, and chooses the exact keys and values.
+        let mut next = member.conf.document.clone();
         let is_super = list(member.remote())?.get(name) == Some(&true);
-        needs_restart |= args.is_super && !is_super;
-        needs_restart |= member.conf.document.value(SASL_USERS).is_none();
+        if args.is_super && !is_super {
+            next.set("superUser", name);
+        }
+        if next.value(SASL_USERS).is_none() {
+            next.set(SASL_USERS, "users");
+        }
+        edits.push((&member.conf, next));
     }
+    let mut needs_restart = edits.iter().any(|(conf, next)| conf.document != *next);
+    checks::confirm_edits(job, edits)?;
     let password = if job.args.dry_run { String::new() } else { args.password.read()? };
     needs_restart |= is_restart_due(&members)?;
     let restart = needs_restart
@@ -118,6 +128,13 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &EnsembleUserArgs) -> Result<
     if matches!(&job.ctx.target.sasl, Some(Sasl::Digest { user, .. }) if user == name) {
         return refuse(format!("this command logs in as {name}; run it as another user"));
     }
+    let edits = members.iter().map(|member| {
+        let settings = &member.conf.document;
+        let mut next = settings.clone();
+        next.remove(|key| is_superuser_key(key) && settings.value(key) == Some(name));
+        (&member.conf, next)
+    });
+    checks::confirm_edits(job, edits)?;
     if holders.is_empty() && available.missed.is_empty() && readable.len() == members.len() {
         print_notice(&format!("no member has a user named {name}"));
     }

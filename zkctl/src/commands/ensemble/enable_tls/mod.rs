@@ -11,6 +11,7 @@ use zk_config::names::DATA_DIR;
 use zk_wire::ensemble::Ensemble;
 
 use super::args::JobArgs;
+use super::checks::confirm_edits;
 use super::job::EnsembleJob;
 use super::rolling_change::{RollingChange, members_to_advance};
 use super::tls_rounds;
@@ -65,6 +66,10 @@ impl TlsRollout<'_> {
 
     /// Shows how each file will have changed at `last_step`, and copies the missing certificates.
     fn prepare_hosts(&self, job: &mut EnsembleJob<'_, '_>, last_step: QuorumTlsStep) -> Result<()> {
+        let edits = self.members.iter().map(|RolloutMember { conf, target, .. }| {
+            (conf, target.applied_to(&conf.document, last_step))
+        });
+        confirm_edits(job, edits)?;
         for RolloutMember { conf, target, certificate_to_copy, .. } in &self.members {
             let changes = changes(&conf.document, &target.applied_to(&conf.document, last_step));
             if !changes.is_empty() {

@@ -45,6 +45,10 @@ pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Resul
     for member in &members {
         application_record::check_support(&member.conf, "first run zkctl ensemble upgrade")?;
     }
+    let edits = outdated
+        .iter()
+        .map(|member| (&member.conf, with_private_subtrees(member, &member.conf.document)));
+    checks::confirm_edits(job, edits)?;
     if !unsecured.is_empty() {
         lockouts::check(job, &members)?;
         lockouts::warn_of_plaintext_use(&members);

@@ -41,6 +41,13 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
     let mut restart = None;
     if !is_complete(&members, args.port)? {
         secured_setup::confirm_shared_ca(job, dir, &names)?;
+        let edits = members.iter().map(|member| {
+            (
+                &member.conf,
+                with_tls(member, &member.conf.document, QuorumTlsStep::TlsOnly, args.port),
+            )
+        });
+        checks::confirm_edits(job, edits)?;
         // Each restart is followed by a login like that of the existing clients.
         job.ctx.target = job.ctx.target.for_plain_port(&job.ctx.target.servers);
         // The server cannot judge the settings until their files exist.
