@@ -29,6 +29,7 @@ pub(super) fn check(facts: &EnsembleFacts, known: &[Finding]) -> Vec<Finding> {
     findings.extend(settings(facts));
     findings.extend(versions(facts));
     findings.extend(outside_unit(facts));
+    findings.extend(zookeeper_members(facts));
     findings
 }
 
@@ -167,7 +168,9 @@ pub(super) fn has_outdated_membership(facts: &EnsembleFacts, member: &MemberFact
     };
     let configured = configured.iter().map(|(id, listed)| (Some(*id), listed.is_observer));
     let active = facts.members.iter().map(|member| (member.id, member.is_observer));
-    !facts.is_detached(member) && BTreeSet::from_iter(configured) != active.collect()
+    !facts.is_detached(member)
+        && member.zookeeper().is_none()
+        && BTreeSet::from_iter(configured) != active.collect()
 }
 
 fn memberships(facts: &EnsembleFacts) -> Vec<Finding> {
@@ -276,6 +279,7 @@ fn outside_unit(facts: &EnsembleFacts) -> Option<Finding> {
     };
     let hosts = facts.hosts().filter(|(member, host)| {
         member.is_in_quorum()
+            && member.zookeeper().is_none()
             && !member.has_just_stopped()
             && host.installed_version.is_some()
             && is_down(&host.unit)
@@ -291,6 +295,20 @@ fn outside_unit(facts: &EnsembleFacts) -> Option<Finding> {
             ),
             "find the program with ss -ltnp there. If it is zk-agent, end it on one host at a \
              time, and run systemctl restart zk-agent",
+        )
+    })
+}
+
+fn zookeeper_members(facts: &EnsembleFacts) -> Option<Finding> {
+    let members =
+        facts.members.iter().filter(|member| member.is_in_quorum() && member.zookeeper().is_some());
+    let members = Vec::from_iter(members);
+    (!members.is_empty()).then(|| {
+        Finding::warning(
+            FindingKind::Version,
+            &members,
+            format!("{} ZooKeeper", subject(&members, "runs", "run")),
+            "to switch a host to zk-agent, run zkctl migrate from-zookeeper there",
         )
     })
 }

@@ -99,6 +99,9 @@ pub struct HostFacts {
     /// Whether the unit's process runs that release, or `None` if the unit has no process.
     pub runs_installed_version: Option<bool>,
     pub unit: UnitState,
+    /// Whether the unit would not start at boot.
+    pub is_disabled: bool,
+    pub zookeeper: ZooKeeperFacts,
     /// Whether systemd has recently restarted the server after a failure.
     pub has_crashed_recently: bool,
     /// The state of the server's process, as in `ps`.
@@ -130,6 +133,16 @@ pub struct HostFacts {
     /// The Unix time of the newest backup.
     pub last_backup_s: Option<i64>,
     pub backup_timer: TimerState,
+}
+
+/// The signs of ZooKeeper on a host.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ZooKeeperFacts {
+    pub is_running: bool,
+    /// Whether the host was migrated, but ZooKeeper's data is newer than zk-agent's.
+    pub is_rolled_back: bool,
+    /// Whether ZooKeeper is configured as a member, and the host has never been migrated.
+    pub awaits_migration: bool,
 }
 
 /// A `server.N` line.
@@ -251,6 +264,7 @@ impl EnsembleFacts {
     pub(super) fn is_detached(&self, member: &MemberFacts) -> bool {
         let is_standalone = member.state == MemberState::Serving(ServerMode::Standalone);
         self.quorum_rule != QuorumRule::Unknown
+            && member.zookeeper().is_none()
             && (is_standalone || member.has_no_server_lines() && !member.is_in_quorum())
     }
 
@@ -306,6 +320,19 @@ impl MemberFacts {
         let is_refused =
             matches!(&self.client_port, Some(Err(cause)) if cause.to_lowercase().contains(REFUSED));
         is_refused && self.host_facts().is_some_and(is_stopped)
+    }
+
+    /// Returns the signs of ZooKeeper, if the member's server is ZooKeeper instead of zk-agent.
+    pub(super) fn zookeeper(&self) -> Option<ZooKeeperFacts> {
+        let host = self.host_facts()?;
+        let ZooKeeperFacts { is_running, is_rolled_back, awaits_migration } = host.zookeeper;
+        let is_agent_unused = host.installed_version.is_none() || self.has_no_server_lines();
+        let is_in_charge = if is_agent_unused {
+            is_running || is_rolled_back || awaits_migration
+        } else {
+            (is_running || is_rolled_back) && host.unit != UnitState::Running
+        };
+        is_in_charge.then_some(host.zookeeper)
     }
 
     pub(super) fn has_no_server_lines(&self) -> bool {

@@ -3,7 +3,7 @@
 //! The first rule that matches wins. A member that runs and has no fault of its own gets no finding
 //! here, because the cause may be another member or a link.
 
-use super::facts::{EnsembleFacts, HostFacts, MemberFacts, MemberState, UnitState};
+use super::facts::{EnsembleFacts, HostFacts, MemberFacts, MemberState, UnitState, ZooKeeperFacts};
 use super::finding::{Finding, FindingKind, inspect, list, restart, split_message};
 use super::volumes;
 use crate::status::Platform;
@@ -23,6 +23,9 @@ const SYMPTOMS: [&str; 3] =
 
 /// Returns the member's own fault, if it has one.
 pub(super) fn explain(facts: &EnsembleFacts, member: &MemberFacts) -> Option<Finding> {
+    if let Some(zookeeper) = member.zookeeper() {
+        return (!member.is_in_quorum()).then(|| absent_zookeeper(member, zookeeper));
+    }
     let on_host = match &member.host {
         Some(Err(failure)) => Some(inaccessible_host(facts, member, failure)),
         Some(Ok(host)) => service_fault(facts, member, host),
@@ -65,6 +68,30 @@ pub(super) fn last_log_lines(host: &HostFacts) -> Option<String> {
     quoted.truncate(QUOTED_LINES_MAX);
     quoted.reverse();
     (!quoted.is_empty()).then(|| quoted.join(" | "))
+}
+
+fn absent_zookeeper(member: &MemberFacts, zookeeper: ZooKeeperFacts) -> Finding {
+    let name = &member.name;
+    let (kind, cause, remedy) = if zookeeper.is_running {
+        (
+            FindingKind::Unexplained,
+            format!("{name} runs ZooKeeper, which is not known to be serving"),
+            "see ZooKeeper's log there",
+        )
+    } else if zookeeper.is_rolled_back {
+        (
+            FindingKind::Stopped,
+            format!("{name} has been rolled back to ZooKeeper, which is stopped"),
+            "start ZooKeeper there, because its data is newer than zk-agent's",
+        )
+    } else {
+        (
+            FindingKind::Stopped,
+            format!("{name} has not been migrated from ZooKeeper, which is stopped"),
+            "start ZooKeeper there",
+        )
+    };
+    Finding::problem(kind, &[member], cause, remedy)
 }
 
 fn inaccessible_host(facts: &EnsembleFacts, member: &MemberFacts, failure: &str) -> Finding {

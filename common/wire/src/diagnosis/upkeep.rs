@@ -1,6 +1,6 @@
-//! Reports jobs that were left unfinished, missing protections and missing backups.
+//! Reports jobs that were left unfinished, missing protections, disabled units and missing backups.
 
-use super::facts::{DAY_S, EnsembleFacts, MemberFacts, TimerState};
+use super::facts::{DAY_S, EnsembleFacts, MemberFacts, TimerState, UnitState};
 use super::finding::{Finding, FindingKind, subject};
 use crate::status::PlaintextPortExposure;
 
@@ -47,6 +47,7 @@ pub(super) fn check(facts: &EnsembleFacts) -> Vec<Finding> {
         ));
     }
     findings.extend(open_access(facts));
+    findings.extend(disabled_units(facts));
     findings.extend(missing_backup(facts));
     findings
 }
@@ -121,6 +122,21 @@ fn open_subtrees(facts: &EnsembleFacts) -> Option<Finding> {
         if is_outdated { "zkctl ensemble upgrade, and then " } else { "" }
     );
     Some(Finding::warning(FindingKind::Access, &lacking, cause, remedy))
+}
+
+fn disabled_units(facts: &EnsembleFacts) -> Option<Finding> {
+    let hosts = facts.hosts().filter(|(member, host)| {
+        host.is_disabled && host.unit == UnitState::Running && member.zookeeper().is_none()
+    });
+    let members = Vec::from_iter(hosts.map(|(member, _)| member));
+    (!members.is_empty()).then(|| {
+        Finding::warning(
+            FindingKind::Configuration,
+            &members,
+            format!("{} running, but would not start at boot", subject(&members, "is", "are")),
+            "run systemctl enable zk-agent there",
+        )
+    })
 }
 
 fn missing_backup(facts: &EnsembleFacts) -> Option<Finding> {

@@ -34,7 +34,8 @@ echo 'Authorized use only.' >&2; echo 'Welcome!'
 ! grep -qs ^enforce.auth.enabled=true etc/zoo.cfg || PORT=$(sed -n 's/^secureClientPort=//p' etc/zoo.cfg)
 export PATH="$PWD/bin:$TOP/bin:$PATH" HOME="$PWD" ZKCTL_ADMIN="$PWD/run/admin.sock" ZKCTL_SERVERS="$1:$PORT"
 script=$(printf %s "$2" | sed "s|$TOP|@TOP@|g; s|/etc/zk-agent|$PWD/etc|g; s|/run/|$PWD/run/|g
-    s|/var/lib/zk-agent|$PWD/data|g; s|/var/tmp|$PWD|g; s|localhost:2181|$1:$PORT|g; s|@TOP@|$TOP|g")
+    s|/var/lib/zk-agent|$PWD/data|g; s|/var/tmp|$PWD|g; s|/etc/zookeeper|$PWD/zookeeper|g
+    s|/proc/\[0-9]|$PWD/proc/[0-9]|g; s|localhost:2181|$1:$PORT|g; s|@TOP@|$TOP|g")
 sh -c "$script"
 status=$?
 [ "$call $when" != "$failing after" ] || lost "$1"
@@ -58,13 +59,17 @@ start() {
 }
 echo "$*" >> systemctl-calls
 case $1 in
-    start | enable) start ;;
+    start) start ;;
+    enable) rm -f disabled; start ;;
+    is-enabled) [ ! -e disabled ] || echo disabled ;;
     stop | disable) stop ;;
     restart) stop; start ;;
     reload | try-reload-or-restart) ! is_running || zk-agent reload --config "$HOME/etc/zoo.cfg" "$(cat pid)" ;;
     is-active) is_running ;;
     show) case $* in
-        *ActiveState*zk-agent) is_running && echo ActiveState=active || echo ActiveState=inactive ;;
+        *ActiveState*zk-agent)
+            is_running && echo ActiveState=active || echo ActiveState=inactive
+            [ ! -e disabled ] || echo UnitFileState=disabled ;;
         *MainPID*) is_running && cat pid || echo 0 ;;
     esac ;;
 esac

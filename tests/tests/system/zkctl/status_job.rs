@@ -35,3 +35,53 @@ fn only_a_stopped_member_is_told_to_start() {
     hosts.ok("echo syncLimit=5s >> @2/etc/zoo.cfg");
     has(&hosts.job(10, "status"), "syncLimit=5s: not a whole number");
 }
+
+#[test]
+fn a_member_is_enabled_when_it_is_brought_up_and_reported_if_it_is_not() {
+    let hosts = SshHosts::unsecured(3);
+    hosts.ok("touch @3/disabled");
+    let warning =
+        "warning: 127.0.0.3 is running, but would not start at boot; run systemctl enable";
+    has(&hosts.job(0, "status"), warning);
+    hosts.ok("./ssh @3 'zkctl cluster replace --conf etc/zoo.cfg'");
+    assert!(!hosts.job(0, "status").contains("at boot"));
+
+    hosts.ok("touch @1/disabled @2/disabled && zkctl create /kept");
+    hosts.ok("./ssh @1 'zk-agent backup --config etc/zoo.cfg --to backups'");
+    hosts.job(0, "restore @1:$TOP/@1/backups --yes");
+    hosts.on_all("test ! -e disabled");
+}
+
+/// Method: a directory stands for ZooKeeper's process, and the files' times for a rollback.
+#[test]
+fn a_host_of_zookeeper_is_never_told_to_start_zk_agent() {
+    let hosts = SshHosts::unsecured(3);
+    let problem_of_third = || {
+        let status = hosts.job(10, "status");
+        for advice in ["start zk-agent ", "add-member", "reinstall", "overwritten"] {
+            assert!(!status.contains(advice), "{status}");
+        }
+        status
+    };
+    hosts.ok("./ssh @3 'systemctl stop zk-agent'");
+    hosts.ok("mkdir -p @3/zookeeper/conf @3/zookeeper/version-2 @3/proc/7/ns");
+    hosts.ok("sed 's|3/data$|3/zookeeper|' @3/etc/zoo.cfg > @3/zookeeper/conf/zoo.cfg");
+
+    hosts.ok("echo $TOP/@3/zookeeper/conf/zoo.cfg > @3/etc/zoo.cfg.migrated-from");
+    hosts.ok("touch -d '1 hour ago' @3/zookeeper/version-2/snapshot.0");
+    has(&hosts.job(10, "status"), "127.0.0.3 is stopped; run systemctl start zk-agent there");
+    hosts.ok("touch @3/zookeeper/version-2/snapshot.1");
+    has(&problem_of_third(), "127.0.0.3 has been rolled back to ZooKeeper, which is stopped");
+    has(&hosts.job(10, "add-member @3"), "has been rolled back to ZooKeeper");
+
+    hosts.ok("rm @3/etc/zoo.cfg.migrated-from && sed -i /^server/d @3/etc/zoo.cfg");
+    has(&problem_of_third(), "127.0.0.3 has not been migrated from ZooKeeper, which is stopped");
+
+    let main_class = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
+    hosts.ok(&format!("printf 'java\\0{main_class}\\0zoo.cfg\\0' > @3/proc/7/cmdline"));
+    hosts.ok("ln -s \"$(readlink /proc/self/ns/net)\" @3/proc/7/ns/net");
+    has(&problem_of_third(), "127.0.0.3 runs ZooKeeper");
+    for job in ["add-member @3", "create @3 @2 --name new --ssh ./ssh"] {
+        has(&hosts.job(10, job), "127.0.0.3 runs ZooKeeper; to switch it");
+    }
+}

@@ -311,7 +311,11 @@ impl ServerChange {
             host::chown_to_service_user(&[host::parent(conf), conf])?;
         }
 
-        start(ctx, &local.args.start)?;
+        start(&local.args.start)?;
+        let is_reset = self.id.is_none() && self.data == DataDirAction::SetAside;
+        if !is_reset {
+            enable_service(local)?;
+        }
         let next = LocalServerConfig::read(ctx, local.args)?;
         if next.membership.is_some()
             && let Some(endpoint) = next.plain_port()
@@ -362,19 +366,17 @@ impl ServerChange {
 }
 
 /// Starts the server. For the packaged service, this also looks up the cause of a failure in the
-/// journal, and warns if the service is not enabled at boot.
-fn start(ctx: &CommandContext<'_>, command: &str) -> Result<()> {
+/// journal.
+fn start(command: &str) -> Result<()> {
     if command != START_COMMAND {
         return run_shell(command);
     }
-    let stdout_of = |program, args: &[&str]| {
-        host::run(Command::new(program).args(args)).map(|output| output.stdout)
-    };
     let since =
         format!("--since=@{}", std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
     run_shell(command).map_err(|failure| {
         let args = ["_SYSTEMD_UNIT=zk-agent.service", &since, "-q", "-p3", "-n1", "-ocat"];
-        match stdout_of("journalctl", &args).unwrap_or_default().trim() {
+        let journal = host::run(Command::new("journalctl").args(args));
+        match journal.map(|output| output.stdout).unwrap_or_default().trim() {
             "" => failure,
             reason => {
                 let message = format!(
@@ -384,13 +386,17 @@ fn start(ctx: &CommandContext<'_>, command: &str) -> Result<()> {
                 CommandFailure::new(exit::FAILED, message)
             }
         }
-    })?;
-    if stdout_of("systemctl", &["is-enabled", "zk-agent"])
-        .is_ok_and(|output| output.trim() == "disabled")
-    {
-        print_progress(ctx, "the service will not start at boot; run: systemctl enable zk-agent");
+    })
+}
+
+/// Makes the packaged service start at boot, unless another command starts this server.
+pub fn enable_service(local: &LocalServerConfig<'_>) -> Result<()> {
+    if local.args.start != START_COMMAND || local.args.dry_run {
+        return Ok(());
     }
-    Ok(())
+    run_shell(
+        "[ \"$(systemctl is-enabled zk-agent)\" != disabled ] || systemctl enable --quiet zk-agent",
+    )
 }
 
 /// Returns the command that stops the server. There is no default with a custom `--start`, because

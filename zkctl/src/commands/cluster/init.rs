@@ -9,7 +9,9 @@ use zk_wire::ensemble::{Ensemble, hosts_checksum};
 use zk_wire::status::MemberStatus;
 
 use super::args::ClusterInitArgs;
-use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, print_progress};
+use super::change::{
+    DataDirAction, RECONFIG_ENABLED, ServerChange, enable_service, print_progress,
+};
 use super::local_server::{LocalServerConfig, StoredDataSummary};
 use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer, is_just_recovered};
 use super::secured_root;
@@ -82,6 +84,7 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
     {
         // Avoid an unnecessary restart, which could break the quorum.
         if change.settings == local.settings {
+            enable_service(&local)?;
             if !has_recovered_data(&stored, &peers) {
                 local.wait(Duration::ZERO)?;
             }

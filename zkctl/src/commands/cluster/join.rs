@@ -13,7 +13,9 @@ use zk_wire::ensemble::{Ensemble, HostPort, MemberSpec};
 use zk_wire::status::PlaintextPortExposure;
 
 use super::args::JoinArgs;
-use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, print_progress};
+use super::change::{
+    DataDirAction, RECONFIG_ENABLED, ServerChange, enable_service, print_progress,
+};
 use super::leader_requests::{free_id, no_such_member, reconfig};
 use super::local_server::{LocalServerConfig, is_loopback, is_wildcard, wait_timeout};
 use super::peers::{find_member_id, share_a_member};
@@ -100,6 +102,7 @@ pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) ->
     let follows =
         change.data == DataDirAction::Keep && local.membership.as_ref().is_some_and(is_listed_in);
     let local = if follows && !args.local.dry_run && local.serves_as_member() {
+        enable_service(&local)?;
         Some(local)
     } else {
         change.apply(ctx, &local)?

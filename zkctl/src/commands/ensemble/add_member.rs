@@ -61,6 +61,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
         return refuse("no other member is serving; see zkctl cluster status");
     };
     let mut conf = members::read_host(job, name)?;
+    new_host::check_not_zookeeper(&conf)?;
     checks::check_membership_change(others.iter().map(|member| &member.conf).chain([&conf]))?;
     if own_entry.is_none() || !new_host::has_membership(&conf.document) {
         set_up(job, args, is_observer, model, &others, &mut conf)?;

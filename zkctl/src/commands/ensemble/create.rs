@@ -46,6 +46,7 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
     let mut sharing_ports = Vec::new();
     for name in &names {
         let conf = members::read_host(job, name)?;
+        new_host::check_not_zookeeper(&conf)?;
         if shares_peer_port(&conf)? {
             sharing_ports.push(*name);
         }

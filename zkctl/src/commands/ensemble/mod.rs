@@ -23,6 +23,7 @@ mod newer_ca;
 mod affected_clients;
 mod revocation;
 mod rotate_ca;
+mod zookeeper_host;
 mod new_host;
 mod credentials;
 mod client_settings;

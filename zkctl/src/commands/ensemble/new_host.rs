@@ -14,8 +14,8 @@ use zk_config::names::{
 };
 use zk_wire::properties::PropertiesDocument;
 
-use super::checks;
 use super::members::{command_line, query};
+use super::{checks, zookeeper_host};
 use crate::base::failure::{Result, refuse};
 use crate::base::quoting::sh_quoted;
 use crate::base::service_directories::{self, DROP_IN_DIR, DROP_IN_NAME};
@@ -50,6 +50,27 @@ pub fn custom_directories(settings: &PropertiesDocument) -> BTreeSet<String> {
 /// Returns the script that creates a directory, or takes it over, for the server's user.
 pub fn create_directory_script(directory: &str) -> String {
     format!("install -d -o zk-agent -g zk-agent -m 750 {}", sh_quoted(directory))
+}
+
+/// Fails if ZooKeeper is the host's server, because only a migration carries its data over.
+pub fn check_not_zookeeper(conf: &RemoteConfig) -> Result<()> {
+    let is_member = has_membership(&conf.document);
+    let mut script = zookeeper_host::script(Some(&conf.document));
+    if is_member {
+        script = format!("systemctl is-active --quiet zk-agent && exit; {script}");
+    }
+    let facts = zookeeper_host::facts(&String::from_utf8_lossy(&conf.remote.run(&script, b"")?));
+    let name = &conf.remote.name;
+    let remedy = "to switch it to zk-agent with its data, run zkctl migrate from-zookeeper there";
+    if facts.is_running {
+        return refuse(format!(
+            "{name} runs ZooKeeper; {remedy}. If you no longer need that server, stop and disable it"
+        ));
+    }
+    if facts.is_rolled_back && is_member {
+        return refuse(format!("{name} has been rolled back to ZooKeeper; {remedy}"));
+    }
+    Ok(())
 }
 
 /// Fails if replacing the host's configuration with `next` could lose data.

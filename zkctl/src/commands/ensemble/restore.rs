@@ -426,7 +426,7 @@ fn start_all(
     for member in [first].into_iter().chain(others) {
         job.step(member.name(), "start the server", |_| {
             member.remote().execute(START_SOCKET)?;
-            members::control_server(member.remote(), "start")
+            members::control_server(member.remote(), "enable --now")
         })?;
     }
     if job.args.dry_run {

@@ -16,6 +16,7 @@ use crate::base::zoo_cfg::SERVICE_CONFIG;
 use crate::commands::cluster::DEFAULT_DATA_DIR;
 use crate::commands::ensemble::members::{ListedMember, command_line, zkctl};
 use crate::commands::ensemble::restore::PROGRESS_FILE;
+use crate::commands::ensemble::zookeeper_host;
 use crate::ensemble::remote_config::{CHECK_SCRIPT, RemoteConfig};
 
 /// How long a server may take to answer before it counts as hung. Its admin thread reports a
@@ -38,7 +39,7 @@ const FAILED_WITH: &str = "Failed with result '";
 const UNIT_SCRIPT: &str = "\
     for n in 1 2 3 4 5; do \
     u=$(systemctl show -p \
-    LoadState,ActiveState,SubState,Result,ExecMainStatus,NRestarts,StatusText zk-agent); \
+    LoadState,ActiveState,SubState,Result,ExecMainStatus,NRestarts,StatusText,UnitFileState zk-agent); \
     case $u in *SubState=start*) ;; *NRestarts=0*) break;; \
     *SubState=dead*|*SubState=stop*|*SubState=final*) ;; \
     *) break;; esac; sleep 0.3; done; printf %s \"$u\" | tag unit; \
@@ -91,6 +92,7 @@ pub fn script(conf: Option<&RemoteConfig>, listed: &[ListedMember]) -> String {
         ),
         format!("for d in {}; do {VOLUME_SCRIPT}; done", command_line(&[&data_dir, &log_dir])),
         BACKUP_SCRIPT.to_owned(),
+        zookeeper_host::script(conf.map(|conf| &conf.document)),
         // A cleanup job usually runs once a day.
         format!(
             "timeout 3 journalctl -q -o cat -p err --since -1day -u zk-agent | \
@@ -191,6 +193,11 @@ impl<'a> ProbeOutput<'a> {
                 .and_then(|line| line.split(' ').nth(1))
                 .map(str::to_owned),
             unit: self.unit_state(),
+            is_disabled: matches!(
+                self.property("unit", "UnitFileState"),
+                "disabled" | "enabled-runtime"
+            ),
+            zookeeper: zookeeper_host::facts(self.0),
             has_crashed_recently: is_young && self.has_restarted(),
             process_state: process.first().and_then(|state| state.chars().next()),
             log: self.lines("log").map(str::to_owned).collect(),
