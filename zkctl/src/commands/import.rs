@@ -112,13 +112,14 @@ pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
         failure.with_context(format_args!("{label}: nothing was written"))
     };
     checked.map_err(unwritten)?;
+    let Some(root) = root else {
+        return Err(CommandFailure::usage(format!(
+            "{label}: the input contains no znodes; check that the export has succeeded"
+        )));
+    };
 
     let conn = ctx.conn()?;
     parents.check(&conn).map_err(unwritten)?;
-    let Some(root) = root else {
-        print_notice(&format!("{label}: the input contains no znodes"));
-        return print_summary(ctx, Default::default());
-    };
 
     input.seek(SeekFrom::Start(start)).map_err(read_error)?;
     create_parents(&conn, &root)?;

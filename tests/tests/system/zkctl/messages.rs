@@ -115,7 +115,7 @@ fn mistakes_in_files() {
     let import = |text: &str| fed(server.address(), &["import"], text);
     names(&import(r#"{"path":"/b","acl":["digest:ann:x:r"]}"#), 2, &["in place of a digest"]);
     names(&import("{\0\"\0p\0"), 2, &["UTF-16", "save it as UTF-8"]);
-    names(&import(""), 0, &["contains no znodes"]);
+    names(&import(""), 2, &["contains no znodes"]);
     assert_eq!(good(&server, &["ls", "/"]), "zookeeper\n");
     good_fed(&server, &["import"], "\u{feff}{\"path\":\"/a\"}\r\n{\"path\":\"/b\"}\r");
     good_fed(&server, &["multi"], "\u{feff}create /c\rcreate /d\r");
