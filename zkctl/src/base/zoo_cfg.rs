@@ -3,15 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use zk_config::client::ClientEndpoints;
+use zk_config::hosts::is_wildcard;
 pub use zk_config::membership::stored_id;
 use zk_config::membership::{self, DynamicFileLookup};
 pub use zk_config::names::DYNAMIC_CONFIG_FILE;
+use zk_config::names::{CLIENT_PORT, CLIENT_PORT_ADDRESS};
 pub use zk_config::packaged_unit::SERVICE_CONFIG;
 use zk_config::servers::ConfiguredMembership;
 pub use zk_config::servers::RULES;
 use zk_config::values::SettingError;
 use zk_config::{ServerConfig, own_id};
-use zk_wire::ensemble::{Ensemble, MembershipError};
+use zk_wire::ensemble::{Ensemble, HostPort, MembershipError};
 use zk_wire::properties::PropertiesDocument;
 
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -111,6 +113,15 @@ pub fn own_endpoints(config: &ServerConfig) -> Result<(ClientEndpoints, Option<S
     let id = member_id(config.data_dir()?.as_deref(), &lines);
     let host = id.and_then(|id| lines.servers.get(&id)?.peer_hosts().next());
     Ok((config.client_endpoints(&lines, id)?, host.map(str::to_owned)))
+}
+
+/// Stores a plaintext port under its own keys, for a member whose `server.N` line lacks it.
+pub fn set_client_port(settings: &mut PropertiesDocument, endpoint: &HostPort) {
+    settings.set(CLIENT_PORT, &endpoint.port.to_string());
+    // Unlike in a member's line, 0.0.0.0 would exclude IPv6 here.
+    if !is_wildcard(&endpoint.host) {
+        settings.set(CLIENT_PORT_ADDRESS, &endpoint.host);
+    }
 }
 
 #[cfg(test)]

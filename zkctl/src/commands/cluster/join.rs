@@ -22,6 +22,7 @@ use super::peers::{find_member_id, share_a_member};
 use super::security_check::{check_client_security, check_quorum_settings};
 use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::quoting::sh_quoted;
+use crate::base::zoo_cfg::set_client_port;
 use crate::base::{host, zoo_cfg};
 use crate::ensemble::member_probe::{MemberProber, ObservedMember, serving};
 use crate::ensemble::member_states::standalone_failure;
@@ -395,11 +396,7 @@ fn plan_change(
     // file, so store the port under its own keys.
     if let (None, Some(client)) = (&new_membership.servers[&joining.id].client, &joining.plain_port)
     {
-        change.settings.set("clientPort", &client.port.to_string());
-        // Unlike in a member's line, 0.0.0.0 would exclude IPv6 here.
-        if !is_wildcard(&client.host) {
-            change.settings.set("clientPortAddress", &client.host);
-        }
+        set_client_port(&mut change.settings, client);
     }
     if own.voters().count() == 1 {
         change.settings.set("standaloneEnabled", "false");

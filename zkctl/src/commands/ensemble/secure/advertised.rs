@@ -4,11 +4,11 @@
 
 use std::path::Path;
 
-use zk_config::hosts::is_wildcard;
-use zk_config::names::{CLIENT_PORT, CLIENT_PORT_ADDRESS, DYNAMIC_CONFIG_FILE};
+use zk_config::names::DYNAMIC_CONFIG_FILE;
 use zk_wire::properties::PropertiesDocument;
 
 use crate::base::failure::Result;
+use crate::base::zoo_cfg::set_client_port;
 use crate::commands::ensemble::job::EnsembleJob;
 use crate::commands::ensemble::members::{self, ManagedMember, refuses_sessions};
 use crate::commands::ensemble::{checks, secured_setup};
@@ -88,12 +88,7 @@ fn update_files(member: &ManagedMember) -> Result<()> {
     let mut conf = member.conf.read_again()?;
     let mut next = without_plaintext_addresses(&conf.document);
     if let Some(plain) = &member.endpoints.plain {
-        if next.value(CLIENT_PORT).is_none() {
-            next.set(CLIENT_PORT, &plain.port.to_string());
-        }
-        if next.value(CLIENT_PORT_ADDRESS).is_none() && !is_wildcard(&plain.host) {
-            next.set(CLIENT_PORT_ADDRESS, &plain.host);
-        }
+        set_client_port(&mut next, plain);
     }
     if next != conf.document {
         conf.write(&next)?;
