@@ -143,6 +143,10 @@ pub struct ZooKeeperFacts {
     pub is_rolled_back: bool,
     /// Whether ZooKeeper is configured as a member, and the host has never been migrated.
     pub awaits_migration: bool,
+    /// Whether an unfinished migration or rollback keeps both servers from starting.
+    pub is_switching: bool,
+    /// Whether the server that was replaced on this host can still start.
+    pub lacks_guard: bool,
 }
 
 /// A `server.N` line.
@@ -325,14 +329,15 @@ impl MemberFacts {
     /// Returns the signs of ZooKeeper, if the member's server is ZooKeeper instead of zk-agent.
     pub(super) fn zookeeper(&self) -> Option<ZooKeeperFacts> {
         let host = self.host_facts()?;
-        let ZooKeeperFacts { is_running, is_rolled_back, awaits_migration } = host.zookeeper;
+        let ZooKeeperFacts { is_running, is_rolled_back, awaits_migration, is_switching, .. } =
+            host.zookeeper;
         let is_agent_unused = host.installed_version.is_none() || self.has_no_server_lines();
         let is_in_charge = if is_agent_unused {
             is_running || is_rolled_back || awaits_migration
         } else {
             (is_running || is_rolled_back) && host.unit != UnitState::Running
         };
-        is_in_charge.then_some(host.zookeeper)
+        (is_in_charge || is_switching).then_some(host.zookeeper)
     }
 
     pub(super) fn has_no_server_lines(&self) -> bool {

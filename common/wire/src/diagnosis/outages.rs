@@ -72,7 +72,13 @@ pub(super) fn last_log_lines(host: &HostFacts) -> Option<String> {
 
 fn absent_zookeeper(member: &MemberFacts, zookeeper: ZooKeeperFacts) -> Finding {
     let name = &member.name;
-    let (kind, cause, remedy) = if zookeeper.is_running {
+    let (kind, cause, remedy) = if zookeeper.is_switching {
+        (
+            FindingKind::Stopped,
+            format!("{name} is stopped in the middle of a switch between ZooKeeper and zk-agent"),
+            "repeat the zkctl migrate command there",
+        )
+    } else if zookeeper.is_running {
         (
             FindingKind::Unexplained,
             format!("{name} runs ZooKeeper, which is not known to be serving"),

@@ -48,6 +48,7 @@ pub(super) fn check(facts: &EnsembleFacts) -> Vec<Finding> {
     }
     findings.extend(open_access(facts));
     findings.extend(disabled_units(facts));
+    findings.extend(missing_guards(facts));
     findings.extend(missing_backup(facts));
     findings
 }
@@ -135,6 +136,22 @@ fn disabled_units(facts: &EnsembleFacts) -> Option<Finding> {
             &members,
             format!("{} running, but would not start at boot", subject(&members, "is", "are")),
             "run systemctl enable zk-agent there",
+        )
+    })
+}
+
+fn missing_guards(facts: &EnsembleFacts) -> Option<Finding> {
+    let hosts = facts.hosts().filter(|(_, host)| host.zookeeper.lacks_guard);
+    let members = Vec::from_iter(hosts.map(|(member, _)| member));
+    (!members.is_empty()).then(|| {
+        Finding::warning(
+            FindingKind::Configuration,
+            &members,
+            format!(
+                "{} a replaced server that can still start on its outdated files",
+                subject(&members, "has", "have")
+            ),
+            "run zkctl migrate guard there",
         )
     })
 }

@@ -73,6 +73,13 @@ fn a_host_of_zookeeper_is_never_told_to_start_zk_agent() {
     hosts.ok("touch @3/zookeeper/version-2/snapshot.1");
     has(&problem_of_third(), "127.0.0.3 has been rolled back to ZooKeeper, which is stopped");
     has(&hosts.job(10, "add-member @3"), "has been rolled back to ZooKeeper");
+    has(&problem_of_third(), "on its outdated files; run zkctl migrate guard there");
+
+    hosts.ok("touch @3/etc/zoo.cfg.migrated-from @3/etc/zoo.cfg.migrated-unit && mkdir @3/data/zk-agent/moving");
+    let guarded = problem_of_third();
+    assert!(guarded.contains("rolled back") && !guarded.contains("migrate guard"), "{guarded}");
+    hosts.ok("mkdir @3/zookeeper/version-2/log.7FFFFFFFFFFFFFFF");
+    has(&problem_of_third(), "in the middle of a switch");
 
     hosts.ok("rm @3/etc/zoo.cfg.migrated-from && sed -i /^server/d @3/etc/zoo.cfg");
     has(&problem_of_third(), "127.0.0.3 has not been migrated from ZooKeeper, which is stopped");
