@@ -215,16 +215,19 @@ fn a_rollback_plans_the_current_membership_and_access_settings() {
     fs::create_dir(host.path("agent")).unwrap();
     host.write("agent/myid", "5");
     let today = format!("{limits}{}enforceQuota=true\nadmin.trustedUsers=root\n", members(5));
-    for more in [&["-n"][..], &["-n", "--options-taken"]] {
+    says(&host.plan_rollback(&today, &[]), Some(10), &["is not serving", "server.5=127.0.0.5"]);
+    for more in [&["-n", "--force"][..], &["-n", "--force", "--options-taken"]] {
         let changes =
             ["set\t-\tserver.5=", "remove\t-\tsuperUser=gone", "enforceQuota=true", "myid=5"];
         let text = says(&host.plan_rollback(&today, more), Some(0), &changes);
         assert!(!text.contains("snapCount") && !text.contains("trustedUsers"), "{text}");
     }
 
-    host.write("java.env", "\nJVMFLAGS=-Dzookeeper.skipACL=yes\n");
-    let refused = host.plan_rollback(&today, &["--options-taken"]);
-    says(&refused, Some(10), &["skipACL (", "java.env:2", "nothing was changed"]);
+    for option in ["skipACL=yes", "allowSaslFailedClients=true"] {
+        host.write("java.env", &format!("\nJVMFLAGS=-Dzookeeper.{option}\n"));
+        let refused = host.plan_rollback(&today, &["--force", "--options-taken"]);
+        says(&refused, Some(10), &["remove the Java options", "java.env:2", "nothing was changed"]);
+    }
 }
 
 #[test]

@@ -18,11 +18,12 @@ use crate::base::host::find_agent;
 use crate::base::zoo_cfg::SERVICE_CONFIG;
 use crate::session::context::CommandContext;
 
-pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to, force }: &GuardArgs) -> Result<()> {
+pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to, conf, force }: &GuardArgs) -> Result<()> {
     let mut agent = ServerInstallation::read(to, ServerProgram::ZkAgent, None, "")?;
     agent.select(ctx);
     // After a migration in place, both servers use the same file.
-    let origin = records::zookeeper_config(to)?;
+    let migrated_from = records::zookeeper_config(to)?;
+    let origin = conf.clone().or(migrated_from.clone());
     let recorded = records::zookeeper_unit(to);
     let zookeeper =
         ServerInstallation::of_zookeeper(origin.as_ref().unwrap_or(to), None, recorded.clone())?;
@@ -34,7 +35,9 @@ pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to, force }: &GuardArgs) ->
             to.display()
         ));
     }
-    let current = find_current(ctx, [&agent, &zookeeper], &data_dirs).map_err(unchanged)?;
+    // A ZooKeeper that was installed later may be serving, but only from an empty directory.
+    let rival = if conf.is_some() && migrated_from.is_none() { &agent } else { &zookeeper };
+    let current = find_current(ctx, [&agent, rival], &data_dirs).map_err(unchanged)?;
     if current == ServerProgram::ZooKeeper
         && !force
         && guard::current_program(&data_dirs)?.is_none()
@@ -45,6 +48,11 @@ pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to, force }: &GuardArgs) ->
              may lack writes that zk-agent has acknowledged; to keep zk-agent's data, stop \
              ZooKeeper, start zk-agent and repeat this command. To keep ZooKeeper's data, add --force",
         );
+    }
+
+    if !zookeeper.data_dir.is_dir() && conf.is_some() {
+        let dir = zookeeper.data_dir.display();
+        return refuse(format!("migrate: {dir} does not exist; create it for ZooKeeper's user"));
     }
 
     let packaged = LoadedUnit::query(AGENT_UNIT).filter(|_| to == SERVICE_CONFIG);

@@ -27,8 +27,8 @@ pub struct CommonMigrateArgs {
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
-    /// Continue even if the ensemble would lose its quorum during the switch, or if the ZooKeeper
-    /// version or a certificate is not supported
+    /// Continue even if the ensemble would lose its quorum during the switch, if this member's
+    /// membership may be outdated, or if the ZooKeeper version or a certificate is not supported
     #[arg(long)]
     pub force: bool,
 }
@@ -83,6 +83,9 @@ pub struct GuardArgs {
     /// zk-agent's configuration file
     #[arg(long, value_name = "FILE", default_value = crate::base::zoo_cfg::SERVICE_CONFIG)]
     pub to: PathBuf,
+    /// The zoo.cfg of a ZooKeeper that was installed later, or the directory that contains it
+    #[arg(long, value_name = "PATH")]
+    pub conf: Option<PathBuf>,
     /// Keep ZooKeeper as the current server even if no rollback has given it zk-agent's data
     #[arg(long)]
     pub force: bool,

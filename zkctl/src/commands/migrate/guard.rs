@@ -14,7 +14,9 @@
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
-use zk_config::stored_data::{GUARD_NOTE_FILE, ZOOKEEPER_SUBDIRECTORY, guard_note};
+use zk_config::stored_data::{
+    GUARD_NOTE_FILE, ZOOKEEPER_GUARD, ZOOKEEPER_SUBDIRECTORY, guard_note,
+};
 
 use super::newest_data::{MigrationDataDirs, ServerProgram};
 use crate::base::durable_file::{create_dirs, sync_directory};
@@ -123,6 +125,20 @@ pub fn current_program(data_dirs: &MigrationDataDirs) -> Result<Option<ServerPro
             return Err(CommandFailure::new(exit::CHECK_FAILED, message));
         }
     };
+    // A guard does not stop a ZooKeeper that is already running.
+    if replaced.program == ServerProgram::ZooKeeper
+        && current.state() == Open
+        && let Ok(note) = replaced.path().join(GUARD_NOTE_FILE).metadata()
+        && data_dirs.has_zookeeper_logged_after(note.modified()?)
+    {
+        let message = format!(
+            "ZooKeeper has kept writing after zk-agent took over its files; to keep ZooKeeper's \
+             data, stop zk-agent, move {} away, and remove {ZOOKEEPER_GUARD} from ZooKeeper's \
+             version-2 directories. To keep zk-agent's data, stop ZooKeeper and move its logs away",
+            current.dirs[0].display()
+        );
+        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+    }
     let is_switching = [&current, &replaced].iter().any(|guard| guard.state() == Paused);
     if is_switching
         || data_dirs.has_files(current.program)
@@ -206,6 +222,16 @@ mod tests {
         }
         DataGuard::of(&dirs, ZkAgent).set(Outdated).unwrap();
         assert!(current_program(&dirs).unwrap_err().message.contains("both servers"));
+    }
+
+    #[test]
+    fn a_zookeeper_that_was_running_when_it_was_guarded_is_not_overwritten() {
+        let top = tempfile::tempdir().unwrap();
+        let dirs = data_dirs(top.path());
+        DataGuard::of(&dirs, ZooKeeper).set(Outdated).unwrap();
+        let log = std::fs::File::create(top.path().join("log/version-2/log.5")).unwrap();
+        log.set_modified(std::time::SystemTime::now() + std::time::Duration::from_secs(9)).unwrap();
+        assert!(current_program(&dirs).unwrap_err().message.contains("has kept writing"));
     }
 
     #[test]

@@ -209,7 +209,7 @@ fn check(
     switch.check_units()?;
     let required = match target {
         ServerProgram::ZkAgent => check_for_zk_agent(args, old, agent)?,
-        ServerProgram::ZooKeeper => check_for_zookeeper(ctx, args, old, agent)?,
+        ServerProgram::ZooKeeper => check_for_zookeeper(ctx, args, switch, agent)?,
     };
     let mut baseline = old.access_baseline(ctx, conf);
     if let Err(failure) = baseline.anonymous.check_settings(&required.settings) {
@@ -311,9 +311,10 @@ fn check_for_zk_agent(
 fn check_for_zookeeper(
     ctx: &CommandContext<'_>,
     args: &InPlaceArgs,
-    old: &ServerInstallation,
+    switch: &ServerSwitch<'_>,
     agent: &Path,
 ) -> Result<RequiredSettings> {
+    let old = switch.server;
     if !args.options_taken
         && let Some(reason) = &old.inspection_error
     {
@@ -325,7 +326,10 @@ fn check_for_zookeeper(
         return Err(failed(format!("sasl.users: ZooKeeper does not read this file; {remedy}")));
     }
     active_membership::check_is_in_file(ctx, old, agent)?;
-    let lost = LostProtections::find(ctx, old);
+    // ZooKeeper will read the same file, but will not inherit the options of zk-agent.
+    let zookeeper = DiscoveredSettings::from_file(old.settings.file.clone());
+    let mut lost = LostProtections::find(ctx, old);
+    lost.add_local(switch, &old.settings, &zookeeper);
     lost.print();
     if !args.drop_protections {
         lost.check_is_empty()?;
@@ -338,8 +342,6 @@ fn check_for_zookeeper(
         );
     }
 
-    // ZooKeeper will read the same file, but will not inherit the options of zk-agent.
-    let zookeeper = DiscoveredSettings::from_file(old.settings.file.clone());
     rollback_warnings::print(&old.settings, &zookeeper, &args.start);
     Ok(required)
 }

@@ -2,8 +2,12 @@
 
 use zk_config::names::PRIVATE_SUBTREES;
 
+use super::discovered_settings::DiscoveredSettings;
 use super::installation::ServerInstallation;
 use super::newest_data::ServerProgram;
+use super::running_units::LoadedUnit;
+use super::service::ServerService;
+use super::switch::ServerSwitch;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::commands::tls::crl::CrlFile;
 use crate::ensemble::admin::SessionPasswords;
@@ -52,6 +56,39 @@ impl LostProtections {
         LostProtections { configured, has_secret_passwords }
     }
 
+    /// Adds the protections that the ZooKeeper on this host lacks, although it could have them.
+    pub fn add_local(
+        &mut self,
+        switch: &ServerSwitch<'_>,
+        agent: &DiscoveredSettings,
+        zookeeper: &DiscoveredSettings,
+    ) {
+        let today = agent.effective_settings(ServerProgram::ZkAgent);
+        let has_tls = today.keys().any(|key| key.starts_with("ssl."));
+        for (key, value) in zookeeper.effective_settings(ServerProgram::ZooKeeper) {
+            if has_tls
+                && key.ends_with("ostnameVerification")
+                && value.eq_ignore_ascii_case("false")
+                && !today.contains_key(&key)
+            {
+                self.configured.push(format!(
+                    "ZooKeeper has {key}=false, so it would not check the names in certificates"
+                ));
+            }
+        }
+        let denies_addresses = |service: &ServerService| {
+            let unit = service.unit.as_deref().and_then(LoadedUnit::query);
+            unit.is_some_and(|unit| unit.denies_addresses())
+        };
+        if denies_addresses(&switch.old) && !denies_addresses(&switch.new) {
+            self.configured.push(
+                "ZooKeeper's unit has no IPAddressDeny=, so any host could connect; to prevent \
+                 that, copy zk-agent's IPAddressDeny= and IPAddressAllow= to that unit"
+                    .to_owned(),
+            );
+        }
+    }
+
     pub fn print(&self) {
         for loss in &self.configured {
             eprintln!("zkctl: warning: {loss}");
@@ -69,7 +106,7 @@ impl LostProtections {
         if self.configured.is_empty() {
             return Ok(());
         }
-        let message = "ZooKeeper cannot enforce the protections in the warnings above; to give \
+        let message = "ZooKeeper would lack the protections in the warnings above; to give \
                        them up, add --drop-protections";
         Err(CommandFailure::new(exit::UNCONFIRMED, message))
     }

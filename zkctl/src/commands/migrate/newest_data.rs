@@ -97,6 +97,12 @@ impl MigrationDataDirs {
         created(&self.zookeeper_dirs[0]) > created(&self.agent_dirs[0])
     }
 
+    /// Returns whether ZooKeeper has logged a transaction after `time`.
+    pub fn has_zookeeper_logged_after(&self, time: SystemTime) -> bool {
+        self.files(ServerProgram::ZooKeeper, "log").any(|(_, modified)| modified > time)
+            && self.has_logged(ServerProgram::ZooKeeper)
+    }
+
     /// Returns whether `program` has logged transactions that the other program's files lack.
     pub fn is_ahead(&self, program: ServerProgram) -> bool {
         let last_modified = |program| {

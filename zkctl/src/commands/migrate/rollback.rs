@@ -3,11 +3,13 @@
 use std::path::PathBuf;
 
 use serde_json::json;
+use zk_wire::ensemble::Ensemble;
+use zk_wire::status::ServerMode;
 
 use super::access_check::{AccessBaseline, controls_access};
 use super::args::BackToZookeeperArgs;
 use super::confirmation::{confirm, confirm_stop, unchanged};
-use super::installation::ServerInstallation;
+use super::installation::{ServerInstallation, ServingStatus};
 use super::lost_protections::LostProtections;
 use super::newest_data::ServerProgram;
 use super::service::ServerService;
@@ -46,9 +48,16 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -> Result<(
 
     switch.check_is_behind(ctx).and_then(|()| switch.check_units()).map_err(unchanged)?;
     let membership = active_membership::find(ctx, &agent, &program).map_err(unchanged)?;
+    if let Some(membership) = &membership
+        && !common.force
+        && !switch.is_interrupted()
+    {
+        check_is_current(ctx, &agent, membership)?;
+    }
     let config =
         ZooKeeperConfig::plan(&agent, &zookeeper, membership.as_ref()).map_err(unchanged)?;
-    let lost = LostProtections::find(ctx, &agent);
+    let mut lost = LostProtections::find(ctx, &agent);
+    lost.add_local(&switch, &agent.settings, &config.settings());
     print_plan(ctx, args, &agent, &zookeeper, &config)?;
     lost.print();
     // A start command may not use the unit.
@@ -85,6 +94,26 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -> Result<(
         steps::install_export(ctx, export, &zookeeper.data_dir, &zookeeper.log_dir, undo)
     };
     switch.run(ctx, configure, install, || baseline)
+}
+
+/// Fails unless the member is serving. Otherwise it may have missed a change of the membership,
+/// which ZooKeeper would never learn.
+fn check_is_current(
+    ctx: &CommandContext<'_>,
+    agent: &ServerInstallation,
+    membership: &Ensemble,
+) -> Result<()> {
+    agent.check_tls_options(ctx)?;
+    let is_in_quorum = |status: ServingStatus| status.mode != ServerMode::ReadOnly;
+    if membership.servers.len() == 1 || agent.srvr(ctx).is_some_and(is_in_quorum) {
+        return Ok(());
+    }
+    let message = format!(
+        "this member is not serving, so it may have missed a change of the membership; start it \
+         and wait until it has caught up, or add --force if these are the current members: {}",
+        active_membership::lines(membership).join(" ")
+    );
+    Err(unchanged(CommandFailure::new(exit::CHECK_FAILED, message)))
 }
 
 /// Reads the installations of zk-agent and of ZooKeeper.

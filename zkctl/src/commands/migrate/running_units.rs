@@ -11,13 +11,14 @@ use crate::base::host::{self, run_checked};
 const SHELLS: [&str; 3] = ["sh", "bash", "dash"];
 
 /// The properties that list the units which depend on a unit, each with the setting that they use.
-const DEPENDENCIES: [(&str, &str); 6] = [
+const DEPENDENCIES: [(&str, &str); 7] = [
     ("RequiredBy", "Requires"),
     ("WantedBy", "Wants"),
     ("ConsistsOf", "PartOf"),
     ("RequisiteOf", "Requisite"),
     ("BoundBy", "BindsTo"),
     ("UpheldBy", "Upholds"),
+    ("Before", "After"),
 ];
 
 /// A unit that systemd has loaded, with its properties at the time of the query.
@@ -119,19 +120,30 @@ impl LoadedUnit {
 
     /// Returns the units that depend on this one, apart from the targets that start it at boot.
     pub fn dependents(&self) -> Vec<DependentUnit> {
-        let mut dependents = Vec::new();
+        let mut dependents: Vec<DependentUnit> = Vec::new();
         for (property, setting) in DEPENDENCIES {
-            let names: BTreeSet<&str> = self.property(property).split_whitespace().collect();
-            let is_boot_target = |name: &str| setting == "Wants" && name.ends_with(".target");
-            for name in names.into_iter().filter(|name| !is_boot_target(name)) {
-                dependents.push(DependentUnit {
-                    name: name.to_owned(),
-                    setting,
-                    on: self.name.clone(),
-                });
+            for name in BTreeSet::from_iter(self.property(property).split_whitespace()) {
+                let is_relevant = match setting {
+                    "Wants" => !name.ends_with(".target"),
+                    "After" => {
+                        name.ends_with(".service") && dependents.iter().all(|it| it.name != name)
+                    }
+                    _ => true,
+                };
+                if is_relevant {
+                    let (name, on) = (name.to_owned(), self.name.clone());
+                    dependents.push(DependentUnit { name, setting, on });
+                }
             }
         }
         dependents
+    }
+
+    /// Returns whether the unit or its slice restricts the addresses that can reach it.
+    pub fn denies_addresses(&self) -> bool {
+        let slice = Some(self.property("Slice")).filter(|name| !name.is_empty());
+        !self.property("IPAddressDeny").is_empty()
+            || slice.and_then(LoadedUnit::query).is_some_and(|slice| slice.denies_addresses())
     }
 }
 

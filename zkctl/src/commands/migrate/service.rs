@@ -12,10 +12,11 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host::{self, run_checked};
 
 pub const AGENT_UNIT: &str = "zk-agent.service";
+pub const BACKUP_TIMER: &str = "zk-agent-backup.timer";
+const AGENT_SOCKET: &str = "zk-agent.socket";
 const QUORUM_TARGET: &str = "zk-agent-quorum.target";
 /// The units that would take the client port, or back up outdated data, after a rollback.
-const AGENT_COMPANIONS: [&str; 3] =
-    ["zk-agent.socket", "zk-agent-backup.timer", "zk-agent-verify.timer"];
+const AGENT_COMPANIONS: [&str; 3] = [AGENT_SOCKET, BACKUP_TIMER, "zk-agent-verify.timer"];
 /// The name of ZooKeeper's unit in most packages.
 const USUAL_ZOOKEEPER_UNIT: &str = "zookeeper.service";
 
@@ -131,9 +132,11 @@ impl ServerService {
     }
 
     /// Stops the old server. Units that require it keep running, or are started again.
-    pub fn stop(&self, undo: &mut UndoStack) -> Result<()> {
+    pub fn stop(&self) -> Result<()> {
         let running = active_dependents(self.dependents());
-        self.disable_companions(undo)?;
+        if self.unit.as_deref() == Some(AGENT_UNIT) && LoadedUnit::query(AGENT_SOCKET).is_some() {
+            systemctl(&["stop", AGENT_SOCKET])?;
+        }
         match &self.command {
             Some(command) if !self.is_plain_stop(command) => self.run(command, "stop")?,
             _ => self.stop_unit()?,
@@ -266,8 +269,9 @@ impl ServerService {
 /// Returns the running units among `dependents`, and those that depend on them in turn.
 fn active_dependents(mut dependents: Vec<DependentUnit>) -> BTreeSet<String> {
     let mut active = BTreeSet::new();
-    while let Some(DependentUnit { name, .. }) = dependents.pop() {
-        if let Some(unit) = LoadedUnit::query(&name).filter(LoadedUnit::is_active)
+    while let Some(DependentUnit { name, setting, .. }) = dependents.pop() {
+        if setting != "After"
+            && let Some(unit) = LoadedUnit::query(&name).filter(LoadedUnit::is_active)
             && active.insert(name)
         {
             dependents.extend(unit.dependents());
@@ -297,7 +301,7 @@ fn describe_dependents(
         let file = file_of(name).unwrap_or_else(|| name.clone());
         match (*setting, replaced) {
             // systemd skips ZooKeeper's unit, which satisfies these settings.
-            ("Wants", _) | ("Requires" | "PartOf", ServerProgram::ZooKeeper) => {
+            ("Wants" | "After", _) | ("Requires" | "PartOf", ServerProgram::ZooKeeper) => {
                 remarks.push(format!(
                     "{name} has {setting}={on}; it keeps running, and needs no change"
                 ));
@@ -328,7 +332,7 @@ mod tests {
 
     #[test]
     fn each_dependent_is_named_and_those_that_would_fail_are_refused() {
-        let both = "RequiredBy=kafka.service\nWantedBy=multi-user.target solr.service";
+        let both = "RequiredBy=kafka.service\nWantedBy=multi-user.target solr.service\nBefore=kafka.service shutdown.target";
         let remarks = check(ServerProgram::ZooKeeper, both).unwrap();
         assert_eq!(remarks.len(), 2, "{remarks:?}");
         assert!(remarks[0].starts_with("kafka.service has Requires=old.service"), "{remarks:?}");

@@ -16,8 +16,8 @@ use super::file_access;
 use super::installation::ServerInstallation;
 use super::newest_data::ServerProgram;
 use super::plan::MigrationPlan;
-use super::running_units::{drop_in_path, set_drop_in, systemctl};
-use super::service::AGENT_UNIT;
+use super::running_units::{drop_in_path, is_enabled, set_drop_in, systemctl};
+use super::service::{AGENT_UNIT, BACKUP_TIMER};
 use super::undo::UndoStack;
 use crate::base::durable_file::{create_dirs, sync_directory};
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -379,6 +379,12 @@ pub fn back_up(ctx: &CommandContext<'_>, config: &Path, data_dir: &Path, is_pack
             copy_owner(&to, &data_dir.join("zk-agent"))
         })
     };
+    if is_packaged && !is_enabled(BACKUP_TIMER) {
+        print_progress(
+            ctx,
+            &format!("for a daily backup, run: systemctl enable --now {BACKUP_TIMER}"),
+        );
+    }
     if let Err(failure) = result {
         eprintln!(
             "zkctl: warning: the backup has failed, so take one with zk-agent backup: {failure}"

@@ -58,6 +58,11 @@ impl<'a> ServerSwitch<'a> {
         Ok(guard::current_program(&self.data_dirs)? == Some(self.new.program))
     }
 
+    /// Returns whether an earlier run of this switch has already stopped the old server.
+    pub fn is_interrupted(&self) -> bool {
+        self.guard(&self.old).state() == GuardState::Paused
+    }
+
     /// Returns whether neither server has a guard, so that only their files show who wrote last.
     pub fn is_unguarded(&self) -> Result<bool> {
         Ok(guard::current_program(&self.data_dirs)?.is_none())
@@ -180,7 +185,7 @@ impl<'a> ServerSwitch<'a> {
             old.stop_skipping()?;
             old.start_unit()
         });
-        self.old.stop(undo)?;
+        self.old.stop()?;
         undo.stays_stopped = self.old.unit.is_none();
         self.wait_closed()?;
 

@@ -217,8 +217,12 @@ impl<'a> ZooKeeperConfig<'a> {
         if (is_new(JAAS_FILE) || is_new("sslQuorum")) && !actual.contains_key(FIPS_MODE) {
             self.file.set(FIPS_MODE, "false");
         }
-        // ZooKeeper's admin port would show sessions and watches to anyone.
-        if ADMIN_RESTRICTIONS.iter().any(|key| is_on(today, key) && !is_on(actual, key)) {
+        // ZooKeeper's admin port is open by default, and shows sessions and watches to anyone.
+        let is_configured =
+            |settings: &ResolvedSettings| settings.keys().any(|key| key.starts_with("admin."));
+        if !is_configured(actual)
+            || ADMIN_RESTRICTIONS.iter().any(|key| is_on(today, key) && !is_on(actual, key))
+        {
             self.file.set(ADMIN_ENABLED_KEY, "false");
         }
     }
@@ -253,12 +257,15 @@ impl<'a> ZooKeeperConfig<'a> {
         settings
     }
 
-    /// Fails if one of ZooKeeper's Java options grants access that zk-agent no longer grants.
+    /// Fails if one of ZooKeeper's Java options controls access in a way that zk-agent does not.
     fn check_options(&self) -> Result<()> {
         let actual = self.settings().effective_settings(ServerProgram::ZooKeeper);
-        let differences = self.required.differences(ServerProgram::ZooKeeper, &actual);
-        let mut extra = Vec::from_iter(differences.into_iter().map(|(key, _)| key));
-        extra.extend(actual.contains_key(JAAS_FILE).then(|| JAAS_FILE.to_owned()));
+        let is_default =
+            |key: &str, value: &str| keys::find(key).is_some_and(|it| it.defaults_to(value));
+        let relevant = actual
+            .iter()
+            .filter(|(key, value)| is_shared(key) && !may_be_extra(key) && !is_default(key, value));
+        let mut extra = Vec::from_iter(relevant.map(|(key, _)| key.clone()));
         extra.retain(|key| !self.required.settings.contains_key(key));
         if extra.is_empty() {
             return Ok(());
@@ -269,7 +276,7 @@ impl<'a> ZooKeeperConfig<'a> {
             None => key.clone(),
         };
         let message = format!(
-            "ZooKeeper would admit clients that zk-agent does not; remove the Java options that \
+            "ZooKeeper would not admit the same clients as zk-agent; remove the Java options that \
              set {}",
             Vec::from_iter(extra.iter().map(locate)).join(", ")
         );
