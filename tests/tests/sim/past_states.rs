@@ -103,13 +103,15 @@ fn write_files(dir: &mut DataDir, disk: &SimDisk, committed: Zxid, rng: &mut Rng
 }
 
 /// The changes of the whole tree by zxid, from many short lists.
-fn listed(search: HistorySearch<'_>) -> BTreeMap<Zxid, Vec<String>> {
+fn listed(search: HistorySearch<'_>, gap: HistoryGap) -> BTreeMap<Zxid, Vec<String>> {
     let mut query =
         HistoryQuery { path: "/".into(), is_recursive: true, limit: 23, ..HistoryQuery::default() };
     let mut all = BTreeMap::new();
     loop {
         let list = ChangeList::search(search, &query).unwrap();
-        assert!(list.error.is_none(), "{list:?}");
+        let is_known_gap = |error: &_| matches!(error, HistoryError::InGap(found) if *found == gap);
+        assert_eq!(list.error.as_ref().is_some_and(is_known_gap), !list.warnings.is_empty());
+        assert!(list.error.as_ref().is_none_or(is_known_gap), "{list:?}");
         for entry in list.entries {
             let paths = entry.changes.into_iter().map(|(path, _)| path).collect();
             assert_eq!(all.insert(entry.header.zxid, paths), None);
@@ -122,7 +124,7 @@ fn listed(search: HistorySearch<'_>) -> BTreeMap<Zxid, Vec<String>> {
 /// Returns the number of states that were compared.
 fn compare(world: &SimWorld, search: HistorySearch<'_>, gap: HistoryGap, seed: u64) -> usize {
     let config = Config::default();
-    let listed = listed(search);
+    let listed = listed(search, gap);
     let mut count = 0;
     let mut model = StateLoader::new(&config);
     let mut expected = znodes(&StateLoader::new(&config).finish().tree);

@@ -4,16 +4,15 @@
 //! subreaper, so that orphaned processes remain its descendants.
 
 use std::process::{Child, ExitStatus};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::prctl::set_child_subreaper;
-use nix::sys::signal::Signal;
 use nix::sys::wait::{Id, WaitPidFlag, waitid, waitpid};
 use nix::unistd::Pid;
 
-use super::failure::Result;
-use super::interrupt::{self, POLL_INTERVAL};
-use super::process_tree::{descendants, kill_descendants, signal_descendants};
+use super::failure::{CommandFailure, Result};
+use super::interrupt;
+use super::process_tree::{self, SHORT_GRACE_PERIOD, descendants};
 use super::supervisor;
 
 /// How long to wait for a command to exit after SIGTERM before sending SIGKILL.
@@ -35,7 +34,11 @@ impl ChildJob {
         let unrelated = descendants(&[]);
 
         let mut process = supervisor::command(command);
-        let child = process.envs(envs.iter().map(|(name, value)| (name, value))).spawn()?;
+        process.envs(envs.iter().map(|(name, value)| (name, value)));
+        let child = process.spawn().map_err(|error| {
+            let program = process.get_program().display();
+            CommandFailure::new(126, format!("cannot start {program} as the supervisor: {error}"))
+        })?;
         Ok(ChildJob { child, unrelated })
     }
 
@@ -50,19 +53,16 @@ impl ChildJob {
         let status = self.child.try_wait()?;
         // Without its supervisor, the command must not continue.
         if status.is_some_and(|status| status.code().is_none()) {
-            kill_descendants(&self.unrelated);
+            process_tree::terminate(SHORT_GRACE_PERIOD, &self.unrelated, None);
         }
         Ok(status)
     }
 
     /// Sends SIGTERM to the command and its descendants, followed by SIGKILL after `grace`.
     pub fn terminate(&mut self, grace: Duration) -> Result<ExitStatus> {
-        signal_descendants(Some(Signal::SIGTERM), &self.unrelated);
-        let deadline = Instant::now() + grace;
-        while Instant::now() < deadline && signal_descendants(None, &self.unrelated) > 0 {
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        kill_descendants(&self.unrelated);
+        let supervisor = Pid::from_raw(self.child.id().cast_signed());
+        process_tree::terminate(grace, &self.unrelated, Some(supervisor));
+        // The supervisor waits for processes of another user, so the lock is kept until they end.
         Ok(self.child.wait()?)
     }
 }

@@ -13,7 +13,7 @@ pub mod zoo_cfg;
 pub mod ansible_role;
 pub mod suggest;
 pub mod input_lines;
-mod process_tree;
+pub mod process_tree;
 pub mod supervisor;
 pub mod child_job;
 pub mod password;

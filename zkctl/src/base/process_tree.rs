@@ -1,22 +1,31 @@
 //! Finds and signals the descendants of this process.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::interrupt::POLL_INTERVAL;
 
-/// Sends a signal to all descendants but the `excluded` ones, and returns how many have received
-/// it. Without a signal, this only counts them.
-pub fn signal_descendants(signal: Option<Signal>, excluded: &[Pid]) -> usize {
-    // Signaling fails if a process has just exited or belongs to another user.
-    descendants(excluded).into_iter().filter(|pid| kill(*pid, signal).is_ok()).count()
-}
+/// The time between SIGTERM and SIGKILL if the next holder of a lock may already be running. It
+/// lets a program such as `docker run` or `sudo` pass the signal on.
+pub const SHORT_GRACE_PERIOD: Duration = Duration::from_millis(200);
 
-/// Sends SIGKILL until no descendant is left, apart from the `excluded` ones.
-pub fn kill_descendants(excluded: &[Pid]) {
-    while signal_descendants(Some(Signal::SIGKILL), excluded) > 0 {
+/// Sends SIGTERM to the descendants of this process, and SIGKILL to those that remain after `grace`.
+///
+/// The `excluded` processes and their descendants get no signal, and `spared` gets only SIGTERM.
+pub fn terminate(grace: Duration, excluded: &[Pid], spared: Option<Pid>) {
+    // Signaling fails if a process has just exited or belongs to another user.
+    let signal_all = |signal: Option<Signal>, spared: Option<Pid>| {
+        let pids = descendants(excluded).into_iter().filter(|pid| Some(*pid) != spared);
+        pids.filter(|pid| kill(*pid, signal).is_ok()).count()
+    };
+    signal_all(Some(Signal::SIGTERM), None);
+
+    let deadline = Instant::now() + grace;
+    // Until the deadline, only check whether the processes still exist.
+    while signal_all((Instant::now() >= deadline).then_some(Signal::SIGKILL), spared) > 0 {
         std::thread::sleep(POLL_INTERVAL);
     }
 }

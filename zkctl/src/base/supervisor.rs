@@ -6,6 +6,7 @@
 
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
+use std::sync::atomic::Ordering;
 
 use nix::sys::prctl::set_child_subreaper;
 use nix::sys::wait::{WaitStatus, wait};
@@ -13,7 +14,7 @@ use nix::unistd::{Pid, getppid};
 
 use super::failure::{CommandFailure, Result, exit};
 use super::interrupt::{self, POLL_INTERVAL};
-use super::process_tree;
+use super::process_tree::{self, SHORT_GRACE_PERIOD};
 
 /// The name under which the executable acts as the supervisor.
 pub const PROGRAM_NAME: &str = "lock-supervisor";
@@ -47,7 +48,7 @@ pub fn run(arguments: &[String]) -> Result<ExitCode> {
         while !is_orphaned() {
             std::thread::sleep(POLL_INTERVAL);
         }
-        process_tree::kill_descendants(&[]);
+        process_tree::terminate(SHORT_GRACE_PERIOD, &[], None);
     });
     // This also reaps the processes that the command leaves behind.
     let code = loop {
@@ -59,8 +60,12 @@ pub fn run(arguments: &[String]) -> Result<ExitCode> {
             _ => {}
         }
     };
+    // While zkctl is terminating the command, the command's children still need a supervisor.
+    if interrupt::flag().load(Ordering::Relaxed) {
+        while wait() != Err(nix::Error::ECHILD) {}
+    }
     if is_orphaned() {
-        process_tree::kill_descendants(&[]);
+        process_tree::terminate(SHORT_GRACE_PERIOD, &[], None);
     }
     Ok(ExitCode::from(code as u8))
 }

@@ -10,6 +10,7 @@ use zkclient::recipes::{AcquireError, Held, Holding};
 use crate::base::child_job::{ChildJob, GRACE_PERIOD};
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
+use crate::base::process_tree::SHORT_GRACE_PERIOD;
 use crate::output::acl_text;
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
@@ -125,7 +126,11 @@ fn run(
         let is_lost = acquired.holding() == Holding::Lost;
         if is_lost || confirmed_at.elapsed() >= timeout * 2 / 3 {
             // The next holder of a lost lock may already be running.
-            job.terminate(if is_lost { Duration::ZERO } else { GRACE_PERIOD.min(timeout / 4) })?;
+            job.terminate(if is_lost {
+                SHORT_GRACE_PERIOD
+            } else {
+                GRACE_PERIOD.min(timeout / 4)
+            })?;
             let reason = if is_lost {
                 "the session has ended, or the lock's znode was deleted"
             } else {
