@@ -181,6 +181,13 @@ pub fn configure_agent(
     if is_packaged {
         write_drop_in(ctx, &dirs.outside_sandbox(), undo)?;
     }
+    // The ID comes first, because a member's settings cannot be read without it.
+    let myid = dirs.data.join("myid");
+    move_aside(ctx, &myid, undo)?;
+    if let Some(id) = source.id {
+        host::write(&myid, &format!("{id}\n"))?;
+        copy_owner(&myid, &dirs.data)?;
+    }
     if let (Some(path), Some(members)) =
         (source.dynamic_file_destination(to), &source.settings.dynamic)
     {
@@ -235,16 +242,10 @@ pub fn copy_data(
 ) -> Result<Option<Zxid>> {
     for (_, dir) in dirs.all() {
         move_data_aside(ctx, &dir.join("zk-agent"), ServerProgram::ZkAgent, undo)?;
-        for name in ["version-2", "myid"] {
-            move_aside(ctx, &dir.join(name), undo)?;
-        }
+        move_aside(ctx, &dir.join("version-2"), undo)?;
     }
     let data = &dirs.data;
     let log = dirs.log_or_data();
-    if let Some(id) = source.id {
-        host::write(&data.join("myid"), &format!("{id}\n"))?;
-        copy_owner(&data.join("myid"), data)?;
-    }
     let mut originals = vec![source.data_dir.join("version-2"), source.log_dir.join("version-2")];
     originals.dedup();
     let model = &originals[0];
