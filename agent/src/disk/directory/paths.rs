@@ -175,13 +175,17 @@ pub fn is_same_dir(a: &Path, b: &Path) -> bool {
 
 /// Locks `dir`, creating it if necessary. Call this before reading any file in the directory.
 pub(crate) fn lock(dir: &Path) -> Result<FileLock> {
+    // A directory that everybody can write was opened on purpose, for a server with another user ID.
+    let is_shared = dir.metadata().is_ok_and(|metadata| metadata.mode() & libc::S_IWOTH != 0);
     make_dir(dir)?;
     let path = dir.join(LOCK);
     let Some(lock) = try_lock(&path).context("lock", &path)? else {
         return Err(DiskError::Locked { path });
     };
     copy_owner(&path, dir)?;
-    close_to_others(dir);
+    if !is_shared {
+        close_to_others(dir);
+    }
     Ok(lock)
 }
 
