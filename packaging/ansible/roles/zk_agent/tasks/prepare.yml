@@ -34,6 +34,8 @@
             # A container with its own network does not compete for the ports.
             [ "${file%cmdline}ns/net" -ef /proc/self/ns/net ] && echo ZooKeeper runs && return
         done
+        # While zk-agent starts or restarts, it or systemd holds the port.
+        systemctl show -p MainPID -p NFileDescriptorStore --value zk-agent.service | grep -q '^[1-9]' && return
         # 0A is the state of a listening socket.
         grep -q ":$(printf %04X {{ zk_agent_client_port }}) 0*:0000 0A " /proc/net/tcp /proc/net/tcp6 &&
             echo another program listens on port {{ zk_agent_client_port }}
