@@ -12,6 +12,7 @@ use crate::base::failure::{Result, refuse};
 use crate::base::host;
 use crate::commands::tls::authority::{self, CertificateAuthority, CertificateSubject, now_s};
 use crate::commands::tls::crl::CrlFile;
+use crate::output::printer::print_notice;
 
 /// The setting that names the subject of the administrator's certificate.
 pub const X509_SUPERUSER: &str = "X509AuthenticationProvider.superUser";
@@ -148,6 +149,10 @@ pub fn renew(job: &mut EnsembleJob<'_, '_>, args: &RenewEverywhereArgs) -> Resul
         })?;
     }
     checks::confirm_in_sync(job, members)?;
+    // A question would stop unattended renewals, and let the certificates expire.
+    if let Some(undo) = checks::describe_certificate_undo(members, dir) {
+        print_notice(&format!("warning: {undo}"));
+    }
     let dir = dir.display();
     if subjects.iter().all(|subject| subject.is_server) {
         return job.finish("The certificates are renewed.");

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::net::IpAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use zk_wire::properties::PropertiesDocument;
@@ -151,6 +152,17 @@ pub fn confirm_edits<'a>(
         job.confirm(&format!("on {}, {undo}", hosts.join(", ")))?;
     }
     Ok(())
+}
+
+/// Describes how to keep the certificates from `dir`, if the Ansible role would overwrite them.
+pub fn describe_certificate_undo(members: &[ManagedMember], dir: &Path) -> Option<String> {
+    members.iter().any(|member| ansible_role::manages(&member.conf.document)).then(|| {
+        format!(
+            "the Ansible role installs the certificates in zk_agent_tls_dir at each run, and \
+             undoes this change unless that is {} or a new copy of it",
+            dir.display()
+        )
+    })
 }
 
 /// Fails if the Ansible role manages the membership of one of these hosts.

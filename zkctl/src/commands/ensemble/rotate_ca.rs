@@ -69,6 +69,9 @@ impl<'a> InstalledTrustStore<'a> {
 pub fn rotate(job: &mut EnsembleJob<'_, '_>, args: &RotateCaArgs) -> Result<()> {
     let members = members::reach_all(job)?;
     members.iter().try_for_each(stores::check_separate)?;
+    if let Some(undo) = checks::describe_certificate_undo(&members, &args.issuer.dir) {
+        job.confirm(&undo)?;
+    }
     match args.phase {
         RotationPhase::Start => start(job, &args.issuer, &members),
         RotationPhase::Finish => {

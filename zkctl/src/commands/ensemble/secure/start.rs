@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use zk_config::hosts::is_wildcard;
-use zk_config::names::{SECURE_CLIENT_PORT, SECURE_CLIENT_PORT_ADDRESS};
+use zk_config::names::{CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT, SECURE_CLIENT_PORT_ADDRESS};
 use zk_wire::properties::PropertiesDocument;
 
 use super::{advertised, preconditions};
@@ -24,6 +24,13 @@ use crate::commands::ensemble::{checks, new_host};
 use crate::commands::tls::config_state::QuorumTlsStep;
 use crate::ensemble::client_addresses::join_host_port;
 use crate::session::client_session::ClientSession;
+
+/// Returns whether a member has a TLS port, and keeps its plaintext port for local tools.
+fn serves_only_tls_remotely(member: &ManagedMember) -> bool {
+    let settings = &member.conf.document;
+    settings.value(SECURE_CLIENT_PORT).is_some()
+        && matches!(settings.value(CLIENT_PORT_ADDRESS), Some("127.0.0.1" | "::1" | "localhost"))
+}
 
 pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result<()> {
     let dir = &args.issuer.dir;
@@ -49,7 +56,9 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
         });
         checks::confirm_edits(job, edits)?;
         // Each restart is followed by a login like that of the existing clients.
-        job.ctx.target = job.ctx.target.for_plain_port(&job.ctx.target.servers);
+        if !members.iter().any(serves_only_tls_remotely) {
+            job.ctx.target = job.ctx.target.for_plain_port(&job.ctx.target.servers);
+        }
         // The server cannot judge the settings until their files exist.
         let changes = SettingChanges::default();
         restart = Some(RollingRestart::prepare_with_unchecked_settings(job, &members, changes)?);
