@@ -189,7 +189,8 @@ fn is_read_in_place(name: &str) {
     }
     let dir = server.home().join("data/version-2");
     let now = std::fs::read_dir(&dir).expect("still there").count();
-    assert_eq!(now, files.len(), "nothing was added to the old directory");
+    assert!(dir.join("log.7FFFFFFFFFFFFFFF").is_dir(), "ZooKeeper could start on old data");
+    assert_eq!(now, files.len() + 1, "only the guard was added to the old directory");
     for (path, bytes) in &files {
         let now = std::fs::read(server.home().join("data").join(path)).expect("still there");
         assert_eq!(&now, bytes, "{path} was touched");

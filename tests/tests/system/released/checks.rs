@@ -81,7 +81,7 @@ pub fn check_offline_tools(files: &Unpacked, name: &str) -> Recorded {
     let mut recorded = recorded(files, name);
     let tool = |words: &str| files.run("zk-agent", words);
     tool(&format!("verify {name}/data"));
-    tool(&format!("export --data-dir {name}/data exported"));
+    tool(&format!("export --extended-types --data-dir {name}/data exported"));
     assert_contains(&tool("snapshot exported"), &format!("zxid={:#x}", recorded.zxid));
     assert_same(&recorded.znodes, &znodes::parse(&tool("snapshot --json --data exported")));
     recorded.znodes.values_mut().for_each(to_served);
