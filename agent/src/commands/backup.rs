@@ -77,7 +77,11 @@ pub fn run(
 
     if is_newest {
         match staleness_warning(problem, committed, member_id, zxid) {
-            Some(warning) => print_message(&format!("warning: {warning}")),
+            Some(warning) => {
+                let is_kept = keep.is_some() && removed.is_empty();
+                let kept = if is_kept { "; no older backup was removed" } else { "" };
+                print_message(&format!("warning: {warning}{kept}"));
+            }
             None if committed.is_some() => report_backup(settings),
             None => {}
         }

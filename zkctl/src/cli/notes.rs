@@ -17,9 +17,9 @@ watch prints a message to standard error if it loses its connection. It may miss
 happen while it is disconnected.";
 
 pub const EXPORT: &str = "\
-With --file, the file appears only once the export is complete and on disk. Its permissions \
-follow your umask. An export contains data and password hashes, so zkctl warns if the file is \
-world-readable.";
+With --file, the file appears only once the export is complete and on disk. An export contains \
+data and password hashes, so other users get no access to that file. If you redirect the output \
+instead, your shell sets the permissions.";
 
 pub const IMPORT: &str = "\
 import validates every line before it writes anything. When it reads from a pipe, it buffers the \

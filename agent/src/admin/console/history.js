@@ -38,7 +38,7 @@ function changes(list, query) {
       query.before && link('newestChanges', ''), list.more_before && link('olderChanges', list.more_before)),
     list.error && el('p.problem', mark('bad'), el('span', t('historyEnds'), ' ', muted(list.error))),
     table(columns, list.changes.map(row).reverse(), t(list.more_before || list.error ? 'noChangesYet' : 'noChanges')),
-    ...list.warnings.map((warning) => note(warning)),
+    ...list.warnings.filter((warning) => warning !== list.error).map((warning) => note(warning)),
     list.unlisted_sessions > 0 && note(t('unlisted', count(list.unlisted_sessions))),
   ];
 }
