@@ -15,7 +15,7 @@ fn check_commands(server: &TestServer, chroot: &str, is_keeper: bool) {
     let run = |words: &[&str]| {
         let mut ran = finish(spawn(&servers, words));
         if is_keeper {
-            assert!(ran.exit == 1 && ran.error.contains(REFUSAL), "{words:?}: {ran:?}");
+            assert!(ran.exit == 10 && ran.error.contains(REFUSAL), "{words:?}: {ran:?}");
             ran = finish(spawn(&servers, &[words, &["--from-keeper"]].concat()));
         }
         assert_eq!((ran.exit, ran.error.as_str()), (0, ""), "{words:?}");

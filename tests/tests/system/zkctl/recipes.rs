@@ -119,7 +119,8 @@ fn a_lock_leaves_nothing_whichever_message_is_lost() {
 fn other_signals_end_the_command_too() {
     let server = server(ServerKind::Ours);
     for name in ["USR1", "ALRM"] {
-        let script = format!("kill -{name} $PPID; exec sleep 60");
+        // The command's parent is the supervisor, whose parent is zkctl.
+        let script = format!("kill -{name} $(cut -d' ' -f4 /proc/$PPID/stat); exec sleep 60");
         let ran = zkctl(server.address(), &["lock", "/l", "--", "sh", "-c", &script]);
         assert_eq!(ran.exit, 143, "{name}: {ran:?}");
     }
