@@ -71,8 +71,7 @@
 
 - name: Keep the address of the plaintext port
   vars:
-    own_line: "{{ zk_agent_current_with_members['server.' ~ zk_agent_id] | default('') }}"
-    in_line: "{{ own_line | regex_findall(';\\[?([^];]+)]?:[0-9]+(?:;|$)') | join }}"
+    in_line: "{{ zk_agent_current_line | regex_findall('^[^;]*;([^;]+):[0-9]+(?:;|$)') | join | trim('[]') }}"
     address: "{{ zk_agent_current.clientPortAddress | default(in_line, true) | default('::', true) }}"
     closes: "{{ zk_agent_tls_dir | length > 0 and zk_agent_tls_port | int > 0 }}"
   when: zk_agent_has_plaintext_port and 'clientPortAddress' not in zk_agent_config
@@ -95,11 +94,14 @@
       when: not closes and not zk_agent_manages_config and zk_agent_is.listed ~ zk_agent_is.migrated != ''
 
 - name: Keep a restricted TLS port from opening at the first run
+  vars:
+    in_line: "{{ zk_agent_current_line | regex_findall('^[^;]*;[^;]*;([^;]+):[0-9]+$') | join | trim('[]') }}"
+    address: "{{ zk_agent_current.secureClientPortAddress | default(in_line, true) | default('::', true) }}"
   ansible.builtin.assert:
-    that: zk_agent_current.secureClientPortAddress | default('::', true) in ['::', '0.0.0.0']
+    that: address in ['::', '0.0.0.0']
     fail_msg: >-
-      the TLS port listens only on {{ zk_agent_current.secureClientPortAddress | default('') }}, and would listen on all
-      addresses: set secureClientPortAddress in zk_agent_config to that address, or to '::' to accept that
+      the TLS port listens only on {{ address }}, and would listen on all addresses: set secureClientPortAddress in
+      zk_agent_config to '{{ address }}', or to '::' to accept that
     quiet: true
   when: not zk_agent_manages_config and 'secureClientPortAddress' not in zk_agent_config
 
