@@ -181,6 +181,20 @@ fn a_failed_rollback_restores_both_guards_and_zookeepers_configuration() {
 }
 
 #[test]
+fn a_zookeeper_that_was_installed_later_does_not_count_as_current() {
+    let host = Host::new();
+    says(&host.forth(&host.start_agent()), Some(0), &[]);
+    run(Command::new("sh").args(["-c", STOP]).current_dir(host.scratch.path()));
+    fs::remove_file(host.path("agent.cfg.migrated-from")).unwrap();
+    fs::remove_dir_all(host.path("zookeeper")).unwrap();
+    fs::create_dir_all(host.path("zookeeper/version-2")).unwrap();
+    host.write("zookeeper/version-2/snapshot.0", "");
+    host.write("zookeeper/version-2/log.1", "");
+    says(&host.migrate(&["guard", "--conf", "zoo.cfg"]), Some(10), &["outdated or empty files"]);
+    assert!(!host.path("agent/zk-agent").join(AGENT_GUARD).exists());
+}
+
+#[test]
 fn a_host_without_guards_gets_one_on_request() {
     let host = Host::new();
     says(&host.forth(&host.start_agent()), Some(0), &[]);

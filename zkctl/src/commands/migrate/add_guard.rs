@@ -36,15 +36,16 @@ pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to, conf, force }: &GuardAr
         ));
     }
     // A ZooKeeper that was installed later may be serving, but only from an empty directory.
-    let rival = if conf.is_some() && migrated_from.is_none() { &agent } else { &zookeeper };
+    let is_later = conf.is_some() && migrated_from.is_none();
+    let rival = if is_later { &agent } else { &zookeeper };
     let current = find_current(ctx, [&agent, rival], &data_dirs).map_err(unchanged)?;
     if current == ServerProgram::ZooKeeper
         && !force
         && guard::current_program(&data_dirs)?.is_none()
-        && !data_dirs.has_export()
+        && (is_later || !data_dirs.has_export())
     {
         return refuse(
-            "migrate: ZooKeeper seems to have started on its files from before the migration, so it \
+            "migrate: ZooKeeper seems to have started on outdated or empty files, so it \
              may lack writes that zk-agent has acknowledged; to keep zk-agent's data, stop \
              ZooKeeper, start zk-agent and repeat this command. To keep ZooKeeper's data, add --force",
         );

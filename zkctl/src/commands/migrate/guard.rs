@@ -132,9 +132,10 @@ pub fn current_program(data_dirs: &MigrationDataDirs) -> Result<Option<ServerPro
         && data_dirs.has_zookeeper_logged_after(note.modified()?)
     {
         let message = format!(
-            "ZooKeeper has kept writing after zk-agent took over its files; to keep ZooKeeper's \
+            "ZooKeeper's logs are newer than its guard, so it has kept writing, or they were copied; \
+             to keep zk-agent's data, stop ZooKeeper and move those logs away. To keep ZooKeeper's \
              data, stop zk-agent, move {} away, and remove {ZOOKEEPER_GUARD} from ZooKeeper's \
-             version-2 directories. To keep zk-agent's data, stop ZooKeeper and move its logs away",
+             version-2 directories",
             current.dirs[0].display()
         );
         return Err(CommandFailure::new(exit::CHECK_FAILED, message));
@@ -229,6 +230,7 @@ mod tests {
         let top = tempfile::tempdir().unwrap();
         let dirs = data_dirs(top.path());
         DataGuard::of(&dirs, ZooKeeper).set(Outdated).unwrap();
+        std::fs::write(top.path().join("log/version-2/snapshot.0"), "").unwrap();
         let log = std::fs::File::create(top.path().join("log/version-2/log.5")).unwrap();
         log.set_modified(std::time::SystemTime::now() + std::time::Duration::from_secs(9)).unwrap();
         assert!(current_program(&dirs).unwrap_err().message.contains("has kept writing"));

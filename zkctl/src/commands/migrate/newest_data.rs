@@ -100,6 +100,8 @@ impl MigrationDataDirs {
     /// Returns whether ZooKeeper has logged a transaction after `time`.
     pub fn has_zookeeper_logged_after(&self, time: SystemTime) -> bool {
         self.files(ServerProgram::ZooKeeper, "log").any(|(_, modified)| modified > time)
+            // An interrupted rollback can leave a log without its snapshot.
+            && self.files(ServerProgram::ZooKeeper, "snapshot").next().is_some()
             && self.has_logged(ServerProgram::ZooKeeper)
     }
 
