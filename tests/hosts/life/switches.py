@@ -1,0 +1,224 @@
+"""The steps that change which program runs on a host, or try to."""
+
+import shlex
+
+from commands import attempt, complete, execute, perform
+from ensemble import Ensemble, Member, Program
+from hosts import PATIENCE_S, Host, log, wait
+from invariants import check_member
+from plan import Release, Security
+from sessions import TLS_PORT
+from zookeeper import DEFAULT_CONFIG, DEPENDENT
+
+BACKUPS = "/var/lib/zk-agent-backup"
+# `timeout` exits with this code if the command was still running.
+TIMED_OUT = 124
+# A server that must refuse to start has this long to exit.
+REFUSAL_S = 60
+
+
+def install_packages(host: Host, release: Release, names: str = "{zk-agent,zkctl}") -> None:
+    log(f"{host}: install {names} of the {release} release")
+    host.shell(f"apt-get install --yes --reinstall --allow-downgrades /srv/packages/{release}/{names}_*.deb")
+
+
+def install_and_reboot(ensemble: Ensemble) -> None:
+    """An installed package must not take ZooKeeper's place at the next boot."""
+    member = ensemble.rng.choice(ensemble.members)
+    _install_beside_zookeeper(ensemble, member)
+    _reboot(ensemble, member)
+
+
+def migrate(ensemble: Ensemble) -> None:
+    for member in ensemble.leader_last(ensemble.running("zookeeper")):
+        _migrate_member(ensemble, member)
+
+
+def migrate_one(ensemble: Ensemble) -> None:
+    _migrate_member(ensemble, ensemble.leader_last(ensemble.members)[0])
+
+
+def roll_back(ensemble: Ensemble) -> None:
+    for member in ensemble.leader_last(ensemble.running("zk-agent")):
+        _roll_back_member(ensemble, member)
+
+
+def roll_back_one(ensemble: Ensemble) -> None:
+    _roll_back_member(ensemble, ensemble.leader_last(ensemble.members)[0])
+
+
+def upgrade(ensemble: Ensemble) -> None:
+    """Upgrades from the previous release, and adds the guards that its migration has left out."""
+    admin = ensemble.admin
+    install_packages(admin, "current", "zkctl")
+    ensemble.release = "current"
+    files = "/srv/packages/current/zk-agent_*.deb /srv/packages/current/zkctl_*.deb"
+    perform(ensemble, admin, f"{ensemble.zkctl()} ensemble upgrade {files}", typical_s=15)
+    for member in ensemble.members:
+        member.host.shell("""
+            dpkg-deb --fsys-tarfile /srv/packages/current/zk-agent_*.deb | tar -xO ./usr/bin/zk-agent |
+                cmp - /proc/$(systemctl show --value --property=MainPID zk-agent)/exe""")
+    unguarded = [member for member in ensemble.members if member.has_switched]
+    status = f"{ensemble.zkctl()} ensemble status"
+    if unguarded:
+        wait("a warning that names the guard", lambda: "zkctl migrate guard" in attempt(admin, status).output)
+    for member in unguarded:
+        perform(ensemble, member.host, "zkctl migrate guard", typical_s=0.5)
+        # The previous release's migration may have stopped this service.
+        execute(member.host, f"systemctl start {DEPENDENT}")
+    wait("the warning to end", lambda: "zkctl migrate guard" not in attempt(admin, status).output)
+
+
+def reboot(ensemble: Ensemble) -> None:
+    """Reboots one host, or cuts the power of all, so that no member can rely on the others' data."""
+    if ensemble.rng.random() < 0.7:
+        _reboot(ensemble, ensemble.rng.choice(ensemble.members))
+        return
+    log("cut the power of all members")
+    ensemble.applications.stop()
+    for member in ensemble.members:
+        member.host.cut_power()
+    for member in ensemble.members:
+        member.host.boot()
+    ensemble.deploy_applications()
+
+
+def start_wrong_server(ensemble: Ensemble) -> None:
+    """Tries to start the replaced server, first beside the current one, and then while its ports are free."""
+    switched = [member for member in ensemble.members if member.has_switched]
+    if not switched:
+        log("every host that had both servers has been replaced")
+        reboot(ensemble)
+        return
+    member = ensemble.rng.choice(switched)
+    host, unit = member.host, ensemble.unit(member.program)
+    wrong: Program = "zookeeper" if member.program == "zk-agent" else "zk-agent"
+    wrong_unit = ensemble.unit(wrong)
+    through_dependent = f"systemctl restart {DEPENDENT}"
+    if wrong == "zk-agent" or not member.has_dependent:
+        through_dependent = f"systemd-run --wait --property={{Wants,After}}={wrong_unit} true"
+    ways = ensemble.rng.sample([f"systemctl start {wrong_unit}", through_dependent], 2)
+
+    process = host.unit(unit, "MainPID")
+    for way in ways:
+        attempt(host, way)
+        assert host.unit(unit, "MainPID") == process, f"`{way}` has stopped {member.program} on {member}"
+        _wait_until_refused(ensemble, member, wrong)
+
+    execute(host, f"systemctl stop {unit}")
+    attempt(host, ways[0])
+    _wait_until_refused(ensemble, member, wrong)
+    result = attempt(host, _by_hand(ensemble, member, wrong))
+    assert result.code not in (0, TIMED_OUT), f"{wrong} has started by hand on {member}: {result}"
+    execute(host, f"systemctl start {unit} {DEPENDENT if member.has_dependent else ''}")
+
+
+def _wait_until_refused(ensemble: Ensemble, member: Member, wrong: Program) -> None:
+    def has_ended() -> bool:
+        status = ensemble.access.status(str(member))
+        assert not status or status[0] != wrong, f"{wrong} is serving on {member} from its outdated files"
+        return member.host.unit(ensemble.unit(wrong), "ActiveState") in ("inactive", "failed")
+
+    wait(f"{wrong} to refuse to start on {member}", has_ended)
+
+
+def _by_hand(ensemble: Ensemble, member: Member, wrong: Program) -> str:
+    if wrong == "zookeeper":
+        command = shlex.join(ensemble.zookeeper.command.split())
+    else:
+        release = ensemble.rng.choice(["previous", ensemble.release])
+        member.host.shell(f"dpkg-deb --extract /srv/packages/{release}/zk-agent_*.deb /tmp/{release}")
+        command = f"/tmp/{release}/usr/bin/zk-agent --config /etc/zk-agent/zoo.cfg"
+    # Each server's user has the name of the program.
+    return f"cd /; timeout {REFUSAL_S} setpriv --reuid={wrong} --regid={wrong} --init-groups {command}"
+
+
+def _reboot(ensemble: Ensemble, member: Member) -> None:
+    if member.program == "zk-agent":
+        execute(member.host, f"zkctl safe-to-stop --wait {PATIENCE_S}")
+    attempt(member.host, "systemctl reboot")
+    member.host.wait_until_down()
+    member.host.boot()
+    ensemble.wait_until_serving(member)
+
+
+def _install_beside_zookeeper(ensemble: Ensemble, member: Member) -> None:
+    if member.host.path("/usr/bin/zk-agent").exists():
+        return
+    install_packages(member.host, ensemble.release)
+    if ensemble.release == "previous":
+        # That package starts an empty server unless ZooKeeper's unit is zookeeper.service.
+        execute(member.host, "systemctl disable --now zk-agent")
+
+
+def _migrate_member(ensemble: Ensemble, member: Member) -> None:
+    host, zookeeper = member.host, ensemble.zookeeper
+    _install_beside_zookeeper(ensemble, member)
+    command = f"zkctl migrate from-zookeeper{_credentials(ensemble, member)}"
+    if zookeeper.config != DEFAULT_CONFIG:
+        command += f" {zookeeper.conf_option}"
+    if ensemble.release == "previous" and zookeeper.unit != "zookeeper.service":
+        command += f" --stop 'systemctl disable --now {zookeeper.unit}'"
+    preview = complete(ensemble, host, f"{command} --dry-run").output
+    command += " --yes"
+
+    dependent_process = host.unit(DEPENDENT, "MainPID")
+    backups = set(host.path(BACKUPS).glob("zk-*"))
+    sequel = ensemble.rng.choice(["repeat", "revert", "power cut"])
+
+    def after_interruption() -> None:
+        nonlocal dependent_process
+        if sequel == "revert":
+            _revert_interrupted_migration(ensemble, member)
+        if sequel == "power cut":
+            dependent_process = _cut_power_and_boot(member)
+
+    perform(ensemble, host, command, typical_s=4, after_interruption=after_interruption)
+    member.program, member.has_switched = "zk-agent", True
+    check_member(ensemble, member)
+
+    if ensemble.release == "current":
+        assert set(host.path(BACKUPS).glob("zk-*")) - backups, f"the migration of {member} has left no backup"
+        assert host.unit(DEPENDENT, "MainPID") == dependent_process, f"the migration has stopped {DEPENDENT}"
+        assert DEPENDENT in preview or not member.has_dependent, f"the dry run does not name {DEPENDENT}:\n{preview}"
+
+
+def _revert_interrupted_migration(ensemble: Ensemble, member: Member) -> None:
+    command = f"zkctl migrate back-to-zookeeper --yes{_credentials(ensemble, member)}"
+    # The command may refuse if the migration had changed nothing yet. ZooKeeper must then still be running.
+    attempt(member.host, command + " --drop-protections" * bool(ensemble.security))
+    check_member(ensemble, member)
+
+
+def _cut_power_and_boot(member: Member) -> str:
+    """Returns the new process ID of the dependent service."""
+    log(f"cut the power of {member}")
+    member.host.cut_power()
+    member.host.boot()
+    return member.host.unit(DEPENDENT, "MainPID")
+
+
+def _roll_back_member(ensemble: Ensemble, member: Member) -> None:
+    host, zookeeper = member.host, ensemble.zookeeper
+    command = f"zkctl migrate back-to-zookeeper --yes{_credentials(ensemble, member)}"
+    if not member.has_zookeeper:
+        zookeeper.install(host, member.id, {other.id: str(other) for other in ensemble.members})
+        member.has_zookeeper = True
+        command += f" {zookeeper.conf_option}"
+    if ensemble.release == "previous" and zookeeper.unit != "zookeeper.service":
+        command += f" --start 'systemctl enable --now {zookeeper.unit}'"
+    dependent_process = host.unit(DEPENDENT, "MainPID")
+    perform(ensemble, host, command, typical_s=5)
+    member.program, member.has_switched = "zookeeper", True
+    check_member(ensemble, member)
+    if ensemble.release == "current":
+        assert host.unit(DEPENDENT, "MainPID") == dependent_process, f"the rollback has stopped {DEPENDENT}"
+
+
+def _credentials(ensemble: Ensemble, member: Member) -> str:
+    """Gives a member that accepts only TLS the administrator's certificate, and returns the options for it."""
+    if ensemble.security < Security.FINISHED:
+        return ""
+    member.host.shell("mkdir -p zk-tls")
+    ensemble.admin.shell(f"scp zk-tls/ca.pem zk-tls/admin.pem {member}:zk-tls")
+    return f" -s {member}:{TLS_PORT} --ca zk-tls/ca.pem --cert zk-tls/admin.pem"
