@@ -119,11 +119,11 @@ def _apply_remedy(ensemble: Ensemble, host: Host, command: str, refusal: str) ->
     """Does what a refusal advises, and returns the command to run next."""
     if "--drop-protections" in refusal and "--drop-protections" not in command:
         for protection in list(ensemble.protections):
-            if re.search(protection.mention, refusal):
+            if protection.mention and re.search(protection.mention, refusal):
                 log(f"agree to drop a protection: {protection.description}")
                 ensemble.protections.remove(protection)
         return f"{command} --drop-protections"
-    if "--options-taken" in refusal and "--options-taken" not in command:
+    if ensemble.release == "previous" and "--options-taken" in refusal and "--options-taken" not in command:
         return f"{command} --options-taken"
     if advice := re.search(r"\b[Rr]un `((?:zkctl|systemctl|chown|chmod) [^`]+)`", refusal):
         execute(host, advice[1])

@@ -40,8 +40,9 @@ class Protection:
     """Something that every member must enforce until the operator agrees to drop it."""
 
     description: str
-    # A rollback has named the protection if its refusal matches this regular expression.
-    mention: str
+    # A rollback has named the protection if its refusal matches this regular expression. It is None if ZooKeeper can
+    # enforce the protection too, so that a rollback must keep it.
+    mention: str | None
     is_enforced: Callable[[str], bool]
 
 

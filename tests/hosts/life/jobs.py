@@ -10,7 +10,7 @@ from hosts import log, wait
 from invariants import check_data, check_ensemble
 from plan import Security
 from sessions import Access
-from switches import BACKUPS, install_packages
+from switches import BACKUPS, add_guards, install_packages
 
 QUOTA_BYTES = 1000
 SETTINGS = {"/shop/settings": b"root", "/shop/settings/colors": b"", "/shop/settings/colors/sky": b"blue"}
@@ -19,12 +19,12 @@ application_numbers = itertools.count(1)
 
 def secure_start(ensemble: Ensemble) -> None:
     """Adds TLS, and moves the application to it."""
-    admin = ensemble.admin
-    perform(ensemble, admin, f"{ensemble.zkctl()} ensemble secure start", typical_s=20)
+    perform(ensemble, ensemble.admin, f"{ensemble.zkctl()} ensemble secure start", typical_s=20)
     ensemble.security = Security.STARTED
-    perform(ensemble, admin, "zkctl ensemble add-app shop /shop", typical_s=2)
+    # The previous release takes no list of paths.
+    access = _add_application(ensemble, "shop", " /shop" * (ensemble.release == "current"))
     with ensemble.reader_lock:
-        ensemble.access = ensemble.copy_certificate("shop")
+        ensemble.access = access
     ensemble.deploy_applications()
     ensemble.protections.append(protections.encrypted_quorum(ensemble.access))
 
@@ -35,9 +35,28 @@ def secure(ensemble: Ensemble) -> None:
     stranger = _add_application(ensemble, "stranger")
     perform(ensemble, ensemble.admin, "zkctl ensemble secure finish --yes", typical_s=10)
     ensemble.security = Security.FINISHED
-    ensemble.protections += protections.required_login(ensemble.access) + protections.closed_paths(stranger)
+    ensemble.protections += [*protections.required_login(ensemble.access), protections.closed_root(stranger)]
     if ensemble.release == "current":
-        ensemble.protections.append(protections.private_subtree(stranger))
+        ensemble.protections += protections.private_subtree(stranger)
+
+
+def upgrade(ensemble: Ensemble) -> None:
+    """Upgrades from the previous release, and takes the steps that the changelog and the warnings ask for."""
+    admin = ensemble.admin
+    install_packages(admin, "current", "zkctl")
+    ensemble.release = "current"
+    files = "/srv/packages/current/zk-agent_*.deb /srv/packages/current/zkctl_*.deb"
+    perform(ensemble, admin, f"{ensemble.zkctl()} ensemble upgrade {files}", typical_s=15)
+    for member in ensemble.members:
+        member.host.shell("""
+            dpkg-deb --fsys-tarfile /srv/packages/current/zk-agent_*.deb | tar -xO ./usr/bin/zk-agent |
+                cmp - /proc/$(systemctl show --value --property=MainPID zk-agent)/exe""")
+    add_guards(ensemble)
+    if ensemble.security:
+        _add_application(ensemble, "shop", " /shop")
+    if ensemble.security == Security.FINISHED:
+        perform(ensemble, admin, "zkctl ensemble secure finish --yes", typical_s=10)
+        ensemble.protections += protections.private_subtree(ensemble.copy_certificate("stranger"))
 
 
 def add_application(ensemble: Ensemble) -> None:

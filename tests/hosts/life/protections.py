@@ -41,41 +41,41 @@ def encrypted_quorum(access: Access) -> Protection:
             return False
         return True
 
-    return Protection("the members talk TLS to each other", r"sslQuorum", is_enforced)
+    return Protection("the members talk TLS to each other", None, is_enforced)
 
 
 def required_login(access: Access) -> list[Protection]:
     return [
-        Protection("plaintext clients are locked out", r"clientPort", lambda host: _is_locked_out(Access(), host)),
+        Protection("plaintext clients are locked out", None, lambda host: _is_locked_out(Access(), host)),
         Protection(
             "clients without a certificate are locked out",
-            r"enforce\.auth|clientAuth",
+            None,
             lambda host: _is_locked_out(Access(access.ca), host),
         ),
     ]
 
 
-def closed_paths(stranger: Access) -> list[Protection]:
+def closed_root(stranger: Access) -> Protection:
+    return Protection(
+        "applications cannot create top-level znodes",
+        None,
+        lambda host: _fails_with(NO_AUTH, stranger, host, zk.create("/intruder")),
+    )
+
+
+def private_subtree(stranger: Access) -> list[Protection]:
     return [
         Protection(
             "other applications cannot read /shop",
-            r"\bACLs are\b",
+            None,
             lambda host: _fails_with(NO_AUTH, stranger, host, zk.read(zk.GET_DATA, "/shop")),
         ),
         Protection(
-            "applications cannot create top-level znodes",
-            r"\bACLs are\b",
-            lambda host: _fails_with(NO_AUTH, stranger, host, zk.create("/intruder")),
+            f"other applications cannot read {WRITES}, which has the open ACL",
+            r"(?i)private ?subtree",
+            lambda host: _fails_with(NO_AUTH, stranger, host, zk.read(zk.GET_DATA, WRITES)),
         ),
     ]
-
-
-def private_subtree(stranger: Access) -> Protection:
-    return Protection(
-        f"other applications cannot read {WRITES}, which has the open ACL",
-        r"(?i)private ?subtree",
-        lambda host: _fails_with(NO_AUTH, stranger, host, zk.read(zk.GET_DATA, WRITES)),
-    )
 
 
 def quota(name: str, access: Access, limit_bytes: int) -> Protection:
@@ -83,7 +83,7 @@ def quota(name: str, access: Access, limit_bytes: int) -> Protection:
         request = zk.create(f"/{name}/{uuid.uuid4()}", bytes(2 * limit_bytes))
         return _fails_with(QUOTA_EXCEEDED, access, host, request)
 
-    return Protection(f"{name} cannot exceed its quota", r"(?i)quota", is_enforced)
+    return Protection(f"{name} cannot exceed its quota", None, is_enforced)
 
 
 def revocation(name: str, access: Access) -> Protection:

@@ -22,7 +22,7 @@ STEPS: dict[str, Callable[[Ensemble], None]] = {
     "migrate-one": switches.migrate_one,
     "roll-back": switches.roll_back,
     "roll-back-one": switches.roll_back_one,
-    "upgrade": switches.upgrade,
+    "upgrade": jobs.upgrade,
     "reboot": switches.reboot,
     "start-wrong-server": switches.start_wrong_server,
     "secure-start": jobs.secure_start,

@@ -7,7 +7,7 @@ from ensemble import Ensemble, Member, Program
 from hosts import PATIENCE_S, Host, log, wait
 from invariants import check_member
 from plan import Release, Security
-from sessions import TLS_PORT
+from sessions import TLS_PORT, Access
 from zookeeper import DEFAULT_CONFIG, DEPENDENT
 
 BACKUPS = "/var/lib/zk-agent-backup"
@@ -47,17 +47,9 @@ def roll_back_one(ensemble: Ensemble) -> None:
     _roll_back_member(ensemble, ensemble.leader_last(ensemble.members)[0])
 
 
-def upgrade(ensemble: Ensemble) -> None:
-    """Upgrades from the previous release, and adds the guards that its migration has left out."""
+def add_guards(ensemble: Ensemble) -> None:
+    """Follows the warning about hosts that the previous release has migrated."""
     admin = ensemble.admin
-    install_packages(admin, "current", "zkctl")
-    ensemble.release = "current"
-    files = "/srv/packages/current/zk-agent_*.deb /srv/packages/current/zkctl_*.deb"
-    perform(ensemble, admin, f"{ensemble.zkctl()} ensemble upgrade {files}", typical_s=15)
-    for member in ensemble.members:
-        member.host.shell("""
-            dpkg-deb --fsys-tarfile /srv/packages/current/zk-agent_*.deb | tar -xO ./usr/bin/zk-agent |
-                cmp - /proc/$(systemctl show --value --property=MainPID zk-agent)/exe""")
     unguarded = [member for member in ensemble.members if member.has_switched]
     status = f"{ensemble.zkctl()} ensemble status"
     if unguarded:
@@ -106,6 +98,8 @@ def start_wrong_server(ensemble: Ensemble) -> None:
         _wait_until_refused(ensemble, member, wrong)
 
     execute(host, f"systemctl stop {unit}")
+    # The earlier attempts may have reached the unit's start limit.
+    host.shell("systemctl reset-failed")
     attempt(host, ways[0])
     _wait_until_refused(ensemble, member, wrong)
     result = attempt(host, _by_hand(ensemble, member, wrong))
@@ -115,11 +109,19 @@ def start_wrong_server(ensemble: Ensemble) -> None:
 
 def _wait_until_refused(ensemble: Ensemble, member: Member, wrong: Program) -> None:
     def has_ended() -> bool:
-        status = ensemble.access.status(str(member))
-        assert not status or status[0] != wrong, f"{wrong} is serving on {member} from its outdated files"
+        _check_not_serving(ensemble, member, wrong)
         return member.host.unit(ensemble.unit(wrong), "ActiveState") in ("inactive", "failed")
 
     wait(f"{wrong} to refuse to start on {member}", has_ended)
+
+
+def _check_not_serving(ensemble: Ensemble, member: Member, wrong: Program) -> None:
+    # The outdated configuration may have another port than the current one.
+    for access in {ensemble.access, Access()}:
+        status = access.status(str(member))
+        assert not status or status[0] != wrong, (
+            f"{wrong} has started on its outdated files on {member}, and is serving"
+        )
 
 
 def _by_hand(ensemble: Ensemble, member: Member, wrong: Program) -> str:
@@ -145,10 +147,13 @@ def _reboot(ensemble: Ensemble, member: Member) -> None:
 def _install_beside_zookeeper(ensemble: Ensemble, member: Member) -> None:
     if member.host.path("/usr/bin/zk-agent").exists():
         return
-    install_packages(member.host, ensemble.release)
-    if ensemble.release == "previous":
-        # That package starts an empty server unless ZooKeeper's unit is zookeeper.service.
-        execute(member.host, "systemctl disable --now zk-agent")
+    if ensemble.release == "current":
+        install_packages(member.host, "current")
+        return
+    # The previous release's package would enable and start an empty server on ZooKeeper's port.
+    member.host.shell("printf '#!/bin/sh\\nexit 101\\n' | install /dev/stdin /usr/sbin/policy-rc.d")
+    install_packages(member.host, "previous")
+    member.host.shell("rm /usr/sbin/policy-rc.d && systemctl disable --no-reload zk-agent")
 
 
 def _migrate_member(ensemble: Ensemble, member: Member) -> None:
