@@ -9,16 +9,21 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from ensemble import Ensemble
-from hosts import COMMAND_TIMEOUT_S, Host, Result, log
+from hosts import Host, Result, log
 
 INTERRUPTED_SHARE = 0.3
 REPEATED_SHARE = 0.15
 REMEDIES_MAX = 3
+# A row in the long table of settings that every migration prints.
+SETTING = re.compile(r"\t(kept|ignored|changed|renamed)\t")
 
 
 @dataclass(frozen=True)
 class Interruption:
+    """A signal that follows a line of output, so that it hits the same part of a command on a busy machine."""
+
     number: signal.Signals
+    lines: int
     delay_s: float
 
 
@@ -31,14 +36,18 @@ class Outcome:
 
 
 def perform(
-    ensemble: Ensemble, host: Host, command: str, typical_s: float, after_interruption: Callable[[], None] | None = None
+    ensemble: Ensemble, host: Host, command: str, lines: int, after_interruption: Callable[[], None] | None = None
 ) -> None:
-    """Completes a command. The seed decides whether it is interrupted first, and whether it is repeated afterward."""
+    """Completes a command. The seed decides whether it is interrupted first, and whether it is repeated afterward.
+
+    `lines` is roughly how many lines of progress the command prints.
+    """
     rng = ensemble.rng
     is_current = ensemble.release == "current"
     is_interrupted = rng.random() < INTERRUPTED_SHARE and is_current
     is_repeated = rng.random() < REPEATED_SHARE and is_current
-    interruption = Interruption(rng.choice([signal.SIGKILL, signal.SIGKILL, signal.SIGINT]), rng.uniform(0, typical_s))
+    number = rng.choice([signal.SIGKILL, signal.SIGKILL, signal.SIGINT])
+    interruption = Interruption(number, rng.randrange(lines), rng.choice([0.01, 0.1, 1]) * rng.random())
     outcome = complete(ensemble, host, command, interruption if is_interrupted else None)
     if outcome.is_interrupted:
         if after_interruption:
@@ -85,14 +94,19 @@ def _run(host: Host, command: str, interruption: Interruption) -> tuple[Result, 
     """Returns the result, and whether the command ran long enough to get the signal."""
     log(f"{host}# {command}")
     process = host.start(command)
+    assert process.stdout
+    output, remaining = "", interruption.lines
+    while remaining and (line := process.stdout.readline()):
+        output += line
+        remaining -= not SETTING.search(line)
     with contextlib.suppress(subprocess.TimeoutExpired):
-        process.communicate(timeout=interruption.delay_s)
+        process.wait(interruption.delay_s if not remaining else None)
     is_interrupted = process.poll() is None
     if is_interrupted:
-        log(f"{interruption.number.name} after {interruption.delay_s:.2f} s")
+        log(f"{interruption.number.name}, {interruption.delay_s:.3f} s after line {interruption.lines}")
         os.killpg(process.pid, interruption.number)
-    output, _ = process.communicate(timeout=COMMAND_TIMEOUT_S)
-    result = Result(process.returncode, output.strip())
+    output += process.stdout.read()
+    result = Result(process.wait(), output.strip())
     _log_result(result)
     return result, is_interrupted
 
@@ -133,7 +147,6 @@ def _apply_remedy(ensemble: Ensemble, host: Host, command: str, refusal: str) ->
 
 def _log_result(result: Result) -> None:
     for line in result.output.splitlines():
-        # Every migration prints the same long table of settings.
-        if not re.search(r"\t(kept|ignored|changed)\t", line):
+        if not SETTING.search(line):
             print(f"{'':21}{line}")
     log(f"exit code {result.code}")

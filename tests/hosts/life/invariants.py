@@ -12,7 +12,7 @@ from ensemble import Ensemble, Member
 from hosts import wait
 from zookeeper import DEPENDENT
 
-READ_INTERVAL_S = 0.5
+READ_INTERVAL_S = 1
 
 
 def check_ensemble(ensemble: Ensemble) -> None:

@@ -19,7 +19,7 @@ application_numbers = itertools.count(1)
 
 def secure_start(ensemble: Ensemble) -> None:
     """Adds TLS, and moves the application to it."""
-    perform(ensemble, ensemble.admin, f"{ensemble.zkctl()} ensemble secure start", typical_s=20)
+    perform(ensemble, ensemble.admin, f"{ensemble.zkctl()} ensemble secure start", lines=22)
     ensemble.security = Security.STARTED
     # The previous release takes no list of paths.
     access = _add_application(ensemble, "shop", " /shop" * (ensemble.release == "current"))
@@ -33,7 +33,7 @@ def secure(ensemble: Ensemble) -> None:
     if ensemble.security == Security.OPEN:
         secure_start(ensemble)
     stranger = _add_application(ensemble, "stranger")
-    perform(ensemble, ensemble.admin, "zkctl ensemble secure finish --yes", typical_s=10)
+    perform(ensemble, ensemble.admin, "zkctl ensemble secure finish --yes", lines=26)
     ensemble.security = Security.FINISHED
     ensemble.protections += [*protections.required_login(ensemble.access), protections.closed_root(stranger)]
     if ensemble.release == "current":
@@ -46,7 +46,7 @@ def upgrade(ensemble: Ensemble) -> None:
     install_packages(admin, "current", "zkctl")
     ensemble.release = "current"
     files = "/srv/packages/current/zk-agent_*.deb /srv/packages/current/zkctl_*.deb"
-    perform(ensemble, admin, f"{ensemble.zkctl()} ensemble upgrade {files}", typical_s=15)
+    perform(ensemble, admin, f"{ensemble.zkctl()} ensemble upgrade {files}", lines=7)
     for member in ensemble.members:
         member.host.shell("""
             dpkg-deb --fsys-tarfile /srv/packages/current/zk-agent_*.deb | tar -xO ./usr/bin/zk-agent |
@@ -55,7 +55,7 @@ def upgrade(ensemble: Ensemble) -> None:
     if ensemble.security:
         _add_application(ensemble, "shop", " /shop")
     if ensemble.security == Security.FINISHED:
-        perform(ensemble, admin, "zkctl ensemble secure finish --yes", typical_s=10)
+        perform(ensemble, admin, "zkctl ensemble secure finish --yes", lines=26)
         ensemble.protections += protections.private_subtree(ensemble.copy_certificate("stranger"))
 
 
@@ -67,7 +67,7 @@ def add_application(ensemble: Ensemble) -> None:
         with access.session(str(member)) as session:
             session.must(zk.create(f"/{name}/{member}"))
     if ensemble.rng.random() < 0.5:
-        perform(ensemble, ensemble.admin, f"zkctl ensemble revoke {name}", typical_s=2)
+        perform(ensemble, ensemble.admin, f"zkctl ensemble revoke {name}", lines=4)
         ensemble.protections.append(protections.revocation(name, access))
     elif ensemble.security == Security.FINISHED:
         ensemble.protections.append(protections.quota(name, access, QUOTA_BYTES))
@@ -85,14 +85,14 @@ def replace_member(ensemble: Ensemble) -> None:
     ensemble.applications.wait_for_progress()
     _join(ensemble, f" --replace {failed.id}")
     if ensemble.security:
-        perform(ensemble, ensemble.admin, f"zkctl ensemble revoke {failed}", typical_s=2)
+        perform(ensemble, ensemble.admin, f"zkctl ensemble revoke {failed}", lines=4)
 
 
 def remove_member(ensemble: Ensemble) -> None:
     """The removed host stays up, so the background reader notices if it still serves."""
     leaving = ensemble.rng.choice(ensemble.members)
     ensemble.members.remove(leaving)
-    perform(ensemble, ensemble.admin, f"{ensemble.zkctl()} ensemble remove-member {leaving}", typical_s=4)
+    perform(ensemble, ensemble.admin, f"{ensemble.zkctl()} ensemble remove-member {leaving}", lines=11)
     ensemble.deploy_applications()
 
 
@@ -127,21 +127,21 @@ def restore(ensemble: Ensemble) -> None:
     discarded = applications.writes[-1].name
     with ensemble.reader_lock:
         del applications.writes[kept:]
-    perform(ensemble, ensemble.admin, f"{ensemble.zkctl()} ensemble restore {member}:{backup} --yes", typical_s=6)
+    perform(ensemble, ensemble.admin, f"{ensemble.zkctl()} ensemble restore {member}:{backup} --yes", lines=12)
     for restored in ensemble.members:
         assert discarded not in check_data(ensemble, restored), f"{restored} has data from after the backup"
     ensemble.deploy_applications()
 
 
 def _add_application(ensemble: Ensemble, name: str, options: str = "") -> Access:
-    perform(ensemble, ensemble.admin, f"zkctl ensemble add-app {name}{options}", typical_s=2)
+    perform(ensemble, ensemble.admin, f"zkctl ensemble add-app {name}{options}", lines=12)
     return ensemble.copy_certificate(name)
 
 
 def _join(ensemble: Ensemble, options: str) -> None:
     host = ensemble.boot_host()
     install_packages(host, ensemble.release)
-    perform(ensemble, ensemble.admin, f"{ensemble.zkctl()} ensemble add-member {host}{options}", typical_s=6)
+    perform(ensemble, ensemble.admin, f"{ensemble.zkctl()} ensemble add-member {host}{options}", lines=12)
     server_id = int(host.shell("cat $(sed -n 's/^dataDir=//p' /etc/zk-agent/zoo.cfg)/myid"))
     ensemble.members.append(Member(server_id, host, "zk-agent"))
     check_ensemble(ensemble)

@@ -7,7 +7,7 @@ from ensemble import Ensemble, Member, Program
 from hosts import PATIENCE_S, Host, log, wait
 from invariants import check_member
 from plan import Release, Security
-from sessions import TLS_PORT, Access
+from sessions import Access
 from zookeeper import DEFAULT_CONFIG, DEPENDENT
 
 BACKUPS = "/var/lib/zk-agent-backup"
@@ -55,7 +55,7 @@ def add_guards(ensemble: Ensemble) -> None:
     if unguarded:
         wait("a warning that names the guard", lambda: "zkctl migrate guard" in attempt(admin, status).output)
     for member in unguarded:
-        perform(ensemble, member.host, "zkctl migrate guard", typical_s=0.5)
+        perform(ensemble, member.host, "zkctl migrate guard", lines=1)
         # The previous release's migration may have stopped this service.
         execute(member.host, f"systemctl start {DEPENDENT}")
     wait("the warning to end", lambda: "zkctl migrate guard" not in attempt(admin, status).output)
@@ -178,7 +178,7 @@ def _migrate_member(ensemble: Ensemble, member: Member) -> None:
         if sequel == "power cut":
             dependent_process = _cut_power_and_boot(member)
 
-    perform(ensemble, host, command, typical_s=4, after_interruption=after_interruption)
+    perform(ensemble, host, command, lines=12, after_interruption=after_interruption)
     member.program, member.has_switched = "zk-agent", True
     check_member(ensemble, member)
 
@@ -213,7 +213,7 @@ def _roll_back_member(ensemble: Ensemble, member: Member) -> None:
     if ensemble.release == "previous" and zookeeper.unit != "zookeeper.service":
         command += f" --start 'systemctl enable --now {zookeeper.unit}'"
     dependent_process = host.unit(DEPENDENT, "MainPID")
-    perform(ensemble, host, command, typical_s=5)
+    perform(ensemble, host, command, lines=8)
     member.program, member.has_switched = "zookeeper", True
     check_member(ensemble, member)
     if ensemble.release == "current":
@@ -226,4 +226,4 @@ def _credentials(ensemble: Ensemble, member: Member) -> str:
         return ""
     member.host.shell("mkdir -p zk-tls")
     ensemble.admin.shell(f"scp zk-tls/ca.pem zk-tls/admin.pem {member}:zk-tls")
-    return f" -s {member}:{TLS_PORT} --ca zk-tls/ca.pem --cert zk-tls/admin.pem"
+    return " --ca zk-tls/ca.pem --cert zk-tls/admin.pem"
