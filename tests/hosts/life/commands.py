@@ -137,8 +137,6 @@ def _apply_remedy(ensemble: Ensemble, host: Host, command: str, refusal: str) ->
                 log(f"agree to drop a protection: {protection.description}")
                 ensemble.protections.remove(protection)
         return f"{command} --drop-protections"
-    if ensemble.release == "previous" and "--options-taken" in refusal and "--options-taken" not in command:
-        return f"{command} --options-taken"
     if advice := re.search(r"\b[Rr]un `((?:zkctl|systemctl|chown|chmod) [^`]+)`", refusal):
         execute(host, advice[1])
         return command
