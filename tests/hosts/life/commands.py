@@ -98,7 +98,8 @@ def _run(host: Host, command: str, interruption: Interruption) -> tuple[Result, 
     output, remaining = "", interruption.lines
     while remaining and (line := process.stdout.readline()):
         output += line
-        remaining -= not SETTING.search(line)
+        # Tables and warnings come before a command changes anything.
+        remaining -= "\t" not in line and "warning:" not in line
     with contextlib.suppress(subprocess.TimeoutExpired):
         process.wait(interruption.delay_s if not remaining else None)
     is_interrupted = process.poll() is None

@@ -61,7 +61,7 @@ def mount_overlay(lower: Path, name: str, target: Path) -> None:
 
 def create_network() -> None:
     """Creates the bridge, and gives this process a private /etc in which the hosts' names resolve."""
-    assert os.getpid() == 1, "start this test with run.py"
+    assert os.getppid() == 1, "start this test with run.py"
     run("mount", "-t", "tmpfs", "-o", "mode=755,size=50%", "tmpfs", "/run")
     WORK.mkdir()
     mount_overlay(Path("/etc"), "etc", Path("/etc"))

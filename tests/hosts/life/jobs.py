@@ -33,7 +33,7 @@ def secure(ensemble: Ensemble) -> None:
     if ensemble.security == Security.OPEN:
         secure_start(ensemble)
     stranger = _add_application(ensemble, "stranger")
-    perform(ensemble, ensemble.admin, "zkctl ensemble secure finish --yes", lines=26)
+    perform(ensemble, ensemble.admin, "zkctl ensemble secure finish --yes", lines=14)
     ensemble.security = Security.FINISHED
     ensemble.protections += [*protections.required_login(ensemble.access), protections.closed_root(stranger)]
     if ensemble.release == "current":
@@ -55,7 +55,7 @@ def upgrade(ensemble: Ensemble) -> None:
     if ensemble.security:
         _add_application(ensemble, "shop", " /shop")
     if ensemble.security == Security.FINISHED:
-        perform(ensemble, admin, "zkctl ensemble secure finish --yes", lines=26)
+        perform(ensemble, admin, "zkctl ensemble secure finish --yes", lines=14)
         ensemble.protections += protections.private_subtree(ensemble.copy_certificate("stranger"))
 
 

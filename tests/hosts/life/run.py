@@ -31,7 +31,9 @@ HERE = Path(__file__).resolve().parent
 SEQUENCE_TIMEOUT_S = 2400
 EXCERPT_LINES = {"steps.log": 70, "zk*.journal": 12, "curator.log": 8, "kazoo.log": 8}
 # The sequence is killed when this script exits, and all of its processes end with it.
-ISOLATE = ["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--mount", "--uts", "--pid", "--kill-child"]
+ISOLATE = ["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--mount-proc", "--uts", "--pid", "--kill-child"]
+# The first process must reap orphans, or a host on which a command was killed cannot shut down.
+INIT = ["bash", "-c", '"$@"; exit', "init"]
 
 
 @contextlib.contextmanager
@@ -73,7 +75,7 @@ class Search:
         results = options.results.resolve() / str(seed)
         shutil.rmtree(results, ignore_errors=True)
         results.mkdir(parents=True)
-        command = [*ISOLATE, "--mount-proc", sys.executable, "-B", "-u", str(HERE / "sequence.py"), str(seed)]
+        command = [*ISOLATE, *INIT, sys.executable, "-B", "-u", str(HERE / "sequence.py"), str(seed)]
         command += [f"--steps={options.steps}", f"--image={images.prepare(setup.suite)}", f"--results={results}"]
         command += [f"--packages={self.work}/packages", f"--classes={self.work}/classes"]
         command += ["--control"] * options.control

@@ -1,4 +1,4 @@
-"""Runs the sequence of one seed. run.py starts this script as the first process of new namespaces."""
+"""Runs the sequence of one seed. run.py starts this script in new namespaces."""
 
 import argparse
 import random

@@ -178,7 +178,7 @@ def _migrate_member(ensemble: Ensemble, member: Member) -> None:
         if sequel == "power cut":
             dependent_process = _cut_power_and_boot(member)
 
-    perform(ensemble, host, command, lines=12, after_interruption=after_interruption)
+    perform(ensemble, host, command, lines=10, after_interruption=after_interruption)
     member.program, member.has_switched = "zk-agent", True
     check_member(ensemble, member)
 
@@ -191,7 +191,7 @@ def _migrate_member(ensemble: Ensemble, member: Member) -> None:
 def _revert_interrupted_migration(ensemble: Ensemble, member: Member) -> None:
     command = f"zkctl migrate back-to-zookeeper --yes{_credentials(ensemble, member)}"
     # The command may refuse if the migration had changed nothing yet. ZooKeeper must then still be running.
-    attempt(member.host, command + " --drop-protections" * bool(ensemble.security))
+    attempt(member.host, command)
     check_member(ensemble, member)
 
 
@@ -213,7 +213,7 @@ def _roll_back_member(ensemble: Ensemble, member: Member) -> None:
     if ensemble.release == "previous" and zookeeper.unit != "zookeeper.service":
         command += f" --start 'systemctl enable --now {zookeeper.unit}'"
     dependent_process = host.unit(DEPENDENT, "MainPID")
-    perform(ensemble, host, command, lines=8)
+    perform(ensemble, host, command, lines=6)
     member.program, member.has_switched = "zookeeper", True
     check_member(ensemble, member)
     if ensemble.release == "current":
