@@ -138,8 +138,8 @@ def _apply_remedy(ensemble: Ensemble, host: Host, command: str, refusal: str) ->
                 log(f"agree to drop a protection: {protection.description}")
                 ensemble.protections.remove(protection)
         return f"{command} --drop-protections"
-    if advice := re.search(r"\b[Rr]un `((?:zkctl|systemctl|chown|chmod) [^`]+)`", refusal):
-        execute(host, advice[1])
+    if fixes := re.findall(r"may not read it: (ch[a-z]+ .+)", refusal):
+        execute(host, " && ".join(fixes))
         return command
     return None
 

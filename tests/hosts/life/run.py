@@ -71,12 +71,12 @@ class Search:
     def run(self, seed: int) -> bool:
         """Runs one sequence, and prints its result."""
         options = self.options
-        setup, _ = plan.draw(seed, options.steps, options.control)
+        setup, steps = draw(seed, options)
         results = options.results.resolve() / str(seed)
         shutil.rmtree(results, ignore_errors=True)
         results.mkdir(parents=True)
-        command = [*ISOLATE, *INIT, sys.executable, "-B", "-u", str(HERE / "sequence.py"), str(seed)]
-        command += [f"--steps={options.steps}", f"--image={images.prepare(setup.suite)}", f"--results={results}"]
+        command = [*ISOLATE, *INIT, sys.executable, "-B", "-u", str(HERE / "sequence.py"), str(seed), *steps]
+        command += [f"--image={images.prepare(setup.suite)}", f"--results={results}"]
         command += [f"--packages={self.work}/packages", f"--classes={self.work}/classes"]
         command += ["--control"] * options.control
         environment = os.environ | {"PYTHONPATH": str(HERE.parents[1] / "lib")}
@@ -99,8 +99,13 @@ class Search:
         return has_passed
 
 
-def describe(seed: int, options: argparse.Namespace) -> str:
+def draw(seed: int, options: argparse.Namespace) -> tuple[plan.Setup, list[str]]:
     setup, steps = plan.draw(seed, options.steps, options.control)
+    return setup, options.take or steps
+
+
+def describe(seed: int, options: argparse.Namespace) -> str:
+    setup, steps = draw(seed, options)
     return f"seed {seed} ({setup}): {' '.join(steps)}"
 
 
@@ -121,6 +126,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, default=int(os.environ.get("CI_SEED") or 1), help="the first seed")
     parser.add_argument("--seeds", type=int, default=1, help="the number of sequences")
     parser.add_argument("--steps", type=int, default=8, help="the number of steps in a sequence")
+    parser.add_argument("--take", nargs="+", metavar="STEP", help="take these steps instead, to shorten a failure")
     parser.add_argument("--jobs", type=int, default=2, help="the number of sequences that run at once")
     parser.add_argument("--results", type=Path, default=images.TARGET / "life", help="the directory for the logs")
     parser.add_argument("--list", action="store_true", help="print the sequences without running them")

@@ -77,13 +77,13 @@ def run_steps(ensemble: Ensemble, seed: int, steps: list[str]) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("seed", type=int)
-    parser.add_argument("--steps", type=int, required=True)
+    parser.add_argument("steps", nargs="+", choices=STEPS)
     parser.add_argument("--control", action="store_true")
     for name in ("image", "packages", "classes", "results"):
         parser.add_argument(f"--{name}", type=Path, required=True)
     parser.add_argument("--cgroup", type=Path, action="append", required=True)
     options = parser.parse_args()
-    setup, steps = plan.draw(options.seed, options.steps, options.control)
+    setup, _ = plan.draw(options.seed, 0, options.control)
     create_network()
     ensemble = Ensemble(
         setup,
@@ -91,7 +91,7 @@ def main() -> int:
         Applications(options.classes, options.results),
     )
     try:
-        run_steps(ensemble, options.seed, steps)
+        run_steps(ensemble, options.seed, options.steps)
     except Exception as error:
         (options.results / "traceback.txt").write_text(traceback.format_exc())
         log(f"FAILED: {error if isinstance(error, AssertionError) else repr(error)}")
