@@ -34,8 +34,9 @@ def secure(ensemble: Ensemble) -> None:
         secure_start(ensemble)
     stranger = _add_application(ensemble, "stranger")
     perform(ensemble, ensemble.admin, "zkctl ensemble secure finish --yes", lines=14)
-    ensemble.security = Security.FINISHED
-    ensemble.protections += [*protections.required_login(ensemble.access), protections.closed_root(stranger)]
+    if ensemble.security < Security.FINISHED:
+        ensemble.security = Security.FINISHED
+        ensemble.protections += [*protections.required_login(ensemble.access), protections.closed_root(stranger)]
     if ensemble.release == "current":
         ensemble.protections += protections.private_subtree(stranger)
 

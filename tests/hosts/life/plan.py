@@ -43,6 +43,8 @@ class Stage:
     security: Security = Security.OPEN
     size: int = MEMBERS_MIN
     has_switched: bool = False
+    # A rollback drops the private subtrees, so it is worth securing the ensemble again.
+    is_protected: bool = False
 
     def weights(self, is_control: bool) -> dict[str, int]:
         """Returns the weight of each step, which is 0 if the step is impossible."""
@@ -56,7 +58,7 @@ class Stage:
             "migrate": 12 * (not is_migrated),
             "upgrade": 10 * (is_migrated and not is_trusted),
             "secure-start": 2 * (is_migrated and self.security == Security.OPEN),
-            "secure": 4 * (is_migrated and self.security < Security.FINISHED),
+            "secure": 4 * (is_migrated and not self.is_protected),
             "add-application": 3 * (is_migrated and self.security > Security.OPEN),
             "add-member": 3 * (is_migrated and self.size < MEMBERS_MAX),
             "replace-member": 2 * is_migrated,
@@ -76,13 +78,13 @@ class Stage:
             case "migrate-one" | "roll-back-one":
                 self.servers, self.has_switched = "mixed", True
             case "roll-back":
-                self.servers = "zookeeper"
+                self.servers, self.is_protected = "zookeeper", False
             case "upgrade":
                 self.release = "current"
             case "secure-start":
                 self.security = Security.STARTED
             case "secure":
-                self.security = Security.FINISHED
+                self.security, self.is_protected = Security.FINISHED, True
             case "add-member":
                 self.size += 1
             case "remove-member":
