@@ -33,12 +33,16 @@ def secure(ensemble: Ensemble) -> None:
     if ensemble.security == Security.OPEN:
         secure_start(ensemble)
     stranger = _add_application(ensemble, "stranger")
-    perform(ensemble, ensemble.admin, "zkctl ensemble secure finish --yes", lines=14)
+    gained = protections.private_subtree(stranger) if ensemble.release == "current" else []
     if ensemble.security < Security.FINISHED:
-        ensemble.security = Security.FINISHED
-        ensemble.protections += [*protections.required_login(ensemble.access), protections.closed_root(stranger)]
-    if ensemble.release == "current":
-        ensemble.protections += protections.private_subtree(stranger)
+        gained += protections.required_login(ensemble.access)
+        for protection in gained:
+            is_blind = protection.is_enforced(str(ensemble.members[0]))
+            assert not is_blind, f"this check passes on an open ensemble: {protection.description}"
+        gained.append(protections.closed_root(stranger))
+    perform(ensemble, ensemble.admin, "zkctl ensemble secure finish --yes", lines=14)
+    ensemble.security = Security.FINISHED
+    ensemble.protections += gained
 
 
 def upgrade(ensemble: Ensemble) -> None:

@@ -49,16 +49,14 @@ def roll_back_one(ensemble: Ensemble) -> None:
 
 def add_guards(ensemble: Ensemble) -> None:
     """Follows the warning about hosts that the previous release has migrated."""
-    admin = ensemble.admin
-    unguarded = [member for member in ensemble.members if member.has_switched]
-    status = f"{ensemble.zkctl()} ensemble status"
-    if unguarded:
-        wait("a warning that names the guard", lambda: "zkctl migrate guard" in attempt(admin, status).output)
-    for member in unguarded:
-        perform(ensemble, member.host, "zkctl migrate guard", lines=1)
-        # The previous release's migration may have stopped this service.
-        execute(member.host, f"systemctl start {DEPENDENT}")
-    wait("the warning to end", lambda: "zkctl migrate guard" not in attempt(admin, status).output)
+    for member in ensemble.members:
+        invocation = member.host.unit("zk-agent", "InvocationID")
+        is_warned = "zkctl migrate guard" in member.host.shell(f"journalctl _SYSTEMD_INVOCATION_ID={invocation}")
+        assert is_warned == member.has_switched, f"{member} {'warns' if is_warned else 'is silent'} about a guard"
+        if is_warned:
+            perform(ensemble, member.host, "zkctl migrate guard", lines=1)
+            # The previous release's migration may have stopped this service.
+            execute(member.host, f"systemctl start {DEPENDENT}")
 
 
 def reboot(ensemble: Ensemble) -> None:
