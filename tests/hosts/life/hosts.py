@@ -128,7 +128,7 @@ class Host:
             *[f"--bind-ro={bind}" for bind in self._binds],
             "systemd.unit=multi-user.target",
         ]
-        self._nspawn = subprocess.Popen(command, stdin=subprocess.DEVNULL)
+        self._nspawn = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
         self._init = wait(f"systemd on {self}", self._find_init)
         wait(
             f"{self} to boot",

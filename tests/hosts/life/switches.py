@@ -11,6 +11,7 @@ from sessions import Access
 from zookeeper import DEFAULT_CONFIG, DEPENDENT
 
 BACKUPS = "/var/lib/zk-agent-backup"
+GUARD = "zkctl migrate guard"
 # `timeout` exits with this code if the command was still running.
 TIMED_OUT = 124
 # A server that must refuse to start has this long to exit.
@@ -49,14 +50,14 @@ def roll_back_one(ensemble: Ensemble) -> None:
 
 def add_guards(ensemble: Ensemble) -> None:
     """Follows the warning about hosts that the previous release has migrated."""
-    for member in ensemble.members:
-        invocation = member.host.unit("zk-agent", "InvocationID")
-        is_warned = "zkctl migrate guard" in member.host.shell(f"journalctl _SYSTEMD_INVOCATION_ID={invocation}")
-        assert is_warned == member.has_switched, f"{member} {'warns' if is_warned else 'is silent'} about a guard"
-        if is_warned:
-            perform(ensemble, member.host, "zkctl migrate guard", lines=1)
-            # The previous release's migration may have stopped this service.
-            execute(member.host, f"systemctl start {DEPENDENT}")
+    status = f"{ensemble.zkctl()} ensemble status"
+    unguarded = [member for member in ensemble.members if member.has_switched]
+    assert not unguarded or GUARD in attempt(ensemble.admin, status).output, f"`{status}` does not name `{GUARD}`"
+    for member in unguarded:
+        perform(ensemble, member.host, GUARD, lines=1)
+        # The previous release's migration may have stopped this service.
+        execute(member.host, f"systemctl start {DEPENDENT}")
+    wait("the warning about the guard to end", lambda: GUARD not in attempt(ensemble.admin, status).output)
 
 
 def reboot(ensemble: Ensemble) -> None:
