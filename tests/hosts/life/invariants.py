@@ -82,6 +82,8 @@ class Reader:
         for turn in itertools.count():
             time.sleep(READ_INTERVAL_S)
             hosts = [host for host in self._ensemble.hosts if host.is_up and host is not self._ensemble.admin]
+            if not hosts:
+                continue
             with self._ensemble.reader_lock, contextlib.suppress(OSError):
                 self._read(hosts[turn % len(hosts)].name)
 
