@@ -190,7 +190,9 @@ def _migrate_member(ensemble: Ensemble, member: Member) -> None:
 def _revert_interrupted_migration(ensemble: Ensemble, member: Member) -> None:
     command = f"zkctl migrate back-to-zookeeper --yes{_credentials(ensemble, member)}"
     # The command may refuse if the migration had changed nothing yet. ZooKeeper must then still be running.
-    attempt(member.host, command)
+    result = attempt(member.host, command)
+    is_running = member.host.unit(ensemble.zookeeper.unit, "ActiveState") == "active"
+    assert is_running, f"ZooKeeper stays down after an interrupted migration:\n{member}# {command}\n{result}"
     check_member(ensemble, member)
 
 
