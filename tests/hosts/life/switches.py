@@ -12,7 +12,7 @@ from zookeeper import DEFAULT_CONFIG, DEPENDENT
 
 BACKUPS = "/var/lib/zk-agent-backup"
 GUARD = "zkctl migrate guard"
-# `timeout` exits with this code if the command was still running.
+# `timeout` exits with this code if the command was still running, and with a higher one if it could not run.
 TIMED_OUT = 124
 # A server that must refuse to start has this long to exit.
 REFUSAL_S = 60
@@ -102,7 +102,7 @@ def start_wrong_server(ensemble: Ensemble) -> None:
     attempt(host, ways[0])
     _wait_until_refused(ensemble, member, wrong)
     result = attempt(host, _by_hand(ensemble, member, wrong))
-    assert result.code not in (0, TIMED_OUT), f"{wrong} has started by hand on {member}: {result}"
+    assert 0 < result.code < TIMED_OUT, f"{wrong} has not refused to start by hand on {member}: {result}"
     execute(host, f"systemctl start {unit} {DEPENDENT if member.has_dependent else ''}")
 
 
