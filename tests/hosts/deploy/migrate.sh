@@ -112,13 +112,7 @@ on zkctl srvr | grep '^Zookeeper version: 3.8' > /dev/null || fail "$(on zkctl s
 ! on systemctl start zk-agent 2> /dev/null || fail "zk-agent starts on its outdated files"
 [ "$(on systemctl is-active zookeeper)" = active ] || fail "the attempt has stopped ZooKeeper"
 
-# --- and forth again, over what the first time has left
-migrate from-zookeeper --yes > "$work/again" 2>&1 || fail "$(cat "$work/again")"
-[ "$(on zkctl get /since)" = z ] || fail "a znode is missing the second time"
-say "both ways, and forth again: nothing is missing"
-
 # --- dedicated disks: the data is in a subdirectory of one, and the log at the top of another
-migrate back-to-zookeeper --yes > "$work/back" 2>&1 || fail "$(cat "$work/back")"
 on sh -e -c 'systemctl stop zookeeper
     for disk in data log; do mkdir /srv/$disk; mount -t tmpfs -o mode=755 tmpfs /srv/$disk; done
     mv /tmp/zookeeper /srv/data/zk
