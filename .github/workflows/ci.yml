@@ -23,7 +23,8 @@ jobs:
         stages: >-
           ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[""]' ||
           '["full rust", "full searches", "full faults", "full clients", "full packages", "full manual", "full deploy",
-          "full containers", "full platforms", "full comparison", "full diagnosis", "full release",
+          "full ansible", "full containers", "full platforms", "full comparison", "full diagnosis",
+          "full life", "full release",
           "advisories", "reproduce"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
