@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Literal
 
 from applications import Applications
-from hosts import Host, wait
+from hosts import HOME, Host, wait
 from plan import Release, Security, Setup
 from sessions import Access
 from zookeeper import ZooKeeper
@@ -92,13 +92,13 @@ class Ensemble:
         return "zkctl" if self.security else f"zkctl -s {member or self.members[0]}"
 
     def deploy_applications(self) -> None:
-        options = self.admin.path("/root/zk-tls/apps/shop/java.options") if self.access.ca else None
+        options = self.admin.path(f"{HOME}/zk-tls/apps/shop/java.options") if self.access.ca else None
         self.applications.deploy([str(member) for member in self.members], self.access, options)
 
     def copy_certificate(self, name: str) -> Access:
         """Copies an application's files from the administrator's host."""
         CERTIFICATES.mkdir(exist_ok=True)
         for file in ("ca.pem", f"{name}.pem"):
-            copy = self.admin.path(f"/root/zk-tls/{file}").copy(CERTIFICATES / "partial")
+            copy = self.admin.path(f"{HOME}/zk-tls/{file}").copy(CERTIFICATES / "partial")
             copy.rename(CERTIFICATES / file)
         return Access(CERTIFICATES / "ca.pem", CERTIFICATES / f"{name}.pem")

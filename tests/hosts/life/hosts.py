@@ -28,7 +28,9 @@ JAVA_HOME = Path(shutil.which("java") or "java").resolve().parents[1]
 SUBNET = "10.213.0"
 ADDRESSES = {"admin": f"{SUBNET}.10"} | {f"zk{n}": f"{SUBNET}.{10 + n}" for n in range(1, 40)}
 HOSTS_FILE = "127.0.0.1 localhost\n" + "".join(f"{address} {name}\n" for name, address in ADDRESSES.items())
-ENVIRONMENT = ["PATH=/usr/sbin:/usr/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive"]
+# Commands on a host start in this directory.
+HOME = "/root"
+ENVIRONMENT = ["PATH=/usr/sbin:/usr/bin", f"HOME={HOME}", "DEBIAN_FRONTEND=noninteractive"]
 BEGAN_S = time.monotonic()
 
 
@@ -145,7 +147,7 @@ class Host:
 
     def start(self, script: str) -> subprocess.Popen[str]:
         """Starts a script as root, in a process group of its own."""
-        enter = ["nsenter", f"--target={self._init}", "--all", "env", "--ignore-environment", "--chdir=/root"]
+        enter = ["nsenter", f"--target={self._init}", "--all", "env", "--ignore-environment", f"--chdir={HOME}"]
         return subprocess.Popen(
             [*enter, *ENVIRONMENT, "bash", "-eo", "pipefail", "-c", script],
             stdin=subprocess.DEVNULL,

@@ -16,10 +16,10 @@ DEBIAN_FRONTEND=noninteractive apt-get -qq -o APT::Sandbox::User=root -o Acquire
     --no-install-recommends install openssh-server openssh-client
 apt-get clean
 rm -r /var/lib/apt/lists/* /usr/sbin/policy-rc.d
-mkdir -p -m 700 /root/.ssh
-ssh-keygen -q -N '' -t ed25519 -f /root/.ssh/id_ed25519
-cp /root/.ssh/id_ed25519.pub /root/.ssh/authorized_keys
-echo "* $(cat /etc/ssh/ssh_host_ed25519_key.pub)" > /root/.ssh/known_hosts
+mkdir -p -m 700 ~root/.ssh
+ssh-keygen -q -N '' -t ed25519 -f ~root/.ssh/id_ed25519
+cp ~root/.ssh/id_ed25519.pub ~root/.ssh/authorized_keys
+echo "* $(cat /etc/ssh/ssh_host_ed25519_key.pub)" > ~root/.ssh/known_hosts
 echo 'KexAlgorithms curve25519-sha256' > /etc/ssh/ssh_config.d/cheap.conf
 : > /etc/resolv.conf
 : > /etc/machine-id

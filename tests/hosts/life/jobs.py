@@ -6,7 +6,7 @@ import protections
 import zk
 from commands import complete, execute, perform
 from ensemble import Ensemble, Member
-from hosts import log, wait
+from hosts import HOME, log, wait
 from invariants import check_data, check_ensemble
 from plan import Security
 from sessions import Access
@@ -122,7 +122,7 @@ def restore(ensemble: Ensemble) -> None:
         backup = BACKUPS
         execute(member.host, "systemctl start zk-agent-backup")
     else:
-        backup = "/root/zk.backup"
+        backup = f"{HOME}/zk.backup"
         execute(member.host, f"(umask 077; zk-agent backup --config /etc/zk-agent/zoo.cfg --to - > {backup})")
     # The first round of progress may still report writes from before the end of the backup.
     applications.wait_for_progress()
