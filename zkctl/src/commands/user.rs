@@ -174,11 +174,14 @@ impl UserFiles {
 
     /// Returns the group of the data directory's owner, or `None` if the current user is the owner.
     ///
-    /// The packaged service creates the directory when it first starts. Until then, root uses the
-    /// group of the service account.
+    /// The packaged service creates the directory, or takes over a mounted one, when it first
+    /// starts. Until then, root uses the group of the service account.
     fn server_group(&self) -> std::io::Result<Option<u32>> {
         let data = ServerConfig::of_document(&self.conf, &self.settings).data_dir();
-        let data = data.ok().flatten().and_then(|dir| std::fs::metadata(dir).ok());
+        let data = data.ok().flatten().and_then(|dir| {
+            let is_used = dir.join("zk-agent").exists();
+            std::fs::metadata(dir).ok().filter(|data| is_used || data.uid() != 0)
+        });
         let group = |user: unistd::User| user.gid.as_raw();
         Ok(match data {
             Some(data) if data.uid() == unistd::geteuid().as_raw() => None,
