@@ -33,8 +33,8 @@ pub const AGENT_GUARD: &str = "moving";
 pub const GUARD_NOTE_FILE: &str = "README";
 /// The extension of the file beside zk-agent's configuration that names ZooKeeper's configuration.
 pub const MIGRATION_ORIGIN: &str = "migrated-from";
-/// The extension of the file that names ZooKeeper's systemd unit, or is empty if there is none.
-/// Only a migration that guards the replaced server's files writes it.
+/// The extension of the file that names ZooKeeper's systemd unit. The file is empty if ZooKeeper
+/// has no unit. Only a migration that guards the replaced server's files writes it.
 pub const MIGRATION_UNIT: &str = "migrated-unit";
 
 /// Returns the text of [`GUARD_NOTE_FILE`] for a server `old` that `new` has replaced.

@@ -1,7 +1,8 @@
 //! Hides the members' plaintext client addresses from a TLS client that tracks the membership.
 //!
 //! Curator watches `/zookeeper/config`, and replaces its connection string with the addresses in
-//! it. With TLS, it could then never reconnect. It keeps its connection string if there are none.
+//! that znode. A TLS client cannot reconnect to these plaintext ports. If the znode lists no client
+//! addresses, Curator keeps its connection string.
 //!
 //! Only a reply changes, never the znode, so digests and other members are not affected. A read
 //! without a watch returns the complete membership, which administration tools need.

@@ -41,7 +41,8 @@ pub fn check(
     if names.is_empty() {
         return Ok(None);
     }
-    let (data, names) = (data.display(), names.join(", "));
+    let data = data.display();
+    let names = names.join(", ");
     let advice = format!(
         "a mounted volume has ZooKeeper data in {names}; to use that data, set $ZOO_DATA_DIR and \
          $ZOO_DATA_LOG_DIR, or dataDir and dataLogDir in a mounted configuration file"

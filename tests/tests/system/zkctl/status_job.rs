@@ -52,7 +52,7 @@ fn a_member_is_enabled_when_it_is_brought_up_and_reported_if_it_is_not() {
     hosts.on_all("test ! -e disabled");
 }
 
-/// Method: a directory stands for ZooKeeper's process, and the files' times for a rollback.
+/// Method: simulate ZooKeeper's process with a directory, and a rollback with modification times.
 #[test]
 fn a_host_of_zookeeper_is_never_told_to_start_zk_agent() {
     let hosts = SshHosts::unsecured(3);

@@ -50,7 +50,8 @@ impl Host {
     }
 
     fn settings(&self, data_dir: &str, more: &str) -> String {
-        let (data, port) = (self.path(data_dir), self.address.port());
+        let data = self.path(data_dir);
+        let port = self.address.port();
         format!(
             "dataDir={}\nclientPort={port}\nclientPortAddress=127.0.0.1\n{more}",
             data.display()

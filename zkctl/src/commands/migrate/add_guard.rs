@@ -56,7 +56,7 @@ pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to, conf, force }: &GuardAr
         return refuse(format!("migrate: {dir} does not exist; create it for ZooKeeper's user"));
     }
 
-    let packaged = LoadedUnit::query(AGENT_UNIT).filter(|_| to == SERVICE_CONFIG);
+    let packaged = if to == SERVICE_CONFIG { LoadedUnit::query(AGENT_UNIT) } else { None };
     let agent_unit = agent.pid.and_then(LoadedUnit::of_process).or(packaged);
     let agent_service = ServerService {
         unit: agent_unit.map(|unit| unit.name),

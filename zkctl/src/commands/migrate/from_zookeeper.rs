@@ -24,7 +24,8 @@ use crate::session::context::CommandContext;
 
 pub fn run(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Result<()> {
     let common = &args.common;
-    let (to, stop) = (&common.to, common.stop.as_deref());
+    let to = &common.to;
+    let stop = common.stop.as_deref();
     let mut source =
         ServerInstallation::of_zookeeper(&args.conf, stop, records::zookeeper_unit(to))
             .map_err(unchanged)?;

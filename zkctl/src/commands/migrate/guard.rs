@@ -1,4 +1,4 @@
-//! Guards the files of a replaced server, so that it cannot start, whoever starts it.
+//! Guards the files of a replaced server, so that every attempt to start that server fails.
 //!
 //! A guard is a directory in the place where the server expects a file. Placing it moves no data.
 //! The guards also record how far a switch has come, which lets any later command finish or revert
@@ -104,7 +104,7 @@ impl DataGuard {
     }
 }
 
-/// Returns the program with the newest data according to the guards, or `None` if there are none.
+/// Returns the program with the newest data according to the guards, or `None` if no guard exists.
 pub fn current_program(data_dirs: &MigrationDataDirs) -> Result<Option<ServerProgram>> {
     use GuardState::{Open, Outdated, Paused};
     let [agent, zookeeper] = [ServerProgram::ZkAgent, ServerProgram::ZooKeeper]

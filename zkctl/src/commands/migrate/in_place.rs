@@ -204,7 +204,8 @@ fn check(
     switch: &ServerSwitch<'_>,
 ) -> Result<AccessBaseline> {
     let LocalMember { agent, old, addresses, .. } = member;
-    let (target, conf) = (member.target, &args.config);
+    let target = member.target;
+    let conf = &args.config;
     switch.check_is_behind(ctx)?;
     switch.check_units()?;
     let required = match target {
