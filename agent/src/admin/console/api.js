@@ -15,7 +15,7 @@ let login = null;
 const feeds = new Set();
 
 /** What the page last learned about its server. Only main.js writes it. An error leaves the last answer in place. */
-export const live = { status: null, error: null, answeredMs: null, members: null, diagnosis: [], membersError: null };
+export const live = { status: null, error: null, answeredMs: null, members: null, quorum: null, diagnosis: [], membersError: null };
 
 /** A failed request. The status is 0 when no answer came from the server. */
 export class ApiError extends Error {

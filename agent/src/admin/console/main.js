@@ -155,7 +155,7 @@ async function beat(wanted) {
 async function askMembers() {
   try {
     const answer = await get('members');
-    Object.assign(live, { members: answer.members, diagnosis: answer.findings ?? [], membersError: null });
+    Object.assign(live, { members: answer.members, quorum: answer.quorum, diagnosis: answer.findings ?? [], membersError: null });
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     // The heartbeat reports the errors that it has too.

@@ -75,7 +75,7 @@ function ownFindings(status, leaderless) {
 }
 
 /** What is wrong, the worst first, as {level, title, detail, summary}; or one finding that all is well. */
-export function findings({ status, error, members, diagnosis, membersError }) {
+export function findings({ status, error, members, quorum, diagnosis, membersError }) {
   const name = serverName(status?.id);
   if (error?.denied) return [{ level: 'info', title: t('needsLogin'), detail: error.message }];
   if (error?.status) return [{ level: 'bad', title: t('isNotReady', name), detail: error.message }];
@@ -88,20 +88,21 @@ export function findings({ status, error, members, diagnosis, membersError }) {
   const voters = members.filter((member) => member.voter);
   const needed = Math.floor(voters.length / 2) + 1;
   const leaderless = ['looking', 'read-only'].includes(status.mode);
-  const absent = leaderless ? ['missing'] : ['missing', 'looking', 'syncing'];
-  const up = voters.filter((member) => !absent.includes(member.state)).length;
+  const counts = [quorum?.voters_up, voters.length, needed];
+  const isShort = quorum?.is_reached === false;
   const diagnosed = diagnosis.filter(({ code }) => !SHOWN_ELSEWHERE.includes(code)).map((each) => titled(each, members));
   const found = [...diagnosed, ...members.filter(lags).map(lagFinding), ...ownFindings(status, leaderless)]
     .sort((a, b) => (b.level === 'bad') - (a.level === 'bad'));
   // A leader that has lost its followers keeps its role for a moment.
-  if (leaderless || (status.mode === 'leader' && up < needed)) {
-    const title = up < needed ? t('noQuorum', name, up, voters.length, needed) : t('noLeader', name);
+  if (leaderless || (status.mode === 'leader' && isShort)) {
+    const title = isShort ? t(quorum.is_majority ? 'noQuorum' : 'noWeightedQuorum', name, ...counts) : t('noLeader', name);
     return [{ level: 'bad', title, summary: t(status.mode === 'read-only' ? 'onlyReads' : 'noService') }, ...found];
   }
   if (!found.length) found.push({ level: 'ok', title: members.length > 1 ? t('allUp', members.length) : t('aloneUp') });
+  const spare = quorum?.is_majority ? 'spare' : 'weightedSpare';
   found[0].summary = [
     status.leader_id && t('leads', serverName(status.leader_id)),
-    voters.length > 1 && up >= needed && t(up > needed ? 'spare' : 'noSpare', up, voters.length, needed),
+    voters.length > 1 && quorum?.is_reached && t(quorum.survives_failure ? spare : 'noSpare', ...counts),
   ].filter(Boolean).join(' ');
   return found;
 }

@@ -59,6 +59,8 @@ export const TEXTS = {
   needsLogin: ['Log in to see the status of this server', '登录后才能查看本服务器的状态'],
   noQuorum: ['No quorum: {0} can reach {1} of {2} voters and needs {3}',
     '未达法定人数：{0} 只能联系到 {2} 个投票成员中的 {1} 个，需要 {3} 个'],
+  noWeightedQuorum: ['No quorum: {0} can reach {1} of {2} voters, whose weight is too low',
+    '未达法定人数：{0} 只能联系到 {2} 个投票成员中的 {1} 个，其权重不足'],
   noLeader: ['{0} has no leader: an election is in progress', '{0} 没有领导者：正在选举'],
   noService: ['It is not serving clients.', '它无法为客户端提供服务。'],
   onlyReads: ['It is serving only reads, which may return stale data.', '它只处理读请求，数据可能已过时。'],
@@ -78,6 +80,7 @@ export const TEXTS = {
   aloneUp: ['The server is healthy', '服务器运行正常'],
   leads: ['{0} is the leader.', '{0} 是领导者。'],
   spare: ['{0} of {1} voters are up; a quorum needs {2}.', '{1} 个投票成员中有 {0} 个在线，法定人数为 {2}。'],
+  weightedSpare: ['{0} of {1} voters are up; any one of them may fail.', '{1} 个投票成员中有 {0} 个在线，可以容忍其中任意一个故障。'],
   noSpare: ['{0} of {1} voters are up; one more failure will cause an outage.',
     '{1} 个投票成员中有 {0} 个在线，再有一个故障集群就会停止服务。'],
 

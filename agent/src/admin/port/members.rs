@@ -5,6 +5,7 @@
 //! infers the state from its election connections. The response also has the findings that
 //! follow from these states.
 
+use std::collections::BTreeSet;
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -146,17 +147,18 @@ pub fn members(shared: &AdminState) -> HandlerResult<Json> {
     let (local, address, zxid) = shared.queries.ask(|view| {
         (LocalEnsembleView::capture(view), view.info.address, view.core.status().zxid)
     })?;
-    let (rows, findings) = match local {
+    let (rows, findings, quorum) = match local {
         Some(local) => {
             let reports = gather_reports(&local);
-            (rows(&local, &reports), findings(&local, &reports))
+            (rows(&local, &reports), findings(&local, &reports), Some(quorum(&local, &reports)))
         }
         None => {
             let report = MemberReport::running(ServerMode::Standalone, Some(zxid));
-            (vec![row(0, address.to_string(), (true, true), report, None)], Vec::new())
+            (vec![row(0, address.to_string(), (true, true), report, None)], Vec::new(), None)
         }
     };
-    let answer = object! { "members": Json::List(rows), "findings": Json::List(findings) };
+    let answer =
+        object! { "members": Json::List(rows), "findings": Json::List(findings), "quorum": quorum };
     *cache = Some((Instant::now(), answer.clone()));
     Ok(answer)
 }
@@ -229,6 +231,26 @@ fn findings(local: &LocalEnsembleView, reports: &[MemberReport]) -> Vec<Json> {
         }
     });
     findings.collect()
+}
+
+/// Judges the voters that are up by the ensemble's own rule, which may have groups and weights.
+fn quorum(local: &LocalEnsembleView, reports: &[MemberReport]) -> Json {
+    use ObservedMemberState::{Missing, Running, Syncing};
+    let members = &local.overview.members;
+    let is_leaderless = matches!(local.role, ServerRole::Looking | ServerRole::ReadOnly);
+    let up = members.servers.keys().zip(reports).filter(|(sid, report)| {
+        members.is_voter(**sid)
+            && report.state != Missing
+            && (is_leaderless || !matches!(report.state, Running(ServerMode::Looking) | Syncing))
+    });
+    let up = BTreeSet::from_iter(up.map(|(sid, _)| *sid));
+    let is_spare = |sid: &i64| members.is_quorum(&(&up - &BTreeSet::from([*sid])));
+    object! {
+        "voters_up": up.len(),
+        "is_reached": members.is_quorum(&up),
+        "survives_failure": up.iter().all(is_spare),
+        "is_majority": !members.is_hierarchical(),
+    }
 }
 
 fn rows(local: &LocalEnsembleView, reports: &[MemberReport]) -> Vec<Json> {
