@@ -233,7 +233,7 @@ impl CommitPipeline {
         result.expect("createSession always produces a transaction");
     }
 
-    /// Replicates the timeout that a reconnecting client has negotiated, if it exceeds the logged
+    /// Logs the timeout that a reconnecting client has negotiated, if it exceeds the logged
     /// one. Both zk-agent and ZooKeeper apply a repeated createSession by updating the timeout.
     pub fn raise_session_timeout(
         &mut self,
@@ -247,13 +247,7 @@ impl CommitPipeline {
             .find(session)
             .is_some_and(|entry| !entry.closing && timeout_ms > entry.logged_timeout_ms);
         // A pending createSession may have an even longer timeout, which must not be lowered.
-        if !is_longer || self.pending.opens_session(session) {
-            return;
-        }
-        if sequencer.txn_role() == TxnRole::Standalone {
-            // No other server can take over, and using no zxid matches ZooKeeper.
-            self.sessions.add(session, timeout_ms);
-        } else if self.has_disk_space {
+        if is_longer && !self.pending.opens_session(session) && self.has_disk_space {
             let header = RequestHeader { xid: RESUME_XID, op: Op::CREATE_SESSION };
             let write = WriteRequest::new(UnappliedWrite::new(None, header, cx.now), session);
             self.create_session(cx, sequencer, write, timeout_ms);

@@ -463,12 +463,15 @@ fn resume(driver: &mut StandaloneDriver, session_id: i64, timeout_ms: i32) {
 }
 
 #[test]
-fn a_resumed_session_gets_a_longer_timeout_without_a_transaction() {
+fn a_resumed_session_gets_a_longer_timeout_once_it_is_durable() {
     let mut driver = StandaloneDriver::new(Config::default());
     let session = driver.connect(0);
+    driver.is_disk_stalled = true;
     resume(&mut driver, session, 30_000);
+    assert_eq!((driver.sent.len(), driver.log.len()), (0, 2));
+    driver.sync_disk();
     let response = ConnectResponse::decode(&mut Reader::new(&driver.sent[0].1)).unwrap();
-    assert_eq!((response.timeout_ms, driver.log.len()), (30_000, 1));
+    assert_eq!(response.timeout_ms, 30_000);
 }
 
 /// Goal: a stall lets only the handshake overtake the writes of the previous connection.
