@@ -84,6 +84,19 @@ class Member:
     def start(self, program):
         subprocess.run(["bash", "-c", self.starts[program]], check=True)
 
+    def has_admin_socket(self):
+        return os.path.exists(f"{self.home}/admin.sock")
+
+    def add_admin_socket(self):
+        """Follows the remedy of a rollback that cannot replace the secret session passwords."""
+        with open(self.config, "a") as config:
+            config.write(f"agent.adminSocket={self.home}/admin.sock\n")
+        stops = self.output().count("start: stopped")
+        subprocess.run(["bash", "-c", self.stop], check=True)
+        wait("the stop", lambda: self.output().count("start: stopped") > stops)
+        self.start("ours")
+        wait("the restart", self.mode)
+
     def mode(self):
         return mode(self.port)
 
@@ -282,6 +295,9 @@ def migrate(members, direction):
         began = time.time()
         command = [os.environ["ZKCTL_BIN"], "migrate", "in-place", *options, direction, member.config]
         done = subprocess.run(command, capture_output=True, text=True)
+        if done.returncode == 2 and "set agent.adminSocket=PATH" in done.stderr and not member.has_admin_socket():
+            member.add_admin_socket()
+            continue
         if done.returncode != 0:
             raise SystemExit(f"migration: member {member.number}, {direction}: {done.stdout}{done.stderr}")
         version = ask(member.port, "srvr").splitlines()[0]

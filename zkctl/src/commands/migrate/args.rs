@@ -27,8 +27,9 @@ pub struct CommonMigrateArgs {
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
-    /// Continue even if the ensemble would lose its quorum during the switch, if this member's
-    /// membership may be outdated, or if the ZooKeeper version or a certificate is not supported
+    /// Continue even if the ensemble would lose its quorum during the switch, if sessions would
+    /// expire, if this member's membership may be outdated, or if the ZooKeeper version or a
+    /// certificate is not supported
     #[arg(long)]
     pub force: bool,
 }

@@ -80,8 +80,8 @@ pub struct InPlaceArgs {
     /// Migrate this member even if it is the leader. Use this after migrating all other members
     #[arg(long)]
     pub leader_last: bool,
-    /// Continue even if this member is the leader, some members are not serving, or a ZooKeeper
-    /// version or a certificate is not supported
+    /// Continue even if this member is the leader, some members are not serving, sessions would
+    /// expire, or a ZooKeeper version or a certificate is not supported
     #[arg(long)]
     pub force: bool,
     /// Confirm that you have carried over any Java options that are missing from zoo.cfg or that
@@ -135,7 +135,7 @@ pub fn run(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<()> {
         }),
         Some(baseline) => {
             if member.target == ServerProgram::ZooKeeper {
-                session_passwords::use_formula(ctx, &member.old)?;
+                session_passwords::use_formula(ctx, &member.old, args.force)?;
             }
             switch.run(ctx, |_| Ok(()), |undo| transfer(ctx, args, &member, undo), || baseline)
         }
@@ -327,6 +327,9 @@ fn check_for_zookeeper(
         return Err(failed(format!("sasl.users: ZooKeeper does not read this file; {remedy}")));
     }
     active_membership::check_is_in_file(ctx, old, agent)?;
+    if !args.force {
+        session_passwords::check_is_changeable(ctx, old)?;
+    }
     // ZooKeeper will read the same file, but will not inherit the options of zk-agent.
     let zookeeper = DiscoveredSettings::from_file(old.settings.file.clone());
     let mut lost = LostProtections::find(ctx, old);

@@ -54,6 +54,9 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -> Result<(
     {
         check_is_current(ctx, &agent, membership)?;
     }
+    if !common.force {
+        session_passwords::check_is_changeable(ctx, &agent).map_err(unchanged)?;
+    }
     let config =
         ZooKeeperConfig::plan(&agent, &zookeeper, membership.as_ref()).map_err(unchanged)?;
     let mut lost = LostProtections::find(ctx, &agent);
@@ -81,7 +84,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -> Result<(
     // If zk-agent's process cannot be inspected, ZooKeeper's process cannot be inspected either.
     let required = agent.inspection_error.is_none().then(|| config.required.clone());
     let baseline = AccessBaseline { required, ..agent.access_baseline(ctx, &zookeeper.conf) };
-    session_passwords::use_formula(ctx, &agent)?;
+    session_passwords::use_formula(ctx, &agent, common.force)?;
 
     let configure = |undo: &mut UndoStack| {
         records::save_zookeeper(&common.to, &zookeeper.conf, unit, undo)?;

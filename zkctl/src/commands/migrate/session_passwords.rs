@@ -1,23 +1,56 @@
 //! Moves the sessions to passwords that ZooKeeper accepts, before a rollback stops zk-agent.
 
+use zk_wire::connect::session_password;
+
 use super::installation::ServerInstallation;
 use super::newest_data::ServerProgram;
 use super::steps::print_progress;
-use crate::base::failure::{Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit};
 use crate::commands::cluster::{PasswordChoice, change_passwords};
 use crate::ensemble::admin::SessionPasswords;
+use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 
-/// Only warns if zk-agent is not serving, because a rollback must remain possible then.
-pub fn use_formula(ctx: &CommandContext<'_>, server: &ServerInstallation) -> Result<()> {
-    let status = server.srvr(ctx);
-    if status.as_ref().is_some_and(|status| status.program != ServerProgram::ZkAgent) {
+const FORCE_HINT: &str = "or add --force to let those sessions expire";
+
+/// Fails if the server issues secret passwords, and has no admin socket on which to change that.
+pub fn check_is_changeable(ctx: &CommandContext<'_>, server: &ServerInstallation) -> Result<()> {
+    if server.admin_socket(ctx).is_some_and(|client| client.report().is_ok())
+        || !issues_secret_passwords(ctx, server)
+    {
         return Ok(());
     }
-    let settings = server.settings.effective_settings(ServerProgram::ZkAgent);
-    let client = server.admin_socket(ctx);
+    let message = format!(
+        "ZooKeeper would refuse the passwords of the existing sessions, and zkctl can replace them \
+         only through the admin socket; set agent.adminSocket=PATH in {} and restart zk-agent, \
+         {FORCE_HINT}",
+        server.conf.display()
+    );
+    Err(CommandFailure::new(exit::UNCONFIRMED, message))
+}
 
-    let is_on = |key: &str| settings.get(key).is_some_and(|value| value == "true");
+fn issues_secret_passwords(ctx: &CommandContext<'_>, server: &ServerInstallation) -> bool {
+    if server.srvr(ctx).is_none_or(|status| status.program != ServerProgram::ZkAgent) {
+        return false;
+    }
+    ClientSession::open(&server.connect_options(ctx)).is_ok_and(|session| {
+        let identity = session.client().identity();
+        // If closing fails, the session expires on its own.
+        let _ = session.close();
+        identity.password != session_password(identity.id)
+    })
+}
+
+/// Only warns if zk-agent is not serving, because a rollback must remain possible then.
+pub fn use_formula(
+    ctx: &CommandContext<'_>,
+    server: &ServerInstallation,
+    is_forced: bool,
+) -> Result<()> {
+    if server.srvr(ctx).is_some_and(|status| status.program != ServerProgram::ZkAgent) {
+        return Ok(());
+    }
+    let client = server.admin_socket(ctx);
     let problem = match client.and_then(|client| Some((client.report().ok()??, client))) {
         Some((report, _)) if report.passwords.is_none_or(|it| it == SessionPasswords::Formula) => {
             return Ok(());
@@ -26,17 +59,13 @@ pub fn use_formula(ctx: &CommandContext<'_>, server: &ServerInstallation) -> Res
         Some((_, client)) => {
             print_progress(ctx, "giving each session a password that ZooKeeper accepts");
             match change_passwords(ctx, &client, PasswordChoice::Formula) {
-                Err(failure) if failure.exit_code == exit::TIMEOUT => failure.message,
+                Err(failure) if failure.exit_code == exit::TIMEOUT && is_forced => failure.message,
+                Err(failure) if failure.exit_code == exit::TIMEOUT => {
+                    let message = format!("{}; repeat the command, {FORCE_HINT}", failure.message);
+                    return Err(CommandFailure { message, ..failure });
+                }
                 result => return result,
             }
-        }
-        None if !settings
-            .keys()
-            .any(|key| key.starts_with("server.") || key == "dynamicConfigFile")
-            || is_on("sslQuorum")
-            || is_on("quorum.auth.serverRequireSasl") =>
-        {
-            "no server answers on the admin socket (agent.adminSocket)".to_owned()
         }
         None => return Ok(()),
     };
