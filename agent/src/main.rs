@@ -88,13 +88,17 @@ fn run_job(
 }
 
 fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
-    if let Some(Err(error)) = config.clone().map(container::watch_membership_file) {
-        logging::print_message(&format!(
-            "cannot keep the membership in sync with $ZOO_SERVERS: {error}"
-        ));
-        return ExitCode::FAILURE;
+    let mut source = settings_source(config.clone(), overrides);
+    match config.clone().map_or(Ok(false), container::watch_membership_file) {
+        Ok(is_watched) => source.is_list_shared = is_watched,
+        Err(error) => {
+            logging::print_message(&format!(
+                "cannot keep the membership in sync with $ZOO_SERVERS: {error}"
+            ));
+            return ExitCode::FAILURE;
+        }
     }
-    match start::run(&settings_source(config.clone(), overrides)) {
+    match start::run(&source) {
         Ok(()) => match config {
             Some(config) if container::is_restart_requested() => {
                 let error = container::execute_again(&config);

@@ -281,6 +281,8 @@ pub struct EnsembleConfig {
     pub me: i64,
     /// The configured membership, including this server.
     pub members: EnsembleMembership,
+    /// Whether `members` comes from a file that all members read, such as a mounted ConfigMap.
+    pub is_list_shared: bool,
     /// A newer membership that was proposed before startup ([`crate::Effect::MembershipProposed`]).
     pub proposed: Option<EnsembleMembership>,
     /// The membership that is stored with the data ([`crate::Effect::SaveMembership`]).

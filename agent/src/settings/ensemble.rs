@@ -178,6 +178,7 @@ pub fn ensemble(
             init_ticks: options.init_ticks as u32,
             sync_ticks: options.sync_ticks as u32,
             settle_ms: SETTLE_MS,
+            is_list_shared: false,
             // These fields are filled in later from the data directory.
             stored_membership: None,
             provenance: Default::default(),

@@ -82,6 +82,7 @@ fn assemble(config: &ServerConfig) -> Result<ServerSettings, SettingError> {
         peer_sasl.as_ref().is_some_and(|peer_sasl| peer_sasl.requires_incoming);
     let tls = quorum_tls::read(values, ensemble.as_ref(), requires_peer_sasl)?;
     if let Some(ensemble) = &mut ensemble {
+        ensemble.core.is_list_shared = source.is_list_shared;
         ensemble.peers.tls = tls;
         ensemble.peers.sasl = peer_sasl;
     }

@@ -21,6 +21,8 @@ pub struct SettingsSource {
     /// A function that lists this host's addresses, which identify a server that has no `myid`
     /// file. It is `None` if host names must not be resolved.
     pub own_addresses: Option<fn() -> Vec<IpAddr>>,
+    /// Whether the server lines are copied from a file that all members read.
+    pub is_list_shared: bool,
     /// The scope to validate, if the settings are being checked without starting a server. Errors
     /// with a narrower scope become warnings.
     pub check_scope: Option<ErrorScope>,

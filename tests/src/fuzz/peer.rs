@@ -75,6 +75,7 @@ impl FuzzedServer {
                 provenance: Default::default(),
                 ensemble_id: Default::default(),
                 startup_nonce: 1,
+                is_list_shared: false,
                 empty_disk: EmptyDiskPolicy::Votes,
             }),
             ..Config::default()

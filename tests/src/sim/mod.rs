@@ -255,6 +255,8 @@ fn config(plan: &SimPlan, server: usize, seed: u64) -> Config {
             provenance: Default::default(),
             ensemble_id: Default::default(),
             startup_nonce: 1 + server as u128,
+            // Lets the simulated operator shrink the ensemble to a minority.
+            is_list_shared: true,
             empty_disk: if plan.wipes {
                 EmptyDiskPolicy::WaitsForAllVotes
             } else {

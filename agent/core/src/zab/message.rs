@@ -136,8 +136,9 @@ pub struct ListStatus {
 pub struct ListOrigin {
     /// The version of the membership with which the server has compared the list.
     pub version: i64,
-    /// Whether the voters were changed by a reload while the server accepted clients.
-    pub is_reloaded: bool,
+    /// Whether the edit may overrule a quorum. One that adds voters must have arrived by a reload
+    /// while the server accepted clients. One that only removes voters must be in a shared list.
+    pub is_deliberate: bool,
     /// Whether the server refuses clients because the list describes another ensemble.
     pub is_foreign: bool,
 }
@@ -183,7 +184,7 @@ impl ExtensionMessage {
         let (kind, flag, text, numbers): (i32, bool, &str, Vec<i64>) = match self {
             ExtensionMessage::ConfiguredMembership(text, status) => {
                 let numbers = status.origin.iter().flat_map(|origin| {
-                    [origin.version, origin.is_reloaded.into(), origin.is_foreign.into()]
+                    [origin.version, origin.is_deliberate.into(), origin.is_foreign.into()]
                 });
                 (0, status.is_edit, text, numbers.collect())
             }
@@ -259,8 +260,8 @@ impl ExtensionMessage {
 
         Ok(match (kind, &numbers[..]) {
             (0, numbers) => {
-                let origin = numbers.first_chunk().map(|&[version, reloaded, foreign]| {
-                    ListOrigin { version, is_reloaded: reloaded != 0, is_foreign: foreign != 0 }
+                let origin = numbers.first_chunk().map(|&[version, deliberate, foreign]| {
+                    ListOrigin { version, is_deliberate: deliberate != 0, is_foreign: foreign != 0 }
                 });
                 ExtensionMessage::ConfiguredMembership(text, ListStatus { is_edit: flag, origin })
             }
@@ -324,7 +325,7 @@ mod tests {
 
     #[test]
     fn the_origin_of_a_list_follows_its_text() {
-        let origin = ListOrigin { version: 7, is_reloaded: false, is_foreign: true };
+        let origin = ListOrigin { version: 7, is_deliberate: false, is_foreign: true };
         let numbers = "0000000000000007 0000000000000000 0000000000000001";
         for (origin, suffix) in [(None, ""), (Some(origin), numbers)] {
             let status = ListStatus { is_edit: true, origin };

@@ -143,15 +143,16 @@ fn watch_file(file: &Path, config: &Path) {
 }
 
 /// Starts the watcher thread if `ZOO_SERVERS` names a file and `config` is a generated file.
+/// Returns whether it has.
 ///
 /// # Errors
 /// Fails if the thread cannot be started.
-pub fn watch_membership_file(config: PathBuf) -> io::Result<()> {
+pub fn watch_membership_file(config: PathBuf) -> io::Result<bool> {
     let value = std::env::var("ZOO_SERVERS").unwrap_or_default();
-    let Some(file) = file(&value).map(Path::to_owned) else { return Ok(()) };
+    let Some(file) = file(&value).map(Path::to_owned) else { return Ok(false) };
     let is_generated = text::read(&config).is_ok_and(|text| text.starts_with(HEADING));
     if !is_generated {
-        return Ok(());
+        return Ok(false);
     }
 
     // The new thread must not receive any signals. The signals that it sends must stay pending
@@ -159,7 +160,8 @@ pub fn watch_membership_file(config: PathBuf) -> io::Result<()> {
     let mut mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
     std::thread::Builder::new().name("list".into()).spawn(move || watch_file(&file, &config))?;
     mask.extend([Signal::SIGHUP, Signal::SIGTERM]);
-    Ok(mask.thread_set_mask()?)
+    mask.thread_set_mask()?;
+    Ok(true)
 }
 
 /// Returns whether the server was stopped in order to be restarted.

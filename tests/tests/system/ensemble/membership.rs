@@ -6,6 +6,7 @@ use std::process::Command;
 
 use zk_tests::ensemble::{TestEnsemble, TestMember, try_create};
 use zk_tests::fixture::RawSession;
+use zk_tests::passwords::ADMIN_SOCKET;
 use zk_tests::ports::free_address;
 use zk_tests::server::{ServerKind, TestServer};
 use zk_tests::{program, wait};
@@ -68,21 +69,30 @@ fn a_single_copy_waits_and_names_the_remedy() {
     assert_eq!(voters(&ensemble, 0), Some(3));
 }
 
-/// Goal: the Ansible role and the Helm chart can shrink to one server, and `helm rollback` undoes that.
-/// Method: as they do, only the file of the remaining server changes, and the others stop afterwards.
+/// Goal: one file cannot shrink the ensemble, but the Ansible role's commands can.
+/// Method: only the file of the remaining server changes, and the others stop afterwards.
 #[test]
-fn three_shrink_to_a_follower_and_roll_back() {
-    let (mut ensemble, _) = three(&[MEMBER]);
+fn three_shrink_to_a_follower_only_by_a_command() {
+    let (mut ensemble, _) = three(&[MEMBER, ADMIN_SOCKET]);
     let list = ensemble.members.clone();
     for restarts in [false, true] {
         let leader = ensemble.wait_serving(3);
         let stays = (leader + 1) % 3;
         let removed = [leader, (leader + 2) % 3];
+        let refusals = |all: &TestEnsemble| all.output().matches("zkctl cluster remove`").count();
+        let refusals_before = refusals(&ensemble);
         if restarts {
             edit_list(&ensemble, stays, &list[stays..=stays]);
             ensemble.restart_keeping_config(stays);
         } else {
             reload(&ensemble, stays, &list[stays..=stays]);
+        }
+        ensemble.wait_until("the reason", |all| refusals(all) > refusals_before);
+        assert_eq!(voters(&ensemble, stays), Some(3));
+        let socket = ensemble.servers[stays].home().join("admin.sock").display().to_string();
+        for at in removed {
+            let words = ["--admin", &socket, "cluster", "remove", &(at + 1).to_string()];
+            wait::until("the removal", || zkctl(ensemble.address(stays), &words).exit == 0);
         }
         ensemble.wait_until("one voter", |all| voters(all, stays) == Some(1));
         removed.into_iter().for_each(|at| _ = ensemble.servers[at].terminate());

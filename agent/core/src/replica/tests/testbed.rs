@@ -236,6 +236,7 @@ impl TestEnsemble {
             provenance: Default::default(),
             ensemble_id: Default::default(),
             startup_nonce: 100 + sid as u128,
+            is_list_shared: false,
             empty_disk: EmptyDiskPolicy::Votes,
         };
         let mut config = Config {

@@ -14,6 +14,22 @@
 - name: Reload the server
   ansible.builtin.systemd: {name: zk-agent, state: reloaded}
 
+# The files of a minority cannot remove the other voters, unless new voters take their place.
+- name: Remove the voters that leave only a minority behind
+  ansible.builtin.command: "zkctl -s 127.0.0.1:{{ zk_agent_client_port }} cluster remove {{ item }}"
+  loop: "{{ leaving if leaving | length * 2 > voters | length and not staying | difference(voters) else [] }}"
+  vars:
+    voters: "{{ zk_agent_now | select('search', '=participant=') | map('regex_replace', '=.*', '') | list }}"
+    staying: "{{ zk_agent_wanted | select('search', '=participant') | map('regex_replace', '=.*', '') | list }}"
+    leaving: "{{ voters | difference(staying) }}"
+  register: zk_agent_removal
+  # Removing the leader causes a short pause.
+  until: zk_agent_removal.rc == 0
+  retries: "{{ zk_agent_wait }}"
+  delay: 1
+  run_once: true
+  when: not ansible_check_mode
+
 - name: Wait until the list is in force and its members serve
   ansible.builtin.command: "zkctl -s 127.0.0.1:{{ zk_agent_client_port }} cluster status"
   register: zk_agent_status

@@ -60,8 +60,8 @@ impl ReportedMembership {
 struct EditSupport {
     /// The active voters that have the edit and are not stale.
     presenting: BTreeSet<Sid>,
-    /// Whether any of those voters has received the edit by a reload.
-    is_reloaded: bool,
+    /// Whether any of those voters reports the edit as deliberate.
+    is_deliberate: bool,
     /// The remaining voters whose lists have the same quorums as the edit, but are stale.
     stale: BTreeSet<Sid>,
     /// The voters of the new membership that have another list, or have not reported one yet.
@@ -134,7 +134,8 @@ impl Leader {
             return Err(format!("the added voters {absent:?} are not following; start them"));
         }
 
-        let EditSupport { presenting, is_reloaded, stale, differing } = self.support(replica, edit);
+        let EditSupport { presenting, is_deliberate, stale, differing } =
+            self.support(replica, edit);
         if !differing.is_empty() {
             let differing = Vec::from_iter(differing);
             return Err(format!(
@@ -159,15 +160,19 @@ impl Leader {
 
         let others = BTreeSet::from_iter(active.voters().filter(|sid| !presenting.contains(sid)));
         if is_removal
-            && !added.is_empty()
-            && !is_reloaded
+            && !is_deliberate
             && active.is_quorum(&others)
             && !bugs::on(PlantedBug::MinorityReplacesVoters)
         {
             let others = Vec::from_iter(others);
+            let remedy = if added.is_empty() {
+                "correct the file, or remove each voter with `zkctl cluster remove`"
+            } else {
+                "add the new voters before you remove the old ones, or use `zkctl cluster`"
+            };
             return Err(format!(
-                "it replaces voters, but the servers {others:?} form a quorum and do not have it; \
-                 add the new voters before you remove the old ones, or use `zkctl cluster`"
+                "it removes voters, but the servers {others:?} form a quorum and do not have it; \
+                 {remedy}"
             ));
         }
 
@@ -193,7 +198,7 @@ impl Leader {
             let has_list = report.members().is_some_and(|list| list.same_quorums(edit));
             if has_list && active.is_voter(sid) && report.edit_of(active).is_some() {
                 support.presenting.insert(sid);
-                support.is_reloaded |= report.origin.is_reloaded;
+                support.is_deliberate |= report.origin.is_deliberate;
             } else if edit.is_voter(sid) && !has_list {
                 support.differing.insert(sid);
             } else if edit.is_voter(sid) && active.is_voter(sid) {

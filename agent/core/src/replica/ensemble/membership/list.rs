@@ -136,9 +136,10 @@ impl MembershipState {
     /// Returns what the leader needs to know about the list, apart from its contents.
     pub fn list_status(&self) -> ListStatus {
         let is_edit = self.known.edited.is_some();
+        let only_removes = has_voters_of(&self.known.committed, &self.file);
         let origin = (is_edit || self.refuses_clients).then_some(ListOrigin {
             version: self.known.committed.version,
-            is_reloaded: self.is_reloaded,
+            is_deliberate: if only_removes { self.is_list_shared } else { self.is_reloaded },
             is_foreign: self.refuses_clients,
         });
         ListStatus { is_edit, origin }

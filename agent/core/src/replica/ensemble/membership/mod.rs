@@ -79,6 +79,7 @@ pub struct MembershipState {
     is_file_rewritten: bool,
     /// Whether the latest edit of the voters arrived by a reload while clients were not refused.
     is_reloaded: bool,
+    is_list_shared: bool,
     omission: QuorumOmission,
     /// Whether the list describes another ensemble.
     refuses_clients: bool,

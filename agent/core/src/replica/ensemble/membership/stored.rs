@@ -48,6 +48,7 @@ impl MembershipState {
             may_be_copy: false,
             is_file_rewritten: false,
             is_reloaded: false,
+            is_list_shared: config.is_list_shared,
             omission: QuorumOmission::None,
             refuses_clients: false,
             required: Zxid::ZERO,

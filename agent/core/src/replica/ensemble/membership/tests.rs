@@ -48,6 +48,7 @@ pub(super) fn config(me: Sid, members: EnsembleMembership) -> EnsembleConfig {
         settle_ms: 1,
         ensemble_id: Default::default(),
         startup_nonce: 1,
+        is_list_shared: false,
         empty_disk: Default::default(),
     }
 }
