@@ -282,6 +282,31 @@ fn a_running_member_is_not_started_again() {
     assert!(again.exit == 0 && again.error.contains("nothing was changed"), "{again:?}");
 }
 
+/// Goal: a former member does not start on its data beside a host that may have been recovered.
+/// Method: that host listens on its election port, but not on its client port.
+#[test]
+fn a_host_that_hides_its_zxid_stops_a_former_member() {
+    let scratch = ScratchDir::new("zkctl-hidden");
+    let host = Host::new(scratch.path(), 1);
+    let place = host.words();
+    let place: Vec<&str> = place.iter().map(String::as_str).collect();
+    let init = ["cluster", "init", "127.0.0.1", "127.0.0.2", "--id=1", "--start=true"];
+    let call = |more: &[&str]| alone(&[&init[..], &place, more].concat());
+    assert_eq!(call(&[]).exit, 0);
+    let mut source = server(ServerKind::Ours);
+    good(&source, &["create", "/old"]);
+    source.terminate();
+    let mut recover = Command::new(agent_binary());
+    recover.args(["recover", "--config", &host.conf(), "--from"]).arg(source.home().join("data"));
+    assert!(recover.output().unwrap().status.success());
+
+    let election_port = host.ports.split_once(':').unwrap().1;
+    let _election = std::net::TcpListener::bind(format!("127.0.0.2:{election_port}")).unwrap();
+    let refused = call(&[]);
+    assert!(refused.exit == 10 && refused.error.contains("add --keep-data"), "{refused:?}");
+    assert_eq!(call(&["--keep-data"]).exit, 0);
+}
+
 #[test]
 fn an_ensemble_is_set_up_by_the_same_line_on_each_host() {
     let scratch = ScratchDir::new("zkctl-init");

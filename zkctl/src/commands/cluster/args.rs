@@ -109,6 +109,9 @@ pub struct ClusterInitArgs {
     /// Move this host's existing data aside, and use the data of the other members
     #[arg(long)]
     pub set_aside: bool,
+    /// Keep this host's data even if a running host does not report whether it was recovered
+    #[arg(long, conflicts_with = "set_aside")]
+    pub keep_data: bool,
     #[command(flatten)]
     pub ports: PortArgs,
     #[command(flatten)]

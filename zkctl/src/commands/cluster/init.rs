@@ -67,15 +67,15 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
     change.check(&local)?;
 
     if change.data == DataDirAction::Keep
+        && !args.keep_data
         && let Some(RunningPeer { host, .. }) = possibly_recovered_peer(&stored, &peers)
     {
-        let text = format!(
-            "warning: {host} is running but does not report its zxid, so this host keeps its \
-             data. If you ran cluster recover on {host}, stop this server, or it may serve the \
-             old data. Then make sure that the client port of {host} is reachable, and run this \
-             command again, with --ca and --cert if that port requires TLS"
-        );
-        print_progress(ctx, &text);
+        return refuse(format!(
+            "{host} is running but does not report its zxid, so it may have been recovered, and \
+             this host's data may be outdated; make sure that its client port is reachable, and \
+             add --ca and --cert if that port requires TLS. If nobody has run cluster recover, \
+             add --keep-data"
+        ));
     }
 
     if change.data == DataDirAction::Keep
