@@ -11,6 +11,7 @@ use super::ServerError;
 use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::directory::log_extent::LogExtentRecord;
 use crate::disk::directory::paths::{AGENT_DIR, DataPaths, ZOOKEEPER_DIR};
+use crate::disk::error::EXIT_REFUSED;
 use crate::settings::ServerSettings;
 
 /// ZooKeeper's exit code for an inaccessible data directory.
@@ -40,22 +41,29 @@ pub(super) fn check(settings: &ServerSettings) -> Result<(), ServerError> {
     Ok(())
 }
 
-/// Warns if `dataDir` is new while the default directory contains transactions. This is not an
-/// error, because a server may have run there before the operator has chosen a directory.
-pub(super) fn warn_of_data_left_behind(settings: &ServerSettings, default: Option<&Path>) {
+/// Fails if a standalone server would start empty while the default directory contains
+/// transactions. A member receives the data from its leader instead.
+pub(super) fn check_no_data_left_behind(
+    settings: &ServerSettings,
+    default: Option<&Path>,
+) -> Result<(), ServerError> {
     let is_new =
         [AGENT_DIR, ZOOKEEPER_DIR].iter().all(|name| !settings.data_dir.join(name).exists());
     if is_new
+        && settings.peers.is_none()
         && let Some(old) = default
         && let Ok(Some(LogExtentRecord { zxid, .. })) = LogExtentRecord::load(&old.join(AGENT_DIR))
         && zxid.0 > 0
     {
-        log::warn!(
-            "start: data_left_behind zxid={zxid} old={old:?} reason=\"dataDir is empty, but the \
-             default directory has data; to use that data, stop this server, then run `zk-agent \
-             set-aside` and `zk-agent move-data --from OLD`\""
+        let (new, old) = (settings.data_dir.display(), old.display());
+        let message = format!(
+            "data directory {new}: it is empty, but {old} has data up to zxid {zxid}; to use that \
+             data, run `zk-agent move-data --config FILE --from {old}`, or to start empty, rename \
+             {old}/{AGENT_DIR}"
         );
+        return Err(ServerError::Data(EXIT_REFUSED, message));
     }
+    Ok(())
 }
 
 /// Warns if the server has replaced ZooKeeper, or was replaced by it, without a guard.

@@ -111,27 +111,37 @@ fn without_a_file_it_serves_loopback_from_the_state_directory() {
 }
 
 #[test]
-fn data_that_a_new_data_dir_leaves_behind_is_named_and_can_follow() {
-    let scratch = ScratchDir::new("left");
-    let old = scratch.path().join("state");
-    let config = write_config(&scratch, "");
-    let run = |arguments: &[&str]| {
-        let output = ScratchDir::new("left-output");
-        let (mut daemon, address) =
-            start(command().env("STATE_DIRECTORY", &old).args(arguments), &output);
-        let code = RawSession::open(address).code(Op::CREATE, &record::create("/a", b"", 0));
-        daemon.signal("TERM");
-        daemon.wait_exit();
-        (code, daemon.output().contains("data_left_behind"))
-    };
-    let new = ["--config", config.to_str().unwrap()];
-    assert_eq!(run(&["-DclientPort=0"]), (Code::OK, false));
-    assert_eq!(run(&new), (Code::OK, true));
-    for tool in [&["set-aside"][..], &["move-data", "--from", old.to_str().unwrap()]] {
-        let ran = command().args(tool).args(new).output().unwrap();
-        assert!(ran.status.success(), "{ran:?}");
+fn a_new_data_dir_is_refused_until_the_old_data_is_moved_or_renamed() {
+    for keeps_data in [true, false] {
+        let scratch = ScratchDir::new("left");
+        let old = scratch.path().join("state").display().to_string();
+        let config = write_config(&scratch, "");
+        let new = ["--config", config.to_str().unwrap()];
+        let create = |arguments: &[&str]| {
+            let output = ScratchDir::new("left-output");
+            let (mut daemon, address) =
+                start(command().env("STATE_DIRECTORY", &old).args(arguments), &output);
+            let code = RawSession::open(address).code(Op::CREATE, &record::create("/a", b"", 0));
+            daemon.signal("TERM");
+            daemon.wait_exit();
+            code
+        };
+        assert_eq!(create(&["-DclientPort=0"]), Code::OK);
+
+        let log = scratch.path().join("refused.log");
+        let mut refused =
+            TestProcess::spawn(command().env("STATE_DIRECTORY", &old).args(new), &log);
+        assert_eq!(refused.wait_exit().code(), Some(78));
+        assert!(refused.output().contains("it is empty, but"), "{}", refused.output());
+
+        if keeps_data {
+            let moved = command().args(["move-data", "--from", &old]).args(new).output().unwrap();
+            assert!(moved.status.success(), "{moved:?}");
+        } else {
+            fs::rename(format!("{old}/zk-agent"), format!("{old}/unused")).unwrap();
+        }
+        assert_eq!(create(&new), if keeps_data { Code::NODE_EXISTS } else { Code::OK });
     }
-    assert_eq!(run(&new), (Code::NODE_EXISTS, false));
 }
 
 #[test]
