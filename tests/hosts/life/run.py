@@ -12,7 +12,6 @@ kazoo write and share a lock (applications.py), and the invariants are checked d
 """
 
 import argparse
-import contextlib
 import os
 import shutil
 import signal
@@ -20,12 +19,14 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import images
 import plan
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
+from cgroups import child_cgroups
 
 HERE = Path(__file__).resolve().parent
 SEQUENCE_TIMEOUT_S = 2400
@@ -34,25 +35,6 @@ EXCERPT_LINES = {"steps.log": 70, "zk*.journal": 12, "curator.log": 8, "kazoo.lo
 ISOLATE = ["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--mount-proc", "--uts", "--pid", "--kill-child"]
 # The first process must reap orphans, or a host on which a command was killed cannot shut down.
 INIT = ["bash", "-c", '"$@"; exit', "init"]
-
-
-@contextlib.contextmanager
-def child_cgroups(name: str) -> Iterator[list[Path]]:
-    """Creates a cgroup below this process's cgroup in each hierarchy that systemd manages."""
-    base = Path("/sys/fs/cgroup")
-    mounts = {"": base / "unified" if (base / "unified").is_dir() else base, "name=systemd": base / "systemd"}
-    groups = []
-    try:
-        for line in Path("/proc/self/cgroup").read_text().splitlines():
-            _, controllers, path = line.split(":", 2)
-            if controllers in mounts and (mounts[controllers] / "cgroup.procs").exists():
-                groups.append(mounts[controllers] / path.lstrip("/") / name)
-                groups[-1].mkdir()
-        yield groups
-    finally:
-        for group in groups:
-            for directory, _, _ in group.walk(top_down=False):
-                directory.rmdir()
 
 
 class Search:

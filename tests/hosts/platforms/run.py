@@ -6,15 +6,16 @@ in QEMU, and runs vm_checks.py.
 """
 
 import argparse
-import contextlib
 import os
 import shutil
 import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
 from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
+from cgroups import child_cgroups
 
 HERE = Path(__file__).resolve().parent
 PEERS = Path(os.environ.get("ZKPEER", "/opt/zkpeer"))
@@ -72,27 +73,8 @@ def boot(*command: str | Path) -> bool:
     return passed
 
 
-@contextlib.contextmanager
-def child_cgroups() -> Iterator[list[Path]]:
-    """Creates a cgroup below this process's cgroup in each hierarchy that systemd manages."""
-    base = Path("/sys/fs/cgroup")
-    mounts = {"": base / "unified" if (base / "unified").is_dir() else base, "name=systemd": base / "systemd"}
-    groups = []
-    try:
-        for line in Path("/proc/self/cgroup").read_text().splitlines():
-            _, controllers, path = line.split(":", 2)
-            if controllers in mounts and (mounts[controllers] / "cgroup.procs").exists():
-                groups.append(mounts[controllers] / path.lstrip("/") / f"zk-platform-{os.getpid()}")
-                groups[-1].mkdir()
-        yield groups
-    finally:
-        for group in groups:
-            for directory, _, _ in os.walk(group, topdown=False):
-                os.rmdir(directory)
-
-
 def boot_container(root: Path) -> bool:
-    with child_cgroups() as groups:
+    with child_cgroups(f"zk-platform-{os.getpid()}") as groups:
         enter = "".join(f"echo $$ > '{group}/cgroup.procs' && " for group in groups)
         # The private /run keeps systemd-nspawn from leaving files behind.
         script = enter + 'mount -t tmpfs tmpfs /run && SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 exec "$@"'
