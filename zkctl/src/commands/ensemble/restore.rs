@@ -25,7 +25,7 @@ use crate::base::failure::{CommandFailure, Result, refuse};
 use crate::base::quoting::sh_quoted;
 use crate::commands::cluster::{RECOVERY_EPOCH_INCREASE, StoredDataSummary};
 use crate::output::acl_text;
-use crate::output::printer::{date, print_notice};
+use crate::output::printer::date;
 
 pub const PROGRESS_FILE: &str = "restore-in-progress";
 /// Stops the optional socket unit, which would start the server for the next client.
@@ -35,9 +35,9 @@ const START_SOCKET: &str = "systemctl is-active --quiet zk-agent || \
     ! systemctl is-enabled --quiet zk-agent.socket || systemctl start zk-agent.socket";
 /// For an ensemble that requires a login but lacks the secured setup, whose applications may need
 /// the open ACL.
-const OPEN_ROOT_WARNING: &str = "warning: the backup has an open ACL on /, so every application \
-    can create top-level znodes and delete empty ones; unless an application needs that, run \
-    these commands with this ensemble's context: zkctl acl set / world:anyone:r && \
+const OPEN_ROOT_WARNING: &str = "the backup has an open ACL on /, so every application will be \
+    able to create top-level znodes and delete empty ones; unless an application needs that, run \
+    these commands afterward with this ensemble's context: zkctl acl set / world:anyone:r && \
     zkctl acl set /zookeeper world:anyone:r && zkctl acl set /zookeeper/quota world:anyone:r";
 
 /// A backup, and the voter on which it is restored.
@@ -287,6 +287,9 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
     let epoch = plan.epoch;
     let resumed = plan.resumed_from.map(|index| &members[index]);
     let outdated = Vec::from_iter(plan.outdated.iter().map(|index| &members[*index]));
+    if opens_root {
+        job.confirm(OPEN_ROOT_WARNING)?;
+    }
     if !outdated.is_empty() {
         job.confirm(&format!(
             "restoring {} znodes as of {} discards all later writes on {} and ends all sessions. \
@@ -343,9 +346,6 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
     {
         let file = first.conf.sibling_path(PROGRESS_FILE);
         checks::warn(&failure.message, &format!("delete {file} there"));
-    }
-    if opens_root {
-        print_notice(OPEN_ROOT_WARNING);
     }
     job.finish(&plan.summary(&Vec::from_iter(members.iter().map(ManagedMember::name))))
 }
