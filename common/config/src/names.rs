@@ -4,6 +4,8 @@
 
 use crate::keys::SECTIONS;
 
+/// If this key is unset, any other `admin.*` key enables the admin port.
+pub const ADMIN_SWITCH: &str = declared("admin.enableServer");
 pub const DATA_DIR: &str = declared("dataDir");
 pub const DATA_LOG_DIR: &str = declared("dataLogDir");
 pub const DYNAMIC_CONFIG_FILE: &str = declared("dynamicConfigFile");

@@ -9,7 +9,7 @@ use std::path::Path;
 use zk_config::hosts::is_wildcard;
 use zk_config::keys::is_membership_key;
 use zk_config::names::{
-    CLIENT_PORT, CLIENT_PORT_ADDRESS, DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE,
+    ADMIN_SWITCH, CLIENT_PORT, CLIENT_PORT_ADDRESS, DATA_DIR, DATA_LOG_DIR, DYNAMIC_CONFIG_FILE,
     SECURE_CLIENT_PORT, SECURE_CLIENT_PORT_ADDRESS,
 };
 use zk_wire::properties::PropertiesDocument;
@@ -31,7 +31,6 @@ pub const SUMMARY_COMMAND: &str = "zk-agent recover --dry-run --json --config";
 
 /// The setting that makes the quorum and election ports listen on all addresses.
 pub const LISTEN_ON_ALL: &str = "quorumListenOnAllIPs";
-pub const ADMIN_SWITCH: &str = "admin.enableServer";
 pub const ADMIN_ADDRESS: &str = "admin.serverAddress";
 const ADMIN_PORT: &str = "admin.serverPort";
 const DEFAULT_ADMIN_PORT: u16 = 8080;

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use zk_config::applications::PROTECTED_ZNODES;
-use zk_config::names::{CLIENT_PORT, CLIENT_PORT_ADDRESS, ENFORCE_AUTH};
+use zk_config::names::{ADMIN_SWITCH, CLIENT_PORT, CLIENT_PORT_ADDRESS, ENFORCE_AUTH};
 use zkclient::Tls;
 
 use super::args::IssuerArgs;
 use super::certificates::X509_SUPERUSER;
 use super::credentials::{ADMINISTRATOR, client_subject, host_subject, stored_password};
 use super::job::EnsembleJob;
-use super::new_host::{ADMIN_ADDRESS, ADMIN_SWITCH};
+use super::new_host::ADMIN_ADDRESS;
 use super::stores::{CRL_FILE, KEY_STORE, TRUST_STORE};
 use super::{expiry, users};
 use crate::base::failure::{CommandFailure, Result};

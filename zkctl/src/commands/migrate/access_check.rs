@@ -12,6 +12,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use zk_config::keys::SettingRiskArea::{Access, Data};
 use zk_config::keys::{self, SettingKey};
+use zk_config::names::ADMIN_SWITCH;
 use zk_wire::properties::is_secret;
 
 use super::discovered_settings::{DiscoveredSettings, ResolvedSettings, names_a_file};
@@ -23,10 +24,6 @@ use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE};
 use crate::ensemble::servers::CONFIG_ZNODE;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::four_letter::connect;
-
-/// The key that enables the admin port. If it is unset, zk-agent enables the port when any other
-/// `admin.*` key is set.
-pub const ADMIN_ENABLED_KEY: &str = "admin.enableServer";
 
 /// A short timeout for the probe's session, which the server may not let it close without a login.
 const PROBE_SESSION_TIMEOUT_MS: i32 = 6000;
@@ -77,15 +74,13 @@ impl RequiredSettings {
             controls_access(key) && (program == ServerProgram::ZkAgent || grants_privilege(key))
         });
         let keys: BTreeSet<&String> = self.settings.keys().chain(extra_keys).collect();
-        let has_admin = match actual.get(ADMIN_ENABLED_KEY) {
+        let has_admin = match actual.get(ADMIN_SWITCH) {
             Some(value) => value.eq_ignore_ascii_case("true"),
             None => actual.keys().any(|key| key.starts_with("admin.")),
         };
 
         let differs = |key: &String| match self.settings.get(key) {
-            Some(value) if key == ADMIN_ENABLED_KEY => {
-                value.eq_ignore_ascii_case("true") != has_admin
-            }
+            Some(value) if key == ADMIN_SWITCH => value.eq_ignore_ascii_case("true") != has_admin,
             Some(path)
                 if actual.get(key).is_some_and(|other| have_same_contents(key, path, other)) =>
             {
@@ -101,7 +96,7 @@ impl RequiredSettings {
             value => value != actual.get(key) && !self.ignored_keys.contains(key),
         };
         let opens =
-            |key: &str| key == ADMIN_ENABLED_KEY && has_admin && program == ServerProgram::ZkAgent;
+            |key: &str| key == ADMIN_SWITCH && has_admin && program == ServerProgram::ZkAgent;
         let keys = keys.into_iter().filter(|key| differs(key));
         keys.map(|key| (key.clone(), controls_access(key) || opens(key))).collect()
     }

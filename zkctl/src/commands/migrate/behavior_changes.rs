@@ -1,9 +1,8 @@
 //! Lists the settings whose default or meaning differs between ZooKeeper and zk-agent.
 
-use zk_config::names::{CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT_ADDRESS};
+use zk_config::names::{ADMIN_SWITCH, CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT_ADDRESS};
 use zk_config::zookeeper::enables_purging;
 
-use super::access_check::ADMIN_ENABLED_KEY;
 use super::discovered_settings::ResolvedSettings;
 
 /// The first ZooKeeper release that limits a multiRead by default.
@@ -19,7 +18,7 @@ pub fn would_open_admin_port(old: &ResolvedSettings, release: &[u32]) -> bool {
 
 /// Returns whether zk-agent opens its admin port only because other `admin.` keys are set.
 fn implies_admin_port(old: &ResolvedSettings) -> bool {
-    !old.contains_key(ADMIN_ENABLED_KEY) && old.keys().any(|key| key.starts_with("admin."))
+    !old.contains_key(ADMIN_SWITCH) && old.keys().any(|key| key.starts_with("admin."))
 }
 
 /// Returns the keys whose behavior changes for a ZooKeeper server with the settings `old`. Each
@@ -31,9 +30,9 @@ pub fn for_settings(old: &ResolvedSettings, release: &[u32]) -> Vec<(&'static st
     let has_value =
         |key: &str, wanted| old.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted));
     let had_admin = if release >= RELEASE_3_10 {
-        has_value(ADMIN_ENABLED_KEY, "true")
+        has_value(ADMIN_SWITCH, "true")
     } else {
-        !has_value(ADMIN_ENABLED_KEY, "false")
+        !has_value(ADMIN_SWITCH, "false")
     };
     let keeps_admin = had_admin && old.keys().any(|key| key.starts_with("admin."));
     let purge_interval = old.get("autopurge.purgeInterval");
@@ -50,13 +49,13 @@ pub fn for_settings(old: &ResolvedSettings, release: &[u32]) -> Vec<(&'static st
         (has_value(SECURE_CLIENT_PORT_ADDRESS, "0.0.0.0"), SECURE_CLIENT_PORT_ADDRESS, ipv4_only),
         (
             had_admin && !keeps_admin,
-            ADMIN_ENABLED_KEY,
+            ADMIN_SWITCH,
             "the admin port 8080 will be closed; set this key to true to open it, and set \
              admin.serverAddress=0.0.0.0 for remote access",
         ),
         (
             (release.is_empty() || release >= RELEASE_3_10) && implies_admin_port(old),
-            ADMIN_ENABLED_KEY,
+            ADMIN_SWITCH,
             "the admin port will be open, whereas ZooKeeper 3.10 and later keep it closed; set \
              this key to false to close it",
         ),
@@ -127,9 +126,9 @@ mod tests {
                 [("autopurge.purgeInterval".to_owned(), "0".to_owned())].into();
             for_settings(&old, release).into_iter().map(|(key, _)| key).collect()
         };
-        assert_eq!(changed(&[]), [ADMIN_ENABLED_KEY]);
-        assert_eq!(changed(&[3, 9, 6]), [ADMIN_ENABLED_KEY]);
-        assert_eq!(changed(&[3, 9, 7]), [ADMIN_ENABLED_KEY, "multiRead.maxOps"]);
+        assert_eq!(changed(&[]), [ADMIN_SWITCH]);
+        assert_eq!(changed(&[3, 9, 6]), [ADMIN_SWITCH]);
+        assert_eq!(changed(&[3, 9, 7]), [ADMIN_SWITCH, "multiRead.maxOps"]);
         assert_eq!(
             changed(&[3, 10, 0]),
             ["multiRead.maxOps", "znode.container.maxNeverUsedIntervalMs"]

@@ -7,12 +7,13 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use zk_config::keys::option_file;
+use zk_config::names::ADMIN_SWITCH;
 use zk_config::shell::UNKNOWN;
 use zk_secure::store::NO_TRUST_ATTRIBUTE_WARNING;
 use zk_wire::properties::{PropertiesDocument, is_secret};
 use zk_wire::tool_output::ConfigWarningKind;
 
-use super::access_check::{ADMIN_ENABLED_KEY, RequiredSettings, controls_access};
+use super::access_check::{RequiredSettings, controls_access};
 use super::behavior_changes;
 use super::discovered_settings::{DiscoveredSettings, is_ignored_in_file, key_of_option};
 use super::newest_data::ServerProgram;
@@ -373,10 +374,10 @@ pub fn plan(
     let mut old = discovered.effective_settings(ServerProgram::ZooKeeper);
     // A migration in place does not write the file, so it can only warn.
     if destination.is_some() && behavior_changes::would_open_admin_port(&old, &discovered.release) {
-        old.insert(ADMIN_ENABLED_KEY.to_owned(), "false".to_owned());
-        plan.file.set(ADMIN_ENABLED_KEY, "false");
+        old.insert(ADMIN_SWITCH.to_owned(), "false".to_owned());
+        plan.file.set(ADMIN_SWITCH, "false");
         let remark = "false, because ZooKeeper's admin port is closed";
-        plan.mark(ADMIN_ENABLED_KEY, SettingDisposition::Renamed, remark);
+        plan.mark(ADMIN_SWITCH, SettingDisposition::Renamed, remark);
     }
     for (key, text) in plan.drop_refused(check)? {
         plan.add_warning(&key, &text);
@@ -551,8 +552,8 @@ mod tests {
             let old = DiscoveredSettings { release: release.to_vec(), ..discovered(config, "") };
             let accept = &mut |_: &_| Ok(ConfigCheckResult::Accepted(Vec::new()));
             let plan = plan(&old, destination, accept).unwrap();
-            let row = plan.rows.iter().find(|row| row.key == ADMIN_ENABLED_KEY);
-            (plan.file.path(ADMIN_ENABLED_KEY), row.map(|row| row.disposition))
+            let row = plan.rows.iter().find(|row| row.key == ADMIN_SWITCH);
+            (plan.file.path(ADMIN_SWITCH), row.map(|row| row.disposition))
         };
         let destination = DestinationPaths { data: "/new".into(), log: None, dynamic: None };
         let outcome = |config, release| outcome_at(Some(&destination), config, release);

@@ -10,16 +10,14 @@ use std::path::{Path, PathBuf};
 use zk_config::hosts::is_wildcard;
 use zk_config::keys::{self, SettingRiskArea, SupportLevel, is_membership_key};
 use zk_config::names::{
-    CLIENT_PORT, CLIENT_PORT_ADDRESS, CLIENT_PORT_UNIFICATION, DYNAMIC_CONFIG_FILE, FIPS_MODE,
-    JAAS_FILE, SECURE_CLIENT_PORT, SECURE_CLIENT_PORT_ADDRESS,
+    ADMIN_SWITCH, CLIENT_PORT, CLIENT_PORT_ADDRESS, CLIENT_PORT_UNIFICATION, DYNAMIC_CONFIG_FILE,
+    FIPS_MODE, JAAS_FILE, SECURE_CLIENT_PORT, SECURE_CLIENT_PORT_ADDRESS,
 };
 use zk_secure::store;
 use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::{PropertiesDocument, is_secret};
 
-use super::access_check::{
-    ADMIN_ENABLED_KEY, RequiredSettings, controls_access, format_setting, have_same_contents,
-};
+use super::access_check::{RequiredSettings, controls_access, format_setting, have_same_contents};
 use super::active_membership;
 use super::discovered_settings::{
     DiscoveredSettings, ResolvedSettings, is_ignored_in_file, names_a_file, path_of,
@@ -223,7 +221,7 @@ impl<'a> ZooKeeperConfig<'a> {
         if !is_configured(actual)
             || ADMIN_RESTRICTIONS.iter().any(|key| is_on(today, key) && !is_on(actual, key))
         {
-            self.file.set(ADMIN_ENABLED_KEY, "false");
+            self.file.set(ADMIN_SWITCH, "false");
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use zk_config::applications::{PROTECTED_ZNODES, is_writable_by_anyone};
-use zk_config::names::PRIVATE_SUBTREES;
+use zk_config::names::{ADMIN_SWITCH, PRIVATE_SUBTREES};
 use zk_wire::Acl;
 use zk_wire::acl::perms;
 use zk_wire::properties::PropertiesDocument;
@@ -19,7 +19,7 @@ use crate::commands::ensemble::checks;
 use crate::commands::ensemble::credentials::ADMINISTRATOR;
 use crate::commands::ensemble::job::EnsembleJob;
 use crate::commands::ensemble::members::ManagedMember;
-use crate::commands::ensemble::new_host::{self, ADMIN_ADDRESS, ADMIN_SWITCH};
+use crate::commands::ensemble::new_host::{self, ADMIN_ADDRESS};
 use crate::commands::ensemble::restart::{RollingRestart, SettingChanges};
 use crate::commands::ensemble::rolling_change::{RollingChange, SettingsEdit, members_to_advance};
 use crate::commands::ensemble::secured_setup::{self, ACCESS_SETTINGS, PLAINTEXT_KEYS};
