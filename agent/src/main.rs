@@ -203,6 +203,11 @@ fn run_tool(tool: FileTool, mut arguments: ToolArguments) -> ExitCode {
         Err(refusal) if has_config => return refuse(&refusal.to_string()),
         Err(_) => None,
     };
+    if (arguments.export || arguments.data)
+        && let Err(failure) = run::make_output_private()
+    {
+        return fail(&failure);
+    }
     exit_with(run::run(
         tool,
         arguments,

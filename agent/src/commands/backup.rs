@@ -14,7 +14,7 @@ use crate::commands::server_query::{committed_log, report_backup, storage_proble
 use crate::commands::tools::backup_writer::{
     BackupOptions, BackupSummary, stream_backup, write_backup,
 };
-use crate::commands::tools::run::ToolError;
+use crate::commands::tools::run::{ToolError, make_output_private};
 use crate::disk::directory::layout::list_segments;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::IoErrorContext;
@@ -40,6 +40,10 @@ pub fn run(
             "--to - needs a file or a pipe as standard output, and cannot be used with --keep"
                 .into(),
         ));
+    }
+
+    if to_stdout {
+        make_output_private()?;
     }
 
     // Backups of a replaced server would look current, and displace the last useful ones.

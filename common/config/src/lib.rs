@@ -16,6 +16,7 @@ pub mod packaged_unit;
 pub mod source;
 pub mod files;
 pub mod stored_data;
+pub mod private_output;
 pub mod paths;
 pub mod shared_options;
 pub mod servers;

@@ -3,8 +3,9 @@
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
 use std::os::fd::AsFd;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+
+use zk_config::private_output::close_stdout_to_others;
 
 use crate::base::durable_file::{self, FileAccess, IfExists, PendingFile};
 use crate::base::error_messages::RESERVED_ROOT;
@@ -89,6 +90,7 @@ fn export_to_stdout(
     root: &str,
     args: &ExportArgs,
 ) -> Result<()> {
+    close_stdout_to_others()?;
     let mut chunk = Vec::new();
     let exported = export_lines(conn, root, args, |line| {
         ctx.check_interrupt()?;
@@ -109,18 +111,7 @@ fn export_to_stdout(
 pub fn finish_stdout(printer: &mut OutputPrinter<'_>) -> Result<()> {
     printer.flush()?;
     let file = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
-    warn_if_world_readable(&file);
     Ok(durable_file::sync(&file)?)
-}
-
-/// Warns about a file that the shell has created for standard output.
-fn warn_if_world_readable(file: &File) {
-    if file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.mode() & 0o004 != 0) {
-        print_notice(
-            "warning: the output file is world-readable and may contain secrets; use chmod o-r or \
-             umask 077",
-        );
-    }
 }
 
 /// Passes each line of the export to `write`, and warns about anything that could not be exported.

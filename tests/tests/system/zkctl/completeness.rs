@@ -41,10 +41,18 @@ fn no_failed_export_can_be_imported() {
 }
 
 #[test]
-fn other_users_cannot_read_an_export_unless_the_shell_has_created_it() {
+fn other_users_cannot_read_an_export() {
     let server = server(ServerKind::Ours);
     assert_eq!(sh(&server, "umask 022; ctl export / -f a; stat -c %a a").trim(), "640");
-    assert!(sh(&server, "umask 022; ctl export / > b").contains("world-readable"));
+    for command in [
+        "ctl export /",
+        "agent history / --config zoo.cfg --before 0s --export",
+        "agent log --data --config zoo.cfg",
+        "agent backup --config zoo.cfg --to -",
+    ] {
+        let line = format!("umask 022; rm -f b; {command} > b 2> /dev/null && stat -c %a b");
+        assert_eq!(sh(&server, &line).trim(), "640", "{command}");
+    }
 }
 
 #[test]

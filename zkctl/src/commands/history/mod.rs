@@ -5,6 +5,7 @@ mod remote_source;
 pub mod source;
 
 use serde_json::{Map, Value, json};
+use zk_config::private_output::close_stdout_to_others;
 
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::input_lines::for_each_line;
@@ -84,6 +85,7 @@ pub fn history(ctx: &mut CommandContext<'_>, args: &HistoryArgs) -> Result<()> {
         return result.and(print_list(ctx, args, &stdout));
     }
     result?;
+    close_stdout_to_others()?;
     if args.data {
         return print_data(ctx, &path, &stdout);
     }
