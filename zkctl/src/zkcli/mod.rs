@@ -1,7 +1,7 @@
 //! Emulates ZooKeeper 3.9's zkCli.sh for scripts that depend on its output (`--format zkcli`).
 //!
 //! This mode parses lines and options like zkCli, and prints the same bytes to standard output and
-//! standard error. Watch events are printed after each command. On a terminal, it shows zkCli's
+//! standard error. Watch events are printed between commands. On a terminal, it shows zkCli's
 //! prompt but uses zkctl's line editor.
 //!
 //! Unlike zkCli.sh, it mentions zkctl in `version`, prints an error instead of crashing with a
@@ -15,8 +15,11 @@ mod java_properties;
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal, Write};
+use std::sync::mpsc::{RecvTimeoutError, channel, sync_channel};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rustyline::ExternalPrinter;
 use zk_wire::Code;
 use zk_wire::watch::event;
 use zkclient::State;
@@ -24,13 +27,13 @@ use zkclient::State;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::interrupt::{self, OnSecondInterrupt};
 use crate::cli::prompt::{LineEditor, is_interactive};
-use crate::output::printer::EscapingWriter;
+use crate::output::printer::{EscapingWriter, printable_multiline};
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::event_feed::ZnodeEvent;
 pub use java_properties::security;
 use options::{OptionSpec, ParsedOptions};
 
-/// How long to wait for events after the reply to a command.
+/// How long to wait for events after the reply to a command, and for input between such waits.
 const EVENT_WAIT: Duration = Duration::from_millis(30);
 
 /// The name, usage line and options of each command.
@@ -121,6 +124,12 @@ struct WatchedPaths {
 }
 
 impl WatchedPaths {
+    fn is_empty(&self) -> bool {
+        [&self.data, &self.children, &self.persistent, &self.recursive]
+            .iter()
+            .all(|it| it.is_empty())
+    }
+
     /// Removes the one-shot watches that an event has triggered.
     fn remove_triggered(&mut self, event: &ZnodeEvent) {
         let (triggers_data, triggers_children) = match event.kind {
@@ -178,12 +187,7 @@ pub fn run(invocation: ZkcliInvocation, out: &mut dyn Write) -> Result<()> {
     } else if words.is_empty() {
         writeln!(cli.out, "Welcome to ZooKeeper!\nJLine support is disabled")?;
         cli.connect()?;
-        for line in std::io::stdin().lock().lines() {
-            let line = line?;
-            if !line.trim().is_empty() && !cli.run_line(&line)? {
-                break;
-            }
-        }
+        cli.run_script()?;
     } else {
         cli.connect()?;
         cli.process(&words)?;
@@ -200,6 +204,28 @@ pub fn run(invocation: ZkcliInvocation, out: &mut dyn Write) -> Result<()> {
 }
 
 impl ZkcliShell<'_> {
+    /// Reads commands from a pipe or a file, and prints the events that arrive in between.
+    fn run_script(&mut self) -> Result<()> {
+        let (sender, lines) = sync_channel(1);
+        std::thread::Builder::new().spawn(move || {
+            (1..).zip(std::io::stdin().lock().lines()).try_for_each(|line| sender.send(line).ok())
+        })?;
+        loop {
+            match lines.recv_timeout(EVENT_WAIT) {
+                Ok((_, Ok(line))) if line.trim().is_empty() || self.run_line(&line)? => {}
+                Ok((_, Ok(_))) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
+                Ok((number, Err(error))) => {
+                    return Err(CommandFailure::usage(format!(
+                        "standard input, line {number}: {error}; save the script as UTF-8, and \
+                         run the commands from this line on"
+                    )));
+                }
+                Err(RecvTimeoutError::Timeout) if self.watches.is_empty() => {}
+                Err(RecvTimeoutError::Timeout) => self.print_events()?,
+            }
+        }
+    }
+
     /// Reads commands from a terminal.
     fn run_interactive(&mut self) -> Result<()> {
         writeln!(self.out, "Welcome to ZooKeeper!\nJLine support is enabled")?;
@@ -209,7 +235,19 @@ impl ZkcliShell<'_> {
         interrupt::set_waits_cancelable(true);
         let names = COMMANDS.iter().map(|(name, ..)| ((*name).to_owned(), Vec::new()));
         let mut prompt = LineEditor::open(names.collect())?;
+        let printer = prompt.external_printer().map(|printer| Arc::new(Mutex::new(printer)));
         loop {
+            let (sender, printed) = channel();
+            if let (Some(conn), Some(printer), true) =
+                (&self.conn, printer.clone(), self.print_watches)
+            {
+                conn.set_event_handler(Some(Box::new(move |event| {
+                    let text = printable_multiline(&watcher_output(&format_event(event)));
+                    // If the terminal has been closed, the next read ends the shell.
+                    let _ = printer.lock().map(|mut printer| printer.print(text));
+                    let _ = sender.send(event.clone());
+                })));
+            }
             let client = self.conn.as_ref().map(|conn| conn.client().clone());
             let state = match client.as_ref().map(zkclient::Client::state) {
                 Some(State::Connected) => "CONNECTED",
@@ -219,7 +257,14 @@ impl ZkcliShell<'_> {
                 Some(_) => "CONNECTING",
             };
             let text = format!("[zk: {}({state}) {}] ", self.target.servers, self.history.len());
-            let Some(line) = prompt.read(&text, client, "/")? else { return Ok(()) };
+            let line = prompt.read(&text, client, "/");
+            if let Some(conn) = &self.conn {
+                conn.set_event_handler(None);
+            }
+            for event in printed.try_iter() {
+                self.watches.remove_triggered(&event);
+            }
+            let Some(line) = line? else { return Ok(()) };
             interrupt::clear();
             if line.trim().is_empty() {
                 self.print_events()?;
@@ -238,7 +283,7 @@ impl ZkcliShell<'_> {
     /// Prints an event in the format of zkCli's watcher.
     fn print_event(&mut self, event: &str) -> Result<()> {
         if self.print_watches {
-            writeln!(self.out, "\nWATCHER::\n\n{event}")?;
+            write!(self.out, "{}", watcher_output(event))?;
         }
         Ok(self.out.flush()?)
     }
@@ -258,13 +303,7 @@ impl ZkcliShell<'_> {
             let Some(conn) = &self.conn else { return Ok(()) };
             let Ok(Some(event)) = conn.next_event(EVENT_WAIT) else { return Ok(()) };
             self.watches.remove_triggered(&event);
-            let kind = java_format::event_type(event.kind);
-            self.print_event(&java_format::watched_event(
-                "SyncConnected",
-                kind,
-                Some(&event.path),
-                event.zxid,
-            ))?;
+            self.print_event(&format_event(&event))?;
         }
     }
 
@@ -277,6 +316,7 @@ impl ZkcliShell<'_> {
 
     /// Runs a command. Returns false after `quit` or `exit`.
     fn process(&mut self, words: &[String]) -> Result<bool> {
+        let had_watches = !self.watches.is_empty();
         let result = match words.first().map(String::as_str) {
             Some("quit" | "exit") => {
                 self.close()?;
@@ -297,7 +337,9 @@ impl ZkcliShell<'_> {
             }
         };
         self.out.flush()?;
-        self.print_events()?;
+        if had_watches || !self.watches.is_empty() {
+            self.print_events()?;
+        }
         Ok(true)
     }
 
@@ -475,6 +517,15 @@ impl ZkcliShell<'_> {
     fn conn(&self) -> &ClientSession {
         self.conn.as_ref().expect("commands are dispatched only while connected")
     }
+}
+
+fn format_event(event: &ZnodeEvent) -> String {
+    let kind = java_format::event_type(event.kind);
+    java_format::watched_event("SyncConnected", kind, Some(&event.path), event.zxid)
+}
+
+fn watcher_output(event: &str) -> String {
+    format!("\nWATCHER::\n\n{event}\n")
 }
 
 /// Converts a failed request into the error that zkCli would report.

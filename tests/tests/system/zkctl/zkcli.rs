@@ -7,11 +7,12 @@
 //! `zkCli.sh` prints watch events from a separate thread, so they are compared separately.
 
 use std::collections::BTreeMap;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
 use zk_tests::server::{ServerKind, TestServer};
 use zk_tests::tools::{self, ZooKeeperRelease};
+use zk_tests::wait::DEADLINE;
 
 use super::{Ran, binary, finish, good, server};
 
@@ -187,6 +188,29 @@ fn prints_what_zkcli_prints_on_ours() {
 fn prints_what_zkcli_prints_on_apaches() {
     let server = server(ServerKind::Apache(ZooKeeperRelease::Current));
     compare(&server);
+}
+
+#[test]
+fn an_event_is_printed_while_the_input_is_silent_and_invalid_text_is_named() {
+    let server = server(ServerKind::Ours);
+    good(&server, &["create", "/flag", "before"]);
+    let mut command = ours();
+    command.arg(server.address().to_string());
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    let mut stdin = child.stdin.take().unwrap();
+    let stdout = BufReader::new(child.stdout.take().unwrap());
+    let (sender, lines) = std::sync::mpsc::channel();
+    std::thread::spawn(move || stdout.lines().try_for_each(|line| sender.send(line.unwrap())));
+    let wait_for = |text| while !lines.recv_timeout(DEADLINE).unwrap().contains(text) {};
+
+    stdin.write_all(b"get -w /flag\n").unwrap();
+    wait_for("before");
+    good(&server, &["set", "/flag", "after"]);
+    wait_for("NodeDataChanged");
+    stdin.write_all(b"set /flag f\xfcr\n").unwrap();
+    let ran = finish(child);
+    assert!(ran.exit == 2 && ran.error.contains("standard input, line 2"), "{ran:?}");
 }
 
 #[test]
