@@ -206,8 +206,11 @@ pub enum CliCommand {
     #[command(alias = "put")]
     Set(set::SetArgs),
     /// Create a znode
-    #[command(aliases = ["mkdir", "touch"])]
+    #[command(alias = "touch")]
     Create(create::CreateArgs),
+    /// Create a znode. With -p, it may already exist
+    #[command(hide = true)]
+    Mkdir(create::CreateArgs),
     /// Edit the data of a znode in $VISUAL or $EDITOR
     #[command(after_help = notes::EDIT)]
     Edit(edit::EditArgs),

@@ -7,7 +7,9 @@ use crate::output::acl_text;
 use crate::output::printer::print_notice;
 use crate::output::progress::start_progress;
 use crate::session::context::CommandContext;
-use crate::tree::walk;
+use crate::tree::listing::acls;
+use crate::tree::pipeline::pipelined;
+use crate::tree::walk::SubtreeWalk;
 
 /// Shows and sets ACLs.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -81,13 +83,10 @@ pub fn get(ctx: &mut CommandContext<'_>, args: &GetAclArgs) -> Result<()> {
 
     if args.recursive {
         let mut rows = Vec::new();
-        for listed in walk::paths(&conn, &path)? {
+        for listed in acls(&conn, &path) {
             ctx.check_interrupt()?;
-            match conn.get_acl(&listed) {
-                Ok((acl, _)) => rows.push(vec![json!(listed), acl_text::to_json(&acl)]),
-                Err(failure) if failure.is_no_node() && listed != path => {}
-                Err(failure) => return Err(failure),
-            }
+            let (znode, acl) = listed?;
+            rows.push(vec![json!(znode.path), acl_text::to_json(&acl)]);
         }
         return ctx.printer.rows(&["path", "acl"], rows);
     }
@@ -122,18 +121,34 @@ pub fn set(ctx: &mut CommandContext<'_>, args: &SetAclArgs) -> Result<()> {
         return Err(CommandFailure::usage("acl set: -v cannot be combined with -R"));
     }
 
-    let paths = walk::paths(&conn, &path)?;
-    let progress = start_progress(ctx.shows_progress(), "setting ACLs", paths.len() as u64);
-    let mut changed = 0;
-    // Update children before their parents, because the new ACL may lock this session out.
-    for path in paths.iter().rev() {
+    let mut levels: Vec<Vec<String>> = Vec::new();
+    for znode in SubtreeWalk::new(&conn, &path).require_readable() {
         ctx.check_interrupt()?;
-        match conn.set_acl(path, &acl, -1) {
-            Ok(_) => changed += 1,
-            Err(failure) if failure.is_no_node() => {}
-            Err(failure) => return Err(failure),
+        let znode = znode?;
+        levels.resize_with(levels.len().max(znode.depth + 1), Vec::new);
+        levels[znode.depth].push(znode.path.clone());
+    }
+    let total = levels.iter().map(Vec::len).sum::<usize>();
+    let progress = start_progress(ctx.shows_progress(), "setting ACLs", total as u64);
+    let mut changed = 0;
+    // Finish each level before its parents, because the new ACL may lock this session out.
+    for level in levels.iter().rev() {
+        for started in pipelined(level.iter().map(Ok), |_| 0, |path| conn.start_set_acl(path, &acl))
+        {
+            ctx.check_interrupt()?;
+            let (path, reply) = started?;
+            // A rejected write is repeated as a blocking call, which diagnoses the exact cause.
+            let result = match reply.wait() {
+                Err(failure) if failure.code.is_some() => conn.set_acl(path, &acl, -1),
+                result => result,
+            };
+            match result {
+                Ok(_) => changed += 1,
+                Err(failure) if failure.is_no_node() => {}
+                Err(failure) => return Err(failure),
+            }
+            progress.inc(1);
         }
-        progress.inc(1);
     }
     drop(progress);
 

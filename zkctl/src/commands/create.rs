@@ -49,6 +49,16 @@ pub struct CreateArgs {
     pub parents: bool,
 }
 
+/// Works like [`create`], except that `-p` accepts an existing znode if only a path is given.
+pub fn mkdir(ctx: &mut CommandContext<'_>, args: &CreateArgs) -> Result<()> {
+    let is_plain = [&args.data.data, &args.data.file, &args.acl].iter().all(|it| it.is_none())
+        && !(args.ephemeral || args.container || args.ttl.is_some());
+    match create(ctx, args) {
+        Err(failure) if failure.is_node_exists() && args.parents && is_plain => Ok(()),
+        result => result,
+    }
+}
+
 pub fn create(ctx: &mut CommandContext<'_>, args: &CreateArgs) -> Result<()> {
     // A sequential znode may have an empty prefix. For example, `/a/` creates `/a/0000000000`.
     let has_empty_prefix = args.sequential && args.path.ends_with('/');

@@ -6,7 +6,7 @@ use crate::base::failure::Result;
 use crate::output::progress::start_progress;
 use crate::session::context::CommandContext;
 use crate::tree::listing::listing_root;
-use crate::tree::walk;
+use crate::tree::walk::{SubtreeWalk, UnreadableZnodes};
 
 /// Shows the znode count and data size of each child's subtree, largest first.
 #[derive(Clone, Debug, clap::Args)]
@@ -44,21 +44,22 @@ pub fn du(ctx: &mut CommandContext<'_>, args: &DuArgs) -> Result<()> {
     let mut subtrees: Vec<SubtreeUsage> = Vec::new();
     let mut total = SubtreeUsage::new(&path);
     let progress = start_progress(ctx.shows_progress(), "counting", 0);
-    let denied = walk::visit_readable(&conn, &path, usize::MAX, |visit| {
+    let mut denied = UnreadableZnodes::default();
+    for znode in denied.skip_in(SubtreeWalk::new(&conn, &path)) {
         ctx.check_interrupt()?;
+        let znode = znode?;
         progress.inc(1);
-        let bytes = visit.stat.data_length.max(0) as u64;
+        let bytes = znode.data_bytes() as u64;
         total.add_znode(bytes);
-        if visit.depth == 1 {
-            subtrees.push(SubtreeUsage::new(&visit.path));
+        if znode.depth == 1 {
+            subtrees.push(SubtreeUsage::new(&znode.path));
         }
-        if visit.depth > 0
+        if znode.depth > 0
             && let Some(subtree) = subtrees.last_mut()
         {
             subtree.add_znode(bytes);
         }
-        Ok(())
-    })?;
+    }
     drop(progress);
 
     subtrees.sort_by(|a, b| {

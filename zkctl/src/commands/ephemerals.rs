@@ -6,7 +6,7 @@ use crate::base::failure::{CommandFailure, Result};
 use crate::output::printer::{hex, znode_kind};
 use crate::session::context::CommandContext;
 use crate::tree::listing::listing_root;
-use crate::tree::walk;
+use crate::tree::walk::{SubtreeWalk, UnreadableZnodes};
 
 /// Lists the ephemeral znodes of all sessions.
 #[derive(Clone, Debug, clap::Args)]
@@ -34,15 +34,16 @@ pub fn ephemerals(ctx: &mut CommandContext<'_>, args: &EphemeralsArgs) -> Result
     let session = args.session.as_deref().map(parse_session_id).transpose()?;
     let conn = ctx.conn()?;
     let mut rows = Vec::new();
-    let denied = walk::visit_readable(&conn, &path, usize::MAX, |visit| {
+    let mut denied = UnreadableZnodes::default();
+    for znode in denied.skip_in(SubtreeWalk::new(&conn, &path)) {
         ctx.check_interrupt()?;
-        let owner = visit.stat.ephemeral_owner;
-        if znode_kind(&visit.stat) == "ephemeral" && session.is_none_or(|id| id == owner) {
-            rows.push(vec![json!(hex(owner)), json!(visit.path)]);
+        let znode = znode?;
+        let owner = znode.stat.ephemeral_owner;
+        if znode_kind(&znode.stat) == "ephemeral" && session.is_none_or(|id| id == owner) {
+            rows.push(vec![json!(hex(owner)), json!(znode.path)]);
         }
-        Ok(())
-    })?;
-    rows.sort_by_key(|row| row[0].to_string());
+    }
+    rows.sort_by_cached_key(|row| row[0].to_string());
     ctx.printer.rows(&["session", "path"], rows)?;
     denied.check("ephemerals")
 }

@@ -122,7 +122,8 @@ fn export_lines(
     mut write: impl FnMut(&str) -> Result<()>,
 ) -> Result<()> {
     let mut hidden = None;
-    read(conn, root, !args.no_acl, args.ephemerals, |node| {
+    read(conn, root, !args.no_acl, args.ephemerals).try_for_each(|node| {
+        let node = node?;
         if hidden.is_none() && acl_text::has_masked_digest(&node.acl) {
             hidden = check_acl(&absolute_path(root, &node.relative), &node.acl).err();
         }

@@ -1,13 +1,14 @@
 //! The `find` command, which searches for znodes by name, data, kind or size.
 
+use memchr::memmem::Finder;
 use serde_json::json;
 
 use crate::base::failure::{Result, exit};
 use crate::output::printer::znode_kind;
-use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 use crate::tree::listing::listing_root;
-use crate::tree::walk::{self, VisitedZnode};
+use crate::tree::pipeline::pipelined;
+use crate::tree::walk::{SubtreeWalk, UnreadableZnodes, Znode};
 
 /// Finds znodes by name, data, kind or size. Lists all znodes if no condition is given.
 #[derive(Clone, Debug, clap::Args)]
@@ -67,40 +68,48 @@ pub fn matches_glob(pattern: &str, name: &str) -> bool {
 }
 
 impl FindArgs {
-    fn matches(&self, conn: &ClientSession, visit: &VisitedZnode) -> Result<bool> {
-        let name = zk_wire::path::name(&visit.path);
-        let metadata_matches = self.name.as_ref().is_none_or(|pattern| matches_glob(pattern, name))
-            && self.kind.as_ref().is_none_or(|wanted| znode_kind(&visit.stat) == wanted)
-            && self.bytes.is_none_or(|minimum| visit.stat.data_length >= minimum)
-            && self.children.is_none_or(|minimum| visit.stat.num_children >= minimum);
-        if !metadata_matches {
-            return Ok(false);
-        }
-        let Some(text) = &self.data else { return Ok(true) };
-
-        // Read the data only if all other conditions match.
-        let data = match conn.get(&visit.path, false) {
-            Ok((data, _)) => data.unwrap_or_default(),
-            Err(failure) if failure.is_no_node() || failure.exit_code == exit::NO_AUTH => {
-                return Ok(false);
-            }
-            Err(failure) => return Err(failure),
-        };
-        Ok(text.is_empty() || data.windows(text.len()).any(|part| part == text.as_bytes()))
+    fn matches_metadata(&self, znode: &Znode) -> bool {
+        let name = zk_wire::path::name(&znode.path);
+        self.name.as_ref().is_none_or(|pattern| matches_glob(pattern, name))
+            && self.kind.as_ref().is_none_or(|wanted| znode_kind(&znode.stat) == wanted)
+            && self.bytes.is_none_or(|minimum| znode.stat.data_length >= minimum)
+            && self.children.is_none_or(|minimum| znode.stat.num_children >= minimum)
+            && self.data.as_ref().is_none_or(|text| znode.data_bytes() >= text.len())
     }
 }
 
 pub fn find(ctx: &mut CommandContext<'_>, args: &FindArgs) -> Result<()> {
     let path = listing_root(ctx, &args.path)?;
     let conn = ctx.conn()?;
+    let mut denied = UnreadableZnodes::default();
+    let znodes = denied.skip_in(SubtreeWalk::new(&conn, &path).down_to(args.depth));
+    let candidates = znodes
+        .map(|znode| ctx.check_interrupt().and(znode))
+        .filter(|znode| znode.as_ref().map_or(true, |znode| args.matches_metadata(znode)));
+    let finder = args.data.as_ref().map(Finder::new);
+    let started = pipelined(
+        candidates,
+        |znode| znode.data_bytes(),
+        |znode| {
+            finder.as_ref().map(|finder| Ok((finder, conn.start_get(&znode.path)?))).transpose()
+        },
+    );
+
     let mut paths = Vec::new();
-    let denied = walk::visit_readable(&conn, &path, args.depth.unwrap_or(usize::MAX), |visit| {
-        ctx.check_interrupt()?;
-        if args.matches(&conn, visit)? {
-            paths.push(json!(visit.path));
-        }
-        Ok(())
-    })?;
+    for started in started {
+        let (znode, search) = started?;
+        let is_match = match search.map(|(finder, reply)| (finder, reply.wait())) {
+            None => true,
+            Some((finder, Ok((data, _)))) => finder.find(&data.unwrap_or_default()).is_some(),
+            Some((_, Err(failure)))
+                if failure.is_no_node() || failure.exit_code == exit::NO_AUTH =>
+            {
+                false
+            }
+            Some((_, Err(failure))) => return Err(failure),
+        };
+        paths.extend(is_match.then(|| json!(znode.path)));
+    }
     ctx.printer.list(paths)?;
     denied.check("find")
 }

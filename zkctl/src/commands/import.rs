@@ -122,7 +122,9 @@ pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
     parents.check(&conn).map_err(unwritten)?;
 
     input.seek(SeekFrom::Start(start)).map_err(read_error)?;
-    create_parents(&conn, &root)?;
+    if !args.how.dry_run {
+        create_parents(&conn, &root)?;
+    }
     let skips_internal = root == "/" && conn.chroot().is_empty();
     let progress = start_progress(ctx.shows_progress(), "importing", count);
     let mut writer = args.how.writer(&conn, counters);
@@ -134,7 +136,7 @@ pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
     let summary = writer.finish(read).map_err(|failure| failure.with_context(&label))?;
     drop(progress);
 
-    if ephemerals > 0 && ctx.cwd.is_none() {
+    if ephemerals > 0 && ctx.cwd.is_none() && !args.how.dry_run {
         print_notice(&format!(
             "{label}: {ephemerals} ephemeral znodes will be deleted when this command exits"
         ));

@@ -1,16 +1,14 @@
 //! The `ls` command, which lists a znode's children.
 
-use serde_json::json;
+use serde_json::Value;
 
 use crate::base::error_messages;
 use crate::base::failure::Result;
 use crate::output::printer::print_notice;
 use crate::session::context::{CommandContext, child};
 use crate::tree::listing::{listing_root, long_row};
-use crate::tree::walk::{self, UnreadableZnodes};
-
-/// The number of stat requests that `ls -l` sends before it waits for the replies.
-const STAT_BATCH_SIZE: usize = 256;
+use crate::tree::pipeline::pipelined;
+use crate::tree::walk::{SubtreeWalk, UnreadableZnodes, WalkStep};
 
 /// Lists the children of a znode.
 #[derive(Clone, Debug, clap::Args)]
@@ -33,42 +31,42 @@ pub fn ls(ctx: &mut CommandContext<'_>, args: &LsArgs) -> Result<()> {
     let path = listing_root(ctx, &args.path)?;
     let conn = ctx.conn()?;
     let mut denied = UnreadableZnodes::default();
-    let names: Vec<String> = if args.recursive {
-        let mut paths = Vec::new();
-        denied = walk::visit_all(&conn, &path, usize::MAX, |step| {
+    let mut names = Vec::new();
+    let mut rows = Vec::new();
+    if args.recursive {
+        for step in SubtreeWalk::new(&conn, &path) {
             ctx.check_interrupt()?;
-            paths.push(step.path_and_depth().0.to_owned());
-            Ok(())
-        })?;
-        paths.into_iter().skip(1).collect()
-    } else {
-        conn.children(&path, false)?.0
-    };
-
-    if args.long {
-        let full_path =
-            |name: &String| if args.recursive { name.clone() } else { child(&path, name) };
-        // A recursive walk has already counted the unreadable znodes.
-        let mut uncounted = UnreadableZnodes::default();
-        let denied = if args.recursive { &mut uncounted } else { &mut denied };
-        let mut rows = Vec::new();
-        for names in names.chunks(STAT_BATCH_SIZE) {
-            ctx.check_interrupt()?;
-            let requests = names.iter().map(|name| conn.start_stat(&full_path(name)));
-            let requests = requests.collect::<Result<Vec<_>>>()?;
-            for (name, request) in names.iter().zip(requests) {
-                rows.extend(long_row(ctx, name, request.wait(), denied)?);
+            match step? {
+                WalkStep::Readable(znode) if znode.depth == 0 => {}
+                WalkStep::Readable(znode) if args.long => {
+                    rows.extend(long_row(ctx, &znode.path, Ok(znode.stat), &mut denied)?);
+                }
+                WalkStep::Readable(znode) => names.push(znode.path.clone()),
+                WalkStep::Denied { path, failure, .. } => {
+                    rows.extend(long_row(ctx, &path, Err(failure), &mut denied)?);
+                    names.push(path);
+                }
             }
         }
+    } else {
+        names = conn.children(&path, false)?.0;
+        let listed = names.iter().filter(|_| args.long).map(Ok);
+        for started in pipelined(listed, |_| 0, |name| conn.start_stat(&child(&path, name))) {
+            ctx.check_interrupt()?;
+            let (name, reply) = started?;
+            rows.extend(long_row(ctx, name, reply.wait(), &mut denied)?);
+        }
+    }
+
+    let warning =
+        error_messages::large_child_list_warning(&path, &names).filter(|_| !args.recursive);
+    if args.long {
         let columns = ["name", "kind", "bytes", "version", "children", "modified", "owner"];
         ctx.printer.rows(&columns, rows)?;
     } else {
-        ctx.printer.list(names.iter().map(|name| json!(name)).collect())?;
+        ctx.printer.list(names.into_iter().map(Value::String).collect())?;
     }
-
-    if !args.recursive
-        && let Some(warning) = error_messages::large_child_list_warning(&path, &names)
-    {
+    if let Some(warning) = warning {
         print_notice(&warning);
     }
     if args.stat {

@@ -11,7 +11,7 @@
 //! `mode`, `ttl` and `acl`. Empty lines and lines that start with `#` are skipped.
 
 use serde_json::{Value, json};
-use zk_wire::Acl;
+use zk_wire::{Acl, Code};
 use zkclient::calls::Mode;
 use zkclient::multi::{Outcome, Write};
 
@@ -23,7 +23,6 @@ use crate::output::acl_text;
 use crate::output::encoding::data_from_json;
 use crate::session::context::CommandContext;
 use crate::tree::create_mode::{mode_from_json, parse_mode};
-use crate::tree::walk::multi_failure;
 use crate::tree::znode::read_file;
 
 /// Runs the operations in a file atomically.
@@ -233,6 +232,22 @@ pub fn multi(ctx: &mut CommandContext<'_>, args: &MultiArgs) -> Result<()> {
         vec![json!(verb), json!(path), version]
     });
     ctx.printer.rows(&["op", "path", "version"], rows.collect())
+}
+
+/// Returns the failure that aborted a multi, if any. `operations` contains the name and path of
+/// each operation.
+fn multi_failure(outcomes: &[Outcome], operations: &[(String, String)]) -> Option<CommandFailure> {
+    for (index, outcome) in outcomes.iter().enumerate() {
+        if let Outcome::Failed(code) = outcome
+            && *code != Code::OK
+            && *code != Code::RUNTIME_INCONSISTENCY
+        {
+            let (name, path) = &operations[index];
+            let failure = CommandFailure::from_server_code(name, path, *code);
+            return Some(failure.with_context(format_args!("operation {}", index + 1)));
+        }
+    }
+    None
 }
 
 #[cfg(test)]

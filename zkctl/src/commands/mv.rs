@@ -1,7 +1,5 @@
 //! The `mv` command, which copies a subtree and then deletes the original.
 
-use std::collections::BTreeMap;
-
 use zk_wire::Code;
 use zk_wire::path::is_inside;
 
@@ -9,12 +7,12 @@ use crate::base::failure::{CommandFailure, Result, exit};
 use crate::output::progress::start_progress;
 use crate::session::client_session::ClientSession;
 use crate::session::context::{CommandContext, join};
-use crate::tree::compare::{DifferenceKind, differences, load_subtree};
+use crate::tree::compare::{ZnodePair, pairs};
 use crate::tree::copy::{
     CopyArgs, close_destination, copy_subtree, open_destination, print_summary, scan_source,
 };
-use crate::tree::subtree::{absolute_path, relative};
-use crate::tree::walk;
+use crate::tree::deletion;
+use crate::tree::subtree::{absolute_path, read, relative};
 
 /// Returns whether the copy would write into its own source. The two sessions may be connected to
 /// the same ensemble even if their addresses and chroots differ.
@@ -81,6 +79,10 @@ pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
     }
 
     let summary = copy_subtree(ctx, &from, &to, args, counters)?;
+    if args.how.dry_run {
+        close_destination(args.to_servers.as_ref(), to)?;
+        return print_summary(ctx, summary);
+    }
     let move_error =
         |reason: String| CommandFailure::new(exit::FAILED, format!("mv {source}: {reason}"));
     if summary.has_low_counter {
@@ -89,28 +91,32 @@ pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
         ));
     }
 
-    let nodes = load_subtree(ctx, &from, &source, false, false)?;
-    let versions: BTreeMap<_, _> =
-        nodes.values().map(|node| (absolute_path(&source, &node.relative), node.version)).collect();
-    let mut changes = differences(ctx, nodes, (&to, &target), false, false)?;
+    let mut versions = Vec::new();
+    let (mut changed, mut extra) = (None, None);
+    for pair in pairs(read(&from, &source, false, false), read(&to, &target, false, false)) {
+        ctx.check_interrupt()?;
+        let pair = pair?;
+        let path = absolute_path(&source, pair.relative());
+        match pair {
+            ZnodePair::Both(original, copy) if original.data == copy.data => {
+                versions.push((path, original.version));
+            }
+            ZnodePair::Right(_) => extra = extra.or(Some(path)),
+            _ => changed = changed.or(Some(path)),
+        }
+    }
     // Extra znodes in the target are harmless if they were there before the copy. If they were
     // copied and then deleted from the source, the move would bring them back.
-    changes.retain(|difference| {
-        difference.kind != DifferenceKind::Added || summary.written > versions.len() as u64
-    });
-    if let Some(first) = changes.first() {
+    if let Some(path) = changed.or(extra.filter(|_| summary.written > versions.len() as u64)) {
         return Err(move_error(format!(
-            "{} changed while it was being copied, so nothing was deleted; stop the clients that \
-             write to it, remove the copy, and try again",
-            absolute_path(&source, &first.relative)
+            "{path} changed while it was being copied, so nothing was deleted; stop the clients \
+             that write to it, remove the copy, and try again"
         )));
     }
 
-    let paths: Vec<String> = versions.keys().cloned().collect();
-    let progress = start_progress(ctx.shows_progress(), "deleting", paths.len() as u64);
-    let deleted = walk::delete_versions(&from, &paths, &|path| versions[path], &progress, &|| {
-        ctx.check_interrupt()
-    });
+    let progress = start_progress(ctx.shows_progress(), "deleting", versions.len() as u64);
+    let znodes = versions.iter().rev().map(|(path, version)| (path.as_str(), *version));
+    let deleted = deletion::delete(&from, znodes, &progress, &|| ctx.check_interrupt());
     drop(progress);
     deleted.map_err(|failure| match failure.code {
         Some(Code::BAD_VERSION | Code::NOT_EMPTY) => move_error(

@@ -16,7 +16,7 @@ use crate::output::acl_text;
 use crate::output::printer::{OutputFormat, print_notice};
 use crate::session::client_session::ClientSession;
 use crate::session::context::{CommandContext, child};
-use crate::tree::walk;
+use crate::tree::walk::SubtreeWalk;
 
 /// The znode under which all quotas are stored.
 pub const ROOT: &str = "/zookeeper/quota";
@@ -349,13 +349,15 @@ fn conflicting_quota(conn: &ClientSession, path: &str) -> Result<Option<String>>
 /// Returns the paths whose quotas are stored under `base`, which must be inside [`ROOT`].
 pub fn paths_with_quota(conn: &ClientSession, base: &str) -> Result<Vec<String>> {
     let mut paths = Vec::new();
-    let walked = walk::visit(conn, base, usize::MAX, |visit| {
-        if visit.children.iter().any(|name| name == LIMITS) {
-            let path = &visit.path[ROOT.len()..];
-            paths.push(if path.is_empty() { "/" } else { path }.to_owned());
-        }
-        Ok(())
-    });
+    let walked =
+        SubtreeWalk::new(conn, base).require_readable().try_for_each(|znode| -> Result<()> {
+            let znode = znode?;
+            if znode.children.iter().any(|name| name == LIMITS) {
+                let path = &znode.path[ROOT.len()..];
+                paths.push(if path.is_empty() { "/" } else { path }.to_owned());
+            }
+            Ok(())
+        });
     match walked {
         Err(failure) if failure.is_no_node() => Ok(paths),
         walked => walked.map(|()| paths),

@@ -9,8 +9,8 @@ use crate::base::host::ask_confirmation;
 use crate::output::printer::FailureCollector;
 use crate::output::progress::start_progress;
 use crate::session::context::CommandContext;
-use crate::tree::walk;
 use crate::tree::znode::version;
+use crate::tree::{deletion, walk};
 
 /// By default, `rm -R` asks for confirmation before it deletes more than this many znodes.
 const REMOVE_LIMIT: usize = 100;
@@ -36,6 +36,9 @@ pub struct RmArgs {
         conflicts_with = "recursive"
     )]
     pub version: i32,
+    /// Ignore znodes that do not exist
+    #[arg(short = 'f', long)]
+    pub force: bool,
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub yes: bool,
@@ -89,6 +92,7 @@ pub fn rm(ctx: &mut CommandContext<'_>, args: &RmArgs) -> Result<()> {
         };
         match result {
             Ok(paths) => targets.extend(paths),
+            Err(failure) if failure.is_no_node() && args.force => {}
             Err(failure) => failures.record(failure)?,
         }
     }
@@ -100,7 +104,10 @@ pub fn rm(ctx: &mut CommandContext<'_>, args: &RmArgs) -> Result<()> {
             confirm(&roots, targets.len())?;
         }
         let progress = start_progress(ctx.shows_progress(), "deleting", targets.len() as u64);
-        let deleted = walk::delete(&conn, &targets, &progress, &|| ctx.check_interrupt())?;
+        let deleted =
+            deletion::delete(&conn, deletion::children_first(&targets), &progress, &|| {
+                ctx.check_interrupt()
+            })?;
         if ctx.printer.is_json() {
             ctx.printer.value(&json!({ "deleted": deleted }))?;
         }

@@ -3,13 +3,13 @@
 use serde_json::{Map, Value, json};
 
 use crate::base::failure::{Result, exit};
-use crate::output::encoding::data_preview;
+use crate::output::encoding::{data_preview, put_data};
 use crate::output::printer::OutputFormat;
 use crate::output::style::TextStyle;
-use crate::session::client_session::ClientSession;
-use crate::session::context::{CommandContext, child};
+use crate::session::context::CommandContext;
 use crate::tree::listing::listing_root;
-use crate::tree::walk::{self, WalkStep};
+use crate::tree::pipeline::pipelined;
+use crate::tree::walk::{SubtreeWalk, UnreadableZnodes, WalkStep};
 
 /// Shows a subtree.
 #[derive(Clone, Debug, clap::Args)]
@@ -31,18 +31,44 @@ pub struct TreeArgs {
 pub fn tree(ctx: &mut CommandContext<'_>, args: &TreeArgs) -> Result<()> {
     let path = listing_root(ctx, &args.path)?;
     let conn = ctx.conn()?;
-    if ctx.printer.is_json() {
-        let value = node_json(&conn, &path, args, args.depth.unwrap_or(usize::MAX))?;
-        return ctx.printer.value(&value);
-    }
+    let reply_bytes = |step: &WalkStep| match step {
+        WalkStep::Readable(znode) if args.data => znode.data_bytes(),
+        _ => 0,
+    };
+    let start = |step: &WalkStep| match step {
+        WalkStep::Readable(znode) if args.data => conn.start_get(&znode.path).map(Some),
+        _ => Ok(None),
+    };
+    let walk = SubtreeWalk::new(&conn, &path).down_to(args.depth);
+    let steps = pipelined(walk, reply_bytes, start).map(|started| {
+        let (step, reply) = started?;
+        match reply.map(|reply| reply.wait()).transpose() {
+            Ok(contents) => Ok((step, contents.and_then(|(data, _)| data))),
+            Err(failure) if failure.is_no_node() || failure.exit_code == exit::NO_AUTH => {
+                Ok((step, None))
+            }
+            Err(failure) => Err(failure),
+        }
+    });
+    if ctx.printer.is_json() { print_json(ctx, args, steps) } else { draw(ctx, args, steps) }
+}
 
-    let depth_max = args.depth.unwrap_or(usize::MAX);
+/// A znode with its data, if that was requested and is not null.
+type TreeEntry = Result<(WalkStep, Option<Vec<u8>>)>;
+
+fn draw(
+    ctx: &mut CommandContext<'_>,
+    args: &TreeArgs,
+    entries: impl Iterator<Item = TreeEntry>,
+) -> Result<()> {
     // The number of siblings that remain to be printed at each level.
     let mut remaining: Vec<usize> = Vec::new();
     let mut count = 0u64;
-    let denied = walk::visit_all(&conn, &path, depth_max, |step| {
+    let mut denied = UnreadableZnodes::default();
+    for entry in entries {
         ctx.check_interrupt()?;
         count += 1;
+        let (step, data) = entry?;
         let (path, depth) = step.path_and_depth();
         remaining.truncate(depth);
         let mut line = String::new();
@@ -59,25 +85,27 @@ pub fn tree(ctx: &mut CommandContext<'_>, args: &TreeArgs) -> Result<()> {
         }
 
         let name = if depth == 0 { path } else { zk_wire::path::name(path) };
-        let WalkStep::Readable(visit) = step else {
-            return ctx.printer.text(&format!("{line}{name} (not permitted)\n"));
+        let znode = match &step {
+            WalkStep::Readable(znode) => znode,
+            WalkStep::Denied { failure, .. } => {
+                denied.add(failure);
+                ctx.printer.text(&format!("{line}{name} (not permitted)\n"))?;
+                continue;
+            }
         };
-        let style = if visit.stat.num_children > 0 { TextStyle::Parent } else { TextStyle::Plain };
+        let style = if znode.stat.num_children > 0 { TextStyle::Parent } else { TextStyle::Plain };
         ctx.printer.text(&std::mem::take(&mut line))?;
         ctx.printer.styled(style, name)?;
         if args.sizes {
-            line.push_str(&format!(" ({} bytes)", visit.stat.data_length));
+            line.push_str(&format!(" ({} bytes)", znode.stat.data_length));
         }
-        if args.data
-            && visit.stat.data_length > 0
-            && let Ok((Some(data), _)) = conn.get(&visit.path, false)
-        {
+        if let Some(data) = data.filter(|data| !data.is_empty()) {
             line.push_str(&format!(" = {}", data_preview(&data, 60)));
         }
-        remaining.push(visit.children.len());
+        remaining.push(znode.children.len());
         ctx.printer.text(&line)?;
-        ctx.printer.text("\n")
-    })?;
+        ctx.printer.text("\n")?;
+    }
 
     if ctx.printer.output == OutputFormat::Table {
         ctx.printer.text(&format!("{count} znodes\n"))?;
@@ -85,30 +113,44 @@ pub fn tree(ctx: &mut CommandContext<'_>, args: &TreeArgs) -> Result<()> {
     denied.check("tree")
 }
 
-/// Returns a subtree as nested JSON objects. The maximum path length bounds the recursion depth.
-fn node_json(conn: &ClientSession, path: &str, args: &TreeArgs, depth: usize) -> Result<Value> {
-    let (names, stat) = conn.children(path, false)?;
-    let mut object = Map::new();
-    object.insert("name".to_owned(), json!(zk_wire::path::name(path)));
-    object.insert("path".to_owned(), json!(path));
-    object.insert("bytes".to_owned(), json!(stat.data_length));
-    if args.data {
-        crate::output::encoding::put_data(&mut object, conn.get(path, false)?.0.as_deref());
-    }
-    if depth > 0 {
-        let mut children = Vec::new();
-        for name in &names {
-            match node_json(conn, &child(path, name), args, depth - 1) {
-                Ok(value) => children.push(value),
-                Err(failure) if failure.is_no_node() => {}
-                Err(failure) if failure.exit_code == exit::NO_AUTH => {
-                    children
-                        .push(json!({ "name": name, "path": child(path, name), "denied": true }));
-                }
-                Err(failure) => return Err(failure),
-            }
+/// Prints the subtree as nested objects, without keeping its data in memory.
+fn print_json(
+    ctx: &mut CommandContext<'_>,
+    args: &TreeArgs,
+    entries: impl Iterator<Item = TreeEntry>,
+) -> Result<()> {
+    let mut open_lists = 0;
+    let mut is_first_in_list = true;
+    for entry in entries {
+        ctx.check_interrupt()?;
+        let (step, data) = entry?;
+        let (path, depth) = step.path_and_depth();
+        ctx.printer.text(&"]}".repeat(open_lists - depth))?;
+        if open_lists > depth || !is_first_in_list {
+            ctx.printer.text(",")?;
         }
-        object.insert("children".to_owned(), Value::Array(children));
+
+        let mut object = Map::new();
+        object.insert("name".to_owned(), json!(zk_wire::path::name(path)));
+        object.insert("path".to_owned(), json!(path));
+        let mut has_list = false;
+        if let WalkStep::Readable(znode) = &step {
+            object.insert("bytes".to_owned(), json!(znode.stat.data_length));
+            if args.data {
+                put_data(&mut object, data.as_deref());
+            }
+            has_list = args.depth.is_none_or(|depth_max| depth < depth_max);
+        } else {
+            object.insert("denied".to_owned(), json!(true));
+        }
+        let mut text = Value::Object(object).to_string();
+        if has_list {
+            text.pop();
+            text.push_str(r#","children":["#);
+        }
+        ctx.printer.text(&text)?;
+        open_lists = depth + usize::from(has_list);
+        is_first_in_list = has_list;
     }
-    Ok(Value::Object(object))
+    ctx.printer.line(&"]}".repeat(open_lists))
 }

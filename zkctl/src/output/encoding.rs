@@ -62,12 +62,14 @@ pub fn hex_dump(bytes: &[u8]) -> String {
 
 /// Adds znode data to a JSON object, as `data` if it is UTF-8 or null, and as `data64` otherwise.
 pub fn put_data(object: &mut Map<String, Value>, data: Option<&[u8]>) {
-    match data.map(std::str::from_utf8) {
-        None => object.insert("data".to_owned(), Value::Null),
-        Some(Ok(text)) => object.insert("data".to_owned(), json!(text)),
-        Some(Err(_)) => {
-            object.insert("data64".to_owned(), json!(to_base64(data.unwrap_or_default())))
-        }
+    put_data_as(object, "data", data);
+}
+
+/// Works like [`put_data`], with the fields `name` and `name64`.
+pub fn put_data_as(object: &mut Map<String, Value>, name: &str, data: Option<&[u8]>) {
+    match data.map(std::str::from_utf8).transpose() {
+        Ok(text) => object.insert(name.to_owned(), json!(text)),
+        Err(_) => object.insert(format!("{name}64"), json!(data.map(to_base64))),
     };
 }
 

@@ -17,6 +17,9 @@ use crate::output::style::{TextStyle, has_colors, padded, width};
 /// The number of bytes to write to a terminal between checks for an interrupt.
 const CHUNK_BYTES: usize = 16 << 10;
 
+/// The widest cell to which a table pads the other cells of its column.
+const PADDED_WIDTH_MAX: usize = 100;
+
 /// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum OutputFormat {
@@ -312,7 +315,10 @@ fn format_table(columns: &[&str], rows: &[Vec<Value>], colors: bool) -> String {
     let lines: Vec<Vec<String>> =
         std::iter::once(headings).chain(rows.iter().map(format_row)).collect();
 
-    let widest = |index: usize| lines.iter().map(|line| width(&line[index])).max().unwrap_or(0);
+    let widest = |index: usize| {
+        let widths = lines.iter().map(|line| width(&line[index]));
+        widths.filter(|width| *width <= PADDED_WIDTH_MAX).max().unwrap_or(0)
+    };
     let widths: Vec<usize> = (0..columns.len()).map(widest).collect();
     let is_numeric: Vec<bool> = (0..columns.len())
         .map(|index| !rows.is_empty() && rows.iter().all(|row| row[index].is_number()))
@@ -329,7 +335,7 @@ fn format_table(columns: &[&str], rows: &[Vec<Value>], colors: bool) -> String {
             } else {
                 TextStyle::for_cell(columns[index], text)
             };
-            let padding = " ".repeat(widths[index] - width(text));
+            let padding = " ".repeat(widths[index].saturating_sub(width(text)));
             let text = style.paint(text, true);
             if is_numeric[index] {
                 line.push_str(&padding);
@@ -441,6 +447,13 @@ mod tests {
             "[{\"name\":\"a\",\"n\":7},{\"name\":\"long\",\"n\":123}]\n"
         );
         assert_eq!(show(OutputFormat::Table), "NAME    N\na       7\nlong  123\n");
+    }
+
+    #[test]
+    fn a_very_long_cell_does_not_widen_its_column() {
+        let long = "x".repeat(PADDED_WIDTH_MAX + 1);
+        let rows = [vec![json!(long), json!(1)], vec![json!("a"), json!(2)]];
+        assert_eq!(table(&["name", "n"], &rows), format!("NAME  N\n{long}  1\na     2\n"));
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::sync::Once;
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
 use zk_wire::path::check;
@@ -422,7 +422,7 @@ impl ClientSession {
         path: &str,
         call: Call<'_, R, E>,
     ) -> Result<PendingReply<R>> {
-        let (sender, receiver) = channel();
+        let (sender, receiver) = sync_channel(1);
         let started = self.client.start(call, move |reply| {
             // Sending fails if the command has ended and dropped the receiver.
             let _ = sender.send(reply);

@@ -1,96 +1,44 @@
-//! Compares subtrees, possibly across ensembles, for `diff` and `mv`.
+//! Pairs the znodes of two subtrees, possibly across ensembles, for `diff` and `mv`.
 
-use std::collections::BTreeMap;
-
-use serde_json::{Value, json};
+use std::cmp::Ordering;
 
 use crate::base::failure::Result;
-use crate::output::acl_text;
-use crate::output::encoding::data_preview;
-use crate::session::client_session::ClientSession;
-use crate::session::context::CommandContext;
-use crate::tree::subtree::{ZnodeRecord, read};
+use crate::tree::subtree::ZnodeRecord;
+use crate::tree::walk::order;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DifferenceKind {
-    Added,
-    Removed,
-    Data,
-    Acl,
-    Mode,
+/// The znodes that two subtrees have at one relative path.
+pub enum ZnodePair {
+    Left(ZnodeRecord),
+    Right(ZnodeRecord),
+    Both(ZnodeRecord, ZnodeRecord),
 }
 
-#[derive(Clone, Debug)]
-pub struct ZnodeDifference {
-    pub kind: DifferenceKind,
-    pub relative: String,
-    pub left: Value,
-    pub right: Value,
-}
-
-/// Reads a whole subtree into memory, keyed by relative path.
-pub fn load_subtree(
-    ctx: &CommandContext<'_>,
-    conn: &ClientSession,
-    root: &str,
-    with_acl: bool,
-    with_ephemerals: bool,
-) -> Result<BTreeMap<String, ZnodeRecord>> {
-    let mut nodes = BTreeMap::new();
-    read(conn, root, with_acl, with_ephemerals, |node| {
-        ctx.check_interrupt()?;
-        nodes.insert(node.relative.clone(), node);
-        Ok(())
-    })?;
-    Ok(nodes)
-}
-
-/// Compares the subtree in `old` with the live subtree at `root`, and returns the differences
-/// sorted by path.
-pub fn differences(
-    ctx: &CommandContext<'_>,
-    mut old: BTreeMap<String, ZnodeRecord>,
-    (conn, root): (&ClientSession, &str),
-    with_acl: bool,
-    with_ephemerals: bool,
-) -> Result<Vec<ZnodeDifference>> {
-    let mut differences = Vec::new();
-    let preview = |node: &ZnodeRecord| match &node.data {
-        Some(data) => json!(data_preview(data, 80)),
-        None => Value::Null,
-    };
-    let mut push = |kind, relative: &str, left, right| {
-        differences.push(ZnodeDifference { kind, relative: relative.to_owned(), left, right });
-    };
-
-    read(conn, root, with_acl, with_ephemerals, |node| {
-        ctx.check_interrupt()?;
-        let relative = node.relative.as_str();
-        let Some(before) = old.remove(relative) else {
-            push(DifferenceKind::Added, relative, Value::Null, preview(&node));
-            return Ok(());
-        };
-        if before.data != node.data {
-            push(DifferenceKind::Data, relative, preview(&before), preview(&node));
-        }
-        if before.mode != node.mode {
-            let name = |node: &ZnodeRecord| json!(format!("{:?}", node.mode));
-            push(DifferenceKind::Mode, relative, name(&before), name(&node));
-        }
-        if with_acl && before.acl != node.acl {
-            push(
-                DifferenceKind::Acl,
-                relative,
-                acl_text::to_json(&before.acl),
-                acl_text::to_json(&node.acl),
-            );
-        }
-        Ok(())
-    })?;
-
-    for node in old.values() {
-        push(DifferenceKind::Removed, &node.relative, preview(node), Value::Null);
+impl ZnodePair {
+    pub fn relative(&self) -> &str {
+        let (ZnodePair::Left(node) | ZnodePair::Right(node) | ZnodePair::Both(node, _)) = self;
+        &node.relative
     }
-    differences.sort_by(|a, b| a.relative.cmp(&b.relative));
-    Ok(differences)
+}
+
+/// Merges two streams that are in the order of a walk.
+pub fn pairs(
+    left: impl Iterator<Item = Result<ZnodeRecord>>,
+    right: impl Iterator<Item = Result<ZnodeRecord>>,
+) -> impl Iterator<Item = Result<ZnodePair>> {
+    let (mut left, mut right) = (left.peekable(), right.peekable());
+    std::iter::from_fn(move || {
+        let first = match (left.peek(), right.peek()) {
+            (Some(Ok(left)), Some(Ok(right))) => order(&left.relative, &right.relative),
+            (Some(Err(_)), _) | (_, None) => Ordering::Less,
+            (_, Some(_)) => Ordering::Greater,
+        };
+        Some(match first {
+            Ordering::Less => left.next()?.map(ZnodePair::Left),
+            Ordering::Greater => right.next()?.map(ZnodePair::Right),
+            Ordering::Equal => {
+                let (left, right) = (left.next()?, right.next()?);
+                left.and_then(|left| Ok(ZnodePair::Both(left, right?)))
+            }
+        })
+    })
 }

@@ -2,7 +2,6 @@
 
 use serde_json::json;
 use zk_wire::path::is_inside;
-use zkclient::calls::Mode;
 
 use crate::base::failure::{CommandFailure, Result};
 use crate::output::progress::start_progress;
@@ -28,6 +27,9 @@ pub struct CopyOptions {
     /// Preserve the data versions of the source, instead of starting new znodes at version 0
     #[arg(long)]
     pub exact: bool,
+    /// List the znodes that would be created or changed, without changing anything
+    #[arg(short = 'n', long)]
+    pub dry_run: bool,
 }
 
 /// The arguments of `cp` and `mv`.
@@ -40,6 +42,9 @@ pub struct CopyArgs {
     /// Write the copy to these servers
     #[arg(long, value_name = "SERVERS")]
     pub to_servers: Option<String>,
+    /// Accepted out of habit, because the whole subtree is always copied
+    #[arg(short = 'R', short_alias = 'r', long, hide = true)]
+    pub recursive: bool,
     #[command(flatten)]
     pub how: CopyOptions,
     #[command(flatten)]
@@ -56,12 +61,16 @@ impl CopyOptions {
         } else {
             OnExistingZnode::Refuse
         };
-        SubtreeWriter::new(conn, existing, !self.no_acl, self.exact, counters)
+        SubtreeWriter::new(conn, existing, !self.no_acl, self.exact, counters).dry_run(self.dry_run)
     }
 }
 
-/// Prints how many znodes a copy has written and skipped.
+/// Prints how many znodes a copy has written and skipped, or what a dry run would do.
 pub fn print_summary(ctx: &mut CommandContext<'_>, summary: WriteSummary) -> Result<()> {
+    if let Some(plan) = summary.plan {
+        let rows = plan.into_iter().map(|(action, path)| vec![json!(action), json!(path)]);
+        return ctx.printer.rows(&["action", "path"], rows.collect());
+    }
     let fields = [("written", summary.written), ("skipped", summary.skipped)];
     ctx.printer
         .record(fields.into_iter().map(|(name, count)| (name.to_owned(), json!(count))).collect())
@@ -102,14 +111,15 @@ pub fn scan_source(
     let mut counters = SequenceCounters::default();
     let mut ephemeral = None;
     from.stat(&source)?;
-    list(from, &source, |path, mode| {
-        if mode == Mode::Ephemeral {
-            ephemeral.get_or_insert_with(|| path.to_owned());
+    for znode in list(from, &source) {
+        ctx.check_interrupt()?;
+        let znode = znode?;
+        if znode.stat.ephemeral_owner == 0 {
+            counters.register(&absolute_path(&target, relative(&source, &znode.path)));
         } else {
-            counters.register(&absolute_path(&target, relative(&source, path)));
+            ephemeral.get_or_insert_with(|| znode.path.clone());
         }
-        ctx.check_interrupt()
-    })?;
+    }
     Ok((counters, ephemeral))
 }
 
@@ -130,11 +140,14 @@ pub fn copy_subtree(
     }
 
     args.keeper.check(from)?;
-    crate::tree::znode::create_parents(to, &target)?;
+    if !args.how.dry_run {
+        crate::tree::znode::create_parents(to, &target)?;
+    }
     let progress = start_progress(ctx.shows_progress(), "copying", 0);
     let mut writer = args.how.writer(to, counters);
-    let copied = read(from, &source, !args.how.no_acl, false, |node| {
+    let copied = read(from, &source, !args.how.no_acl, false).try_for_each(|node| {
         ctx.check_interrupt()?;
+        let node = node?;
         check_acl(&absolute_path(&source, &node.relative), &node.acl)?;
         progress.inc(1);
         writer.put(absolute_path(&target, &node.relative), node)

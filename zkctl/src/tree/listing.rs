@@ -1,12 +1,16 @@
 //! Utilities for commands that list znodes.
 
+use std::rc::Rc;
+
 use serde_json::{Value, json};
-use zk_wire::Stat;
+use zk_wire::{Acl, Stat};
 
 use crate::base::failure::{Result, exit};
 use crate::output::printer::{OutputFormat, date, hex, znode_kind};
+use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
-use crate::tree::walk::UnreadableZnodes;
+use crate::tree::pipeline::pipelined;
+use crate::tree::walk::{SubtreeWalk, UnreadableZnodes, Znode};
 
 /// Resolves the path to list. It defaults to the working znode in the shell, and to the root
 /// elsewhere.
@@ -15,6 +19,20 @@ pub fn listing_root(ctx: &CommandContext<'_>, argument: &str) -> Result<String> 
         ("", None) => Ok("/".to_owned()),
         _ => ctx.path(argument),
     }
+}
+
+/// Returns each znode of a subtree with its ACL, parents first.
+pub fn acls(
+    conn: &ClientSession,
+    root: &str,
+) -> impl Iterator<Item = Result<(Rc<Znode>, Vec<Acl>)>> {
+    let znodes = SubtreeWalk::new(conn, root).require_readable();
+    let started = pipelined(znodes, |_| 0, |znode| conn.start_get_acl(&znode.path));
+    started.filter_map(|started| match started.map(|(znode, reply)| (reply.wait(), znode)) {
+        Ok((Ok((acl, _)), znode)) => Some(Ok((znode, acl))),
+        Ok((Err(failure), znode)) if failure.is_no_node() && znode.depth > 0 => None,
+        Ok((Err(failure), _)) | Err(failure) => Some(Err(failure)),
+    })
 }
 
 /// Returns a znode's row for `ls -l`, or `None` if the znode has been deleted.

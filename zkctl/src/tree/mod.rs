@@ -1,6 +1,8 @@
 //! Operations on znodes and subtrees that several commands share.
 
 pub mod walk;
+pub mod pipeline;
+pub mod deletion;
 pub mod private_subtrees;
 pub mod znode;
 pub mod create_mode;

@@ -1,17 +1,15 @@
 //! Finds the znodes whose `world:anyone` entries `agent.privateSubtrees` restricts.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
-use zk_wire::{Acl, Stat, perms};
+use zk_wire::{Acl, perms};
 
 use crate::base::failure::Result;
 use crate::output::printer::printable;
-use crate::session::client_session::{ClientSession, PendingReply};
+use crate::session::client_session::ClientSession;
 use crate::session::context::child;
-use crate::tree::walk;
+use crate::tree::listing::acls;
 
-/// The number of ACLs that are requested in advance.
-const PREFETCH_COUNT: usize = 64;
 /// The number of restricted znodes that are named in a subtree. The others are only counted.
 const EXAMPLES_MAX: usize = 3;
 /// The number of subtrees that are named in a warning. The others are only counted.
@@ -141,17 +139,6 @@ fn visit_acls(
     top: &str,
     mut visitor: impl FnMut(&str, usize, &[Acl]),
 ) -> Result<()> {
-    let mut receive = |(path, depth, reply): (String, usize, PendingReply<(Vec<Acl>, Stat)>)| {
-        match reply.wait() {
-            Err(failure) if failure.is_no_node() => Ok(()),
-            result => result.map(|(acl, _)| visitor(&path, depth, &acl)),
-        }
-    };
-    let mut requested = VecDeque::new();
-    walk::visit(conn, top, usize::MAX, |znode| {
-        requested.push_back((znode.path.clone(), znode.depth, conn.start_get_acl(&znode.path)?));
-        let excess = requested.len().saturating_sub(PREFETCH_COUNT);
-        requested.drain(..excess).try_for_each(&mut receive)
-    })?;
-    requested.into_iter().try_for_each(receive)
+    acls(conn, top)
+        .try_for_each(|it| it.map(|(znode, acl)| visitor(&znode.path, znode.depth, &acl)))
 }

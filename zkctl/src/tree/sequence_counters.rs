@@ -19,9 +19,8 @@ use crate::base::failure::Result;
 use crate::output::printer::print_notice;
 use crate::session::client_session::ClientSession;
 use crate::session::context::child;
+use crate::tree::pipeline::pipelined;
 
-/// The number of stat requests to pipeline.
-const STAT_BATCH_SIZE: usize = 200;
 /// The maximum amount by which a counter is raised, in addition to the parent's child count.
 const RAISED_MAX: i32 = 100_000;
 /// The total size of the paths that one multi creates to raise a counter.
@@ -103,38 +102,35 @@ impl SequenceCounters {
         let is_relevant = |parent: &ParentSequenceCounter| {
             parent.source_counter.is_some() && (parent.needs_counter() || parent.children == 0)
         };
-        let parents: Vec<_> = self.0.iter().filter(|(_, parent)| is_relevant(parent)).collect();
+        let parents = self.0.iter().filter(|(_, parent)| is_relevant(parent)).map(Ok);
 
         let mut raised = Vec::new();
         let mut low = Vec::new();
         let mut unknown = Vec::new();
         let mut may_fail = false;
-        for batch in parents.chunks(STAT_BATCH_SIZE) {
-            let replies =
-                batch.iter().map(|(path, _)| conn.start_stat(path)).collect::<Result<Vec<_>>>()?;
-            for (reply, (path, parent)) in replies.into_iter().zip(batch) {
-                let actual = match reply.wait() {
-                    // The counter cannot be checked if the znode is unreadable or has been deleted.
-                    Err(failure) if matches!(failure.code, Some(Code::NO_AUTH | Code::NO_NODE)) => {
-                        continue;
-                    }
-                    stat => counter_of(&stat?),
-                };
-                let source_counter = parent.source_counter.unwrap_or(0);
-                let may_collide = parent.highest_sequence >= Some(actual);
-                let may_raise = parent.needs_counter()
-                    && source_counter - actual - parent.children <= RAISED_MAX;
-                if source_counter == 0 && may_collide {
-                    unknown.push(path.to_string());
-                } else if actual < source_counter
-                    && may_raise
-                    && raise(conn, path, source_counter - actual)?
-                {
-                    raised.push(path.to_string());
-                } else if actual < source_counter {
-                    low.push(format!("{path} ({actual}, not {source_counter})"));
-                    may_fail |= may_collide;
+        for started in pipelined(parents, |_| 0, |(path, _)| conn.start_stat(path)) {
+            let ((path, parent), reply) = started?;
+            let actual = match reply.wait() {
+                // The counter cannot be checked if the znode is unreadable or has been deleted.
+                Err(failure) if matches!(failure.code, Some(Code::NO_AUTH | Code::NO_NODE)) => {
+                    continue;
                 }
+                stat => counter_of(&stat?),
+            };
+            let source_counter = parent.source_counter.unwrap_or(0);
+            let may_collide = parent.highest_sequence >= Some(actual);
+            let may_raise =
+                parent.needs_counter() && source_counter - actual - parent.children <= RAISED_MAX;
+            if source_counter == 0 && may_collide {
+                unknown.push(path.to_string());
+            } else if actual < source_counter
+                && may_raise
+                && raise(conn, path, source_counter - actual)?
+            {
+                raised.push(path.to_string());
+            } else if actual < source_counter {
+                low.push(format!("{path} ({actual}, not {source_counter})"));
+                may_fail |= may_collide;
             }
         }
 

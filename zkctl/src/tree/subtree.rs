@@ -3,6 +3,8 @@
 //! Servers do not tell clients which znodes are containers or have a TTL, so these are copied as
 //! persistent znodes. An import file can still specify those modes explicitly.
 
+use std::rc::Rc;
+
 use serde_json::{Map, Value, json};
 use zk_wire::Acl;
 use zkclient::calls::Mode;
@@ -15,11 +17,9 @@ use crate::output::encoding::{data_from_json, put_data};
 use crate::session::client_session::ClientSession;
 use crate::session::context::child;
 use crate::tree::create_mode::mode_from_json;
+use crate::tree::pipeline::pipelined;
 use crate::tree::sequence_counters::counter_of;
-use crate::tree::walk;
-
-/// The number of znodes whose data and ACL requests are pipelined.
-const READ_BATCH: usize = 64;
+use crate::tree::walk::{SubtreeWalk, Znode};
 
 /// The last line of a failed export.
 pub const INCOMPLETE_LINE: &str = r#"{"error":"this export is incomplete"}"#;
@@ -56,81 +56,49 @@ pub fn read(
     root: &str,
     with_acl: bool,
     with_ephemerals: bool,
-    mut on_znode: impl FnMut(ZnodeRecord) -> Result<()>,
-) -> Result<()> {
-    let mut batch = Vec::new();
-    list(conn, root, |path, mode| {
-        if mode == Mode::Persistent || with_ephemerals {
-            batch.push((path.to_owned(), mode));
-        }
-        if batch.len() >= READ_BATCH {
-            read_batch(conn, root, with_acl, std::mem::take(&mut batch), &mut on_znode)?;
-        }
-        Ok(())
-    })?;
-    read_batch(conn, root, with_acl, batch, &mut on_znode)
+) -> impl Iterator<Item = Result<ZnodeRecord>> {
+    let is_wanted = move |znode: &Rc<Znode>| with_ephemerals || znode.stat.ephemeral_owner == 0;
+    let znodes = list(conn, root).filter(move |znode| znode.as_ref().map_or(true, is_wanted));
+    let start = move |znode: &Rc<Znode>| {
+        let data = conn.start_get(&znode.path)?;
+        Ok((data, with_acl.then(|| conn.start_get_acl(&znode.path)).transpose()?))
+    };
+    pipelined(znodes, |znode| znode.data_bytes(), start).filter_map(move |started| {
+        let record = started.and_then(|(znode, (data, acl))| {
+            let acl = acl.map_or_else(|| Ok(Acl::open()), |acl| acl.wait().map(|(acl, _)| acl));
+            match data.wait().and_then(|contents| Ok((contents, acl?))) {
+                Ok(((data, stat), acl)) => Ok(Some(ZnodeRecord {
+                    relative: relative(root, &znode.path).to_owned(),
+                    data,
+                    acl,
+                    mode: if znode.stat.ephemeral_owner == 0 {
+                        Mode::Persistent
+                    } else {
+                        Mode::Ephemeral
+                    },
+                    version: stat.version,
+                    counter: counter_of(&stat),
+                })),
+                // The znode was deleted after it was listed.
+                Err(failure) if failure.is_no_node() && znode.depth > 0 => Ok(None),
+                Err(failure) => Err(failure),
+            }
+        });
+        record.transpose()
+    })
 }
 
-/// Calls `on_znode` with the path and mode of each znode that [`read`] considers, including
-/// ephemeral znodes.
-pub fn list(
-    conn: &ClientSession,
-    root: &str,
-    mut on_znode: impl FnMut(&str, Mode) -> Result<()>,
-) -> Result<()> {
+/// Returns the znodes that [`read`] considers, including ephemeral znodes.
+pub fn list(conn: &ClientSession, root: &str) -> impl Iterator<Item = Result<Rc<Znode>>> {
     let skips_reserved = root == "/" && conn.chroot().is_empty();
-    walk::visit(conn, root, usize::MAX, |visit| {
-        if skips_reserved && is_reserved_path(&visit.path) {
-            return Ok(());
-        }
-        let mode = if visit.stat.ephemeral_owner == 0 { Mode::Persistent } else { Mode::Ephemeral };
-        on_znode(&visit.path, mode)
+    SubtreeWalk::new(conn, root).require_readable().filter(move |znode| {
+        !(skips_reserved && znode.as_ref().is_ok_and(|znode| is_reserved_path(&znode.path)))
     })
 }
 
 /// Returns `path` relative to the subtree's `root`.
 pub fn relative<'p>(root: &str, path: &'p str) -> &'p str {
     path[root.len()..].trim_start_matches('/')
-}
-
-/// Reads the data and ACLs of a batch, with pipelined requests.
-fn read_batch(
-    conn: &ClientSession,
-    root: &str,
-    with_acl: bool,
-    batch: Vec<(String, Mode)>,
-    on_znode: &mut dyn FnMut(ZnodeRecord) -> Result<()>,
-) -> Result<()> {
-    let mut pending = Vec::with_capacity(batch.len());
-    for (path, mode) in batch {
-        let data = conn.start_get(&path)?;
-        let acl = if with_acl { Some(conn.start_get_acl(&path)?) } else { None };
-        pending.push((path, mode, data, acl));
-    }
-
-    for (path, mode, data, acl) in pending {
-        let result = data.wait().and_then(|contents| match acl {
-            Some(acl) => Ok((contents, acl.wait()?.0)),
-            None => Ok((contents, Acl::open())),
-        });
-        match result {
-            Ok(((data, stat), acl)) => {
-                let relative = relative(root, &path).to_owned();
-                on_znode(ZnodeRecord {
-                    relative,
-                    data,
-                    acl,
-                    mode,
-                    version: stat.version,
-                    counter: counter_of(&stat),
-                })?;
-            }
-            // The znode was deleted after it was listed.
-            Err(failure) if failure.is_no_node() && path != root => {}
-            Err(failure) => return Err(failure),
-        }
-    }
-    Ok(())
 }
 
 /// Rejects an ACL with a masked digest, because no client could match a copy of that entry.

@@ -1,73 +1,218 @@
-//! Traverses and deletes subtrees.
+//! Traverses a subtree depth first and in name order, with pipelined requests.
 //!
-//! Other clients may change a subtree during a traversal, so znodes that disappear are skipped. A
-//! traversal keeps only the unvisited paths in memory, whereas a deletion keeps all paths.
+//! The walk requests the known znodes that come first in that order, whatever their parents, and
+//! keeps the replies until their turn. It therefore gets at most [`REQUESTS_MAX`] znodes ahead for
+//! each level of the subtree. It reads no data, and skips znodes that other clients delete.
 
-use indicatif::ProgressBar;
-use zkclient::multi::{Outcome, Write};
+use std::cmp::Ordering;
+use std::collections::{BinaryHeap, HashMap, VecDeque};
+use std::path::Path;
+use std::rc::Rc;
 
-use zk_wire::{Code, Stat};
+use zk_wire::Stat;
 
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::session::client_session::{ClientSession, PendingReply};
 use crate::session::context::child;
+use crate::tree::pipeline::REQUESTS_MAX;
 
-/// The number of deletes per multi. Even with 4 KB paths, the request stays below 1 MB.
-const DELETE_BATCH_SIZE: usize = 200;
-
-/// The number of znodes whose child lists are requested in advance.
-const PREFETCH_COUNT: usize = 64;
-
-struct UnvisitedZnode {
-    path: String,
-    depth: usize,
-    reply: Option<PendingReply<(Vec<String>, Stat)>>,
-}
-
-pub struct VisitedZnode {
+/// A znode that a walk has listed.
+pub struct Znode {
     pub path: String,
-    /// The depth below the root of the traversal, which has depth 0.
+    /// The depth below the root of the walk, which has depth 0.
     pub depth: usize,
     pub stat: Stat,
     /// The sorted names of the znode's children.
     pub children: Vec<String>,
 }
 
-/// Visits `root` and its descendants down to `depth_max`, depth first and in name order. Fails if
-/// the root is missing or a znode is unreadable.
-pub fn visit(
-    conn: &ClientSession,
-    root: &str,
-    depth_max: usize,
-    mut visitor: impl FnMut(&VisitedZnode) -> Result<()>,
-) -> Result<()> {
-    walk(conn, root, depth_max, |step| match step {
-        WalkStep::Readable(visit) => visitor(visit),
-        WalkStep::Denied { failure, .. } => Err((*failure).clone()),
-    })
+impl Znode {
+    pub fn data_bytes(&self) -> usize {
+        self.stat.data_length.max(0) as usize
+    }
 }
 
-/// A znode encountered during a traversal.
-pub enum WalkStep<'a> {
-    /// A znode that the session may read.
-    Readable(&'a VisitedZnode),
+/// A znode encountered during a walk.
+pub enum WalkStep {
+    Readable(Rc<Znode>),
     /// A znode that the session may not read, so only its path is known.
     Denied {
-        path: &'a str,
-        /// The depth below the root of the traversal.
+        path: String,
         depth: usize,
-        /// The permission error that the server returned.
-        failure: &'a CommandFailure,
+        failure: CommandFailure,
     },
 }
 
-impl WalkStep<'_> {
+impl WalkStep {
     /// Returns the znode's path and depth.
     pub fn path_and_depth(&self) -> (&str, usize) {
         match self {
-            WalkStep::Readable(visit) => (&visit.path, visit.depth),
+            WalkStep::Readable(znode) => (&znode.path, znode.depth),
             WalkStep::Denied { path, depth, .. } => (path, *depth),
         }
+    }
+}
+
+/// Compares two paths by the order in which a walk visits them.
+pub fn order(left: &str, right: &str) -> Ordering {
+    Path::new(left).cmp(Path::new(right))
+}
+
+/// One child of a parent, from which the later children can be reached.
+struct ChildCursor {
+    path: String,
+    parent: Rc<Znode>,
+    index: usize,
+}
+
+impl ChildCursor {
+    fn at(parent: &Rc<Znode>, index: usize) -> Option<ChildCursor> {
+        let path = child(&parent.path, parent.children.get(index)?);
+        Some(ChildCursor { path, parent: Rc::clone(parent), index })
+    }
+
+    fn next_sibling(&self) -> Option<ChildCursor> {
+        ChildCursor::at(&self.parent, self.index + 1)
+    }
+}
+
+/// The greatest cursor is the one that is visited first.
+impl Ord for ChildCursor {
+    fn cmp(&self, other: &ChildCursor) -> Ordering {
+        order(&other.path, &self.path)
+    }
+}
+
+impl PartialOrd for ChildCursor {
+    fn partial_cmp(&self, other: &ChildCursor) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for ChildCursor {
+    fn eq(&self, other: &ChildCursor) -> bool {
+        self.path == other.path
+    }
+}
+
+impl Eq for ChildCursor {}
+
+type PendingListing = PendingReply<(Vec<String>, Stat)>;
+
+/// An iterator over a subtree. It fails if the root is missing or unreadable.
+pub struct SubtreeWalk<'a> {
+    conn: &'a ClientSession,
+    /// The root, until it has been visited.
+    root: Option<String>,
+    depth_max: usize,
+    /// The next znode to visit on each level.
+    unvisited: Vec<ChildCursor>,
+    unrequested: BinaryHeap<ChildCursor>,
+    requested: VecDeque<(ChildCursor, PendingListing)>,
+    /// The replies that have arrived before their turn.
+    listed: HashMap<String, Result<Rc<Znode>>>,
+}
+
+impl<'a> SubtreeWalk<'a> {
+    pub fn new(conn: &'a ClientSession, root: &str) -> SubtreeWalk<'a> {
+        SubtreeWalk {
+            conn,
+            root: Some(root.to_owned()),
+            depth_max: usize::MAX,
+            unvisited: Vec::new(),
+            unrequested: BinaryHeap::new(),
+            requested: VecDeque::new(),
+            listed: HashMap::new(),
+        }
+    }
+
+    /// Leaves out the znodes that are more than `depth_max` levels below the root.
+    pub fn down_to(self, depth_max: Option<usize>) -> SubtreeWalk<'a> {
+        SubtreeWalk { depth_max: depth_max.unwrap_or(usize::MAX), ..self }
+    }
+
+    /// Turns each unreadable znode into an error.
+    pub fn require_readable(self) -> impl Iterator<Item = Result<Rc<Znode>>> + 'a {
+        self.map(|step| match step? {
+            WalkStep::Readable(znode) => Ok(znode),
+            WalkStep::Denied { failure, .. } => Err(failure),
+        })
+    }
+
+    fn first_child(&self, znode: &Rc<Znode>) -> Option<ChildCursor> {
+        ChildCursor::at(znode, 0).filter(|_| znode.depth < self.depth_max)
+    }
+
+    fn on_listed(&mut self, path: String, depth: usize, listing: (Vec<String>, Stat)) -> Rc<Znode> {
+        let (mut children, stat) = listing;
+        children.sort_unstable();
+        let znode = Rc::new(Znode { path, depth, stat, children });
+        self.unrequested.extend(self.first_child(&znode));
+        znode
+    }
+
+    /// Receives one reply. Requests are added in bursts, which saves system calls.
+    fn receive(&mut self) -> Result<()> {
+        if self.requested.len() <= REQUESTS_MAX / 2 {
+            while self.requested.len() < REQUESTS_MAX
+                && let Some(cursor) = self.unrequested.pop()
+            {
+                self.unrequested.extend(cursor.next_sibling());
+                let reply = self.conn.start_children(&cursor.path)?;
+                self.requested.push_back((cursor, reply));
+            }
+        }
+        let (ChildCursor { path, parent, .. }, reply) =
+            self.requested.pop_front().expect("an unvisited znode is listed, requested or known");
+        let listed = match reply.wait() {
+            Err(failure) if failure.code.is_none() => return Err(failure),
+            listing => listing.map(|it| self.on_listed(path.clone(), parent.depth + 1, it)),
+        };
+        self.listed.insert(path, listed);
+        Ok(())
+    }
+
+    fn visit(&mut self, znode: Rc<Znode>) -> WalkStep {
+        self.unvisited.extend(self.first_child(&znode));
+        WalkStep::Readable(znode)
+    }
+
+    fn step(&mut self) -> Result<Option<WalkStep>> {
+        if let Some(root) = self.root.take() {
+            let listing = self.conn.children(&root, false)?;
+            let znode = self.on_listed(root, 0, listing);
+            return Ok(Some(self.visit(znode)));
+        }
+        while let Some(cursor) = self.unvisited.pop() {
+            self.unvisited.extend(cursor.next_sibling());
+            let ChildCursor { path, parent, .. } = cursor;
+            let listed = loop {
+                match self.listed.remove(&path) {
+                    Some(listed) => break listed,
+                    None => self.receive()?,
+                }
+            };
+            match listed {
+                Ok(znode) => return Ok(Some(self.visit(znode))),
+                Err(failure) if failure.is_no_node() => {}
+                Err(failure) if failure.exit_code == exit::NO_AUTH => {
+                    return Ok(Some(WalkStep::Denied { path, depth: parent.depth + 1, failure }));
+                }
+                // Repeat the request as a blocking call, which diagnoses the exact cause.
+                Err(failure) => {
+                    return Err(self.conn.children(&path, false).err().unwrap_or(failure));
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl Iterator for SubtreeWalk<'_> {
+    type Item = Result<WalkStep>;
+
+    fn next(&mut self) -> Option<Result<WalkStep>> {
+        self.step().inspect_err(|_| self.unvisited.clear()).transpose()
     }
 }
 
@@ -85,6 +230,18 @@ impl UnreadableZnodes {
         self.first.get_or_insert_with(|| failure.clone());
     }
 
+    /// Records the unreadable znodes of a walk, and returns the others.
+    pub fn skip_in(&mut self, walk: SubtreeWalk<'_>) -> impl Iterator<Item = Result<Rc<Znode>>> {
+        walk.filter_map(|step| match step {
+            Ok(WalkStep::Readable(znode)) => Some(Ok(znode)),
+            Ok(WalkStep::Denied { failure, .. }) => {
+                self.add(&failure);
+                None
+            }
+            Err(failure) => Some(Err(failure)),
+        })
+    }
+
     /// Fails if any znode was skipped, reporting the count and the first error.
     pub fn check(self, verb: &str) -> Result<()> {
         match (self.first, self.count) {
@@ -98,148 +255,7 @@ impl UnreadableZnodes {
     }
 }
 
-/// Traverses like [`visit`], but skips unreadable znodes. This is meant for read-only commands.
-pub fn visit_readable(
-    conn: &ClientSession,
-    root: &str,
-    depth_max: usize,
-    mut visitor: impl FnMut(&VisitedZnode) -> Result<()>,
-) -> Result<UnreadableZnodes> {
-    visit_all(conn, root, depth_max, |step| match step {
-        WalkStep::Readable(visit) => visitor(visit),
-        WalkStep::Denied { .. } => Ok(()),
-    })
-}
-
-/// Traverses like [`visit_readable`], but also passes unreadable znodes to `visitor`.
-pub fn visit_all(
-    conn: &ClientSession,
-    root: &str,
-    depth_max: usize,
-    mut visitor: impl FnMut(&WalkStep<'_>) -> Result<()>,
-) -> Result<UnreadableZnodes> {
-    let mut denied = UnreadableZnodes::default();
-    walk(conn, root, depth_max, |step| {
-        if let WalkStep::Denied { failure, .. } = step {
-            denied.add(failure);
-        }
-        visitor(step)
-    })?;
-    Ok(denied)
-}
-
-fn walk(
-    conn: &ClientSession,
-    root: &str,
-    depth_max: usize,
-    mut visitor: impl FnMut(&WalkStep<'_>) -> Result<()>,
-) -> Result<()> {
-    let mut stack = vec![UnvisitedZnode { path: root.to_owned(), depth: 0, reply: None }];
-    loop {
-        // Prefetch, so that the walk does not pay one round trip per znode.
-        for next in stack.iter_mut().rev().take(PREFETCH_COUNT).filter(|next| next.reply.is_none())
-        {
-            next.reply = Some(conn.start_children(&next.path)?);
-        }
-
-        let Some(UnvisitedZnode { path, depth, reply }) = stack.pop() else { return Ok(()) };
-        let reply = reply.expect("the top of the stack has just been prefetched");
-        let (children, stat) = match reply.wait() {
-            Ok((mut children, stat)) => {
-                children.sort();
-                (children, stat)
-            }
-            Err(failure) if failure.is_no_node() && depth > 0 => continue,
-            Err(failure) if failure.exit_code == exit::NO_AUTH && depth > 0 => {
-                visitor(&WalkStep::Denied { path: &path, depth, failure: &failure })?;
-                continue;
-            }
-            // Repeat the request as a blocking call, which diagnoses the exact cause.
-            Err(failure) if failure.code.is_some() => {
-                return Err(conn.children(&path, false).err().unwrap_or(failure));
-            }
-            Err(failure) => return Err(failure),
-        };
-
-        let visit = VisitedZnode { path, depth, stat, children };
-        visitor(&WalkStep::Readable(&visit))?;
-        if depth < depth_max {
-            let names = visit.children.iter().rev();
-            stack.extend(names.map(|name| UnvisitedZnode {
-                path: child(&visit.path, name),
-                depth: depth + 1,
-                reply: None,
-            }));
-        }
-    }
-}
-
 /// Returns all paths in the subtree at `root`, with parents before their children.
 pub fn paths(conn: &ClientSession, root: &str) -> Result<Vec<String>> {
-    let mut paths = Vec::new();
-    visit(conn, root, usize::MAX, |visit| {
-        paths.push(visit.path.clone());
-        Ok(())
-    })?;
-    Ok(paths)
-}
-
-/// Deletes `paths` in reverse order and in batches, and returns how many were deleted. Missing
-/// znodes are ignored, but a newly created child causes an error.
-pub fn delete(
-    conn: &ClientSession,
-    paths: &[String],
-    progress: &ProgressBar,
-    check_interrupt: &dyn Fn() -> Result<()>,
-) -> Result<u64> {
-    delete_versions(conn, paths, &|_| -1, progress, check_interrupt)
-}
-
-/// Deletes like [`delete`], but also fails if a znode's version differs from `version_of(path)`.
-pub fn delete_versions(
-    conn: &ClientSession,
-    paths: &[String],
-    version_of: &dyn Fn(&str) -> i32,
-    progress: &ProgressBar,
-    check_interrupt: &dyn Fn() -> Result<()>,
-) -> Result<u64> {
-    let mut deleted = 0;
-    for batch in paths.rchunks(DELETE_BATCH_SIZE) {
-        check_interrupt()?;
-        let writes: Vec<Write<'_>> =
-            batch.iter().rev().map(|path| Write::Delete(path, version_of(path))).collect();
-        let outcomes = conn.multi(&writes)?;
-        if outcomes.iter().all(|outcome| *outcome == Outcome::Deleted) {
-            deleted += batch.len() as u64;
-        } else {
-            for path in batch.iter().rev() {
-                match conn.delete(path, version_of(path)) {
-                    Ok(()) => deleted += 1,
-                    Err(failure) if failure.is_no_node() => {}
-                    Err(failure) => return Err(failure),
-                }
-            }
-        }
-        progress.inc(batch.len() as u64);
-    }
-    Ok(deleted)
-}
-
-/// Returns the failure that aborted a multi, if any. `operations` contains the name and path of
-/// each operation.
-pub fn multi_failure(
-    outcomes: &[Outcome],
-    operations: &[(String, String)],
-) -> Option<CommandFailure> {
-    for (index, outcome) in outcomes.iter().enumerate() {
-        if let Outcome::Failed(code) = outcome
-            && *code != Code::OK
-            && *code != Code::RUNTIME_INCONSISTENCY
-        {
-            let (name, path) = &operations[index];
-            let failure = CommandFailure::from_server_code(name, path, *code);
-            return Some(failure.with_context(format_args!("operation {}", index + 1)));
-        }
-    }
-    None
+    SubtreeWalk::new(conn, root).require_readable().map(|znode| Ok(znode?.path.clone())).collect()
 }

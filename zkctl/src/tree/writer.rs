@@ -4,7 +4,7 @@
 //! is too large, its znodes are written individually, which also identifies the znode at fault.
 //!
 //! A multi cannot set a sequence counter or a version, so znodes that need one get a separate
-//! request. These requests are pipelined unless an existing znode must stop the copy.
+//! request. These requests are pipelined unless an existing znode among them must stop the copy.
 //!
 //! No step exposes data to a client that the final ACL excludes. See [`interim_acl`].
 
@@ -18,15 +18,16 @@ use crate::session::client_session::ClientSession;
 use crate::tree::interim_acl::{
     self, AWAITS_CHILDREN, AWAITS_DATA, grants_everyone, is_interim, reveals_more,
 };
+use crate::tree::pipeline::pipelined;
 use crate::tree::restricted_parents::check_without_login;
 use crate::tree::sequence_counters::{self, SequenceCounters};
 use crate::tree::subtree::ZnodeRecord;
 
 /// The maximum number of znodes to write in one transaction.
-const BATCH_ZNODES_MAX: usize = 200;
+pub const BATCH_ZNODES_MAX: usize = 200;
 
 /// The size limit of a batch, which stays well below the server's default request limit of 1 MB.
-const BATCH_BYTES_MAX: usize = 200 << 10;
+pub const BATCH_BYTES_MAX: usize = 200 << 10;
 
 /// The smallest data size for which a lost connection is attributed to an oversized request.
 const LARGE_BYTES_MIN: usize = 16 << 10;
@@ -43,7 +44,7 @@ pub enum OnExistingZnode {
 }
 
 /// The outcome of writing a subtree.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct WriteSummary {
     /// The number of znodes that were created or overwritten.
     pub written: u64,
@@ -51,6 +52,8 @@ pub struct WriteSummary {
     pub skipped: u64,
     /// Whether a counter is so low that a sequential create can fail.
     pub has_low_counter: bool,
+    /// In a dry run, the action and the path of each write that was left out.
+    pub plan: Option<Vec<(&'static str, String)>>,
 }
 
 /// A znode queued for writing, with the initial version and counter to create it with.
@@ -80,6 +83,13 @@ enum AclUpdateOrder {
     AfterData,
     /// The ACL must be restricted first, because the current ACL could reveal the new data.
     BeforeData,
+}
+
+/// How an existing znode differs from the one to be written.
+#[derive(Clone, Copy)]
+struct ExistingZnode {
+    acl_change: AclUpdateOrder,
+    has_same_data: bool,
 }
 
 /// A batching writer that recreates znodes through a session.
@@ -131,6 +141,12 @@ impl<'a> SubtreeWriter<'a> {
             deferred_acls: Vec::new(),
             summary: WriteSummary::default(),
         }
+    }
+
+    /// Makes the writer only record its plan in the summary, if `is_dry_run` is set.
+    pub fn dry_run(mut self, is_dry_run: bool) -> SubtreeWriter<'a> {
+        self.summary.plan = is_dry_run.then(Vec::new);
+        self
     }
 
     /// Queues a znode to be written at the absolute `path`.
@@ -192,9 +208,8 @@ impl<'a> SubtreeWriter<'a> {
     pub fn finish(mut self, read_result: Result<()>) -> Result<WriteSummary> {
         let written = read_result.and_then(|()| self.flush()).and_then(|()| self.settle_counters());
         let deferred = std::mem::take(&mut self.deferred_acls);
-        let acls_set = deferred.chunks(BATCH_ZNODES_MAX).try_for_each(|acls| {
-            self.set_acls(acls.iter().map(|(path, acl)| (path.as_str(), acl.as_slice())))
-        });
+        let acls_set =
+            self.set_acls(deferred.iter().map(|(path, acl)| (path.as_str(), acl.as_slice())));
 
         match (written.and(acls_set), self.summary.written) {
             (Ok(()), _) if std::ptr::eq(self.conn, self.caller) => Ok(self.summary),
@@ -209,6 +224,9 @@ impl<'a> SubtreeWriter<'a> {
     }
 
     fn settle_counters(&mut self) -> Result<()> {
+        if self.summary.plan.is_some() {
+            return Ok(());
+        }
         if self.with_versions && self.can_restore == Some(false) {
             print_notice(
                 "versions are not preserved, because the server or its leader does not run a \
@@ -239,6 +257,10 @@ impl<'a> SubtreeWriter<'a> {
                 return Err(already_exists("/"));
             }
             OnExistingZnode::Skip => self.summary.skipped += 1,
+            _ if let Some(plan) = &mut self.summary.plan => {
+                let differs = data != node.data || self.with_acl && acl != node.acl;
+                plan.extend(differs.then(|| ("overwrite", "/".to_owned())));
+            }
             _ => {
                 if self.overwrite("/", node)? {
                     self.deferred_acls.push(("/".to_owned(), node.acl.clone()));
@@ -253,17 +275,52 @@ impl<'a> SubtreeWriter<'a> {
     pub fn flush(&mut self) -> Result<()> {
         let batch = std::mem::take(&mut self.batch);
         self.bytes = 0;
-        if self.can_restore == Some(true)
-            && batch.len() > 1
-            && self.existing != OnExistingZnode::Refuse
-            && batch.iter().all(BatchEntry::can_be_restored)
-            && !batch.iter().all(BatchEntry::is_plain)
-        {
-            return self.restore_all(&batch);
+        if self.summary.plan.is_some() {
+            return self.extend_plan(batch);
         }
+        let is_restored =
+            !batch.iter().all(BatchEntry::is_plain) && self.can_restore != Some(false);
+        if is_restored && batch.len() > 1 {
+            let existing = self.probe_existing(&batch)?;
+            if self.existing != OnExistingZnode::Refuse && existing.iter().all(Option::is_some) {
+                return self.write_runs(&batch, false);
+            }
+            if self.can_restore == Some(true)
+                && batch.iter().all(BatchEntry::can_be_restored)
+                && (self.existing != OnExistingZnode::Refuse
+                    || existing.iter().all(Option::is_none))
+            {
+                return self.restore_all(&batch);
+            }
+        }
+        self.write_runs(&batch, is_restored)
+    }
 
-        let can_restore = self.can_restore != Some(false);
-        for run in batch.chunk_by(|a, b| !can_restore || a.is_plain() && b.is_plain()) {
+    fn extend_plan(&mut self, batch: Vec<BatchEntry>) -> Result<()> {
+        for (existing, BatchEntry { path, .. }) in
+            self.probe_existing(&batch)?.into_iter().zip(batch)
+        {
+            let action = match (existing, self.existing) {
+                (None, _) => "create",
+                (Some(_), OnExistingZnode::Refuse) => return Err(already_exists(&path)),
+                (
+                    Some(ExistingZnode {
+                        acl_change: AclUpdateOrder::Unchanged,
+                        has_same_data: true,
+                    }),
+                    _,
+                )
+                | (Some(_), OnExistingZnode::Skip) => continue,
+                (Some(_), OnExistingZnode::Overwrite) => "overwrite",
+            };
+            self.summary.plan.get_or_insert_default().push((action, path));
+        }
+        Ok(())
+    }
+
+    /// Writes a batch in multis. If `is_restored`, they leave out the znodes that are not plain.
+    fn write_runs(&mut self, batch: &[BatchEntry], is_restored: bool) -> Result<()> {
+        for run in batch.chunk_by(|a, b| !is_restored || a.is_plain() && b.is_plain()) {
             if run.len() == 1 || !self.write_as_multi(run)? {
                 for entry in run {
                     self.write_one(entry)?;
@@ -306,23 +363,34 @@ impl<'a> SubtreeWriter<'a> {
         self.summary.written += 1;
     }
 
-    /// Returns the ACL change for each znode in `batch`, or `None` for a znode that does not exist.
-    /// The server is not queried if existing znodes are an error anyway.
-    fn probe_existing(&self, batch: &[BatchEntry]) -> Result<Vec<Option<AclUpdateOrder>>> {
-        if self.existing == OnExistingZnode::Refuse {
-            return Ok(vec![None; batch.len()]);
-        }
+    /// Compares each znode in `batch` with the destination, where it may not exist. Data is read only
+    /// to overwrite it, and only if it has the same length, so it fits the batch's size limit.
+    fn probe_existing(&self, batch: &[BatchEntry]) -> Result<Vec<Option<ExistingZnode>>> {
         let requests = batch.iter().map(|entry| self.conn.start_get_acl(&entry.path));
         let replies = requests.collect::<Result<Vec<_>>>()?.into_iter().zip(batch);
-        let changes = replies.map(|(reply, entry)| match reply.wait() {
-            Ok((acl, _)) => Ok(Some(self.acl_change(Some(&acl), &entry.node))),
-            Err(failure) if failure.is_no_node() => Ok(None),
-            Err(failure) if failure.exit_code == exit::NO_AUTH => {
-                Ok(Some(self.acl_change(None, &entry.node)))
-            }
-            Err(failure) => Err(failure),
+        let mut probes = Vec::new();
+        for (reply, BatchEntry { path, node, .. }) in replies {
+            probes.push(match reply.wait() {
+                Ok((acl, stat)) => {
+                    let may_be_same = self.existing == OnExistingZnode::Overwrite
+                        && stat.data_length as usize == node.data.as_ref().map_or(0, Vec::len);
+                    let data = may_be_same.then(|| self.conn.start_get(path)).transpose()?;
+                    Some((self.acl_change(Some(&acl), node), data))
+                }
+                Err(failure) if failure.is_no_node() => None,
+                Err(failure) if failure.exit_code == exit::NO_AUTH => {
+                    Some((self.acl_change(None, node), None))
+                }
+                Err(failure) => return Err(failure),
+            });
+        }
+        let existing = probes.into_iter().zip(batch).map(|(probe, entry)| {
+            let (acl_change, data) = probe?;
+            let data = data.and_then(|reply| reply.wait().ok());
+            let has_same_data = data.is_some_and(|(data, _)| data == entry.node.data);
+            Some(ExistingZnode { acl_change, has_same_data })
         });
-        changes.collect()
+        Ok(existing.collect())
     }
 
     /// Determines when an existing znode's ACL must change. `current` is `None` if the session may
@@ -342,8 +410,12 @@ impl<'a> SubtreeWriter<'a> {
         let initial_acls = batch.iter().map(|entry| self.initial_acl(entry));
         let initial_acls = initial_acls.collect::<Result<Vec<_>>>()?;
         let overwrites = self.existing == OnExistingZnode::Overwrite;
-        let changes = self.probe_existing(batch)?;
-        if overwrites && changes.contains(&Some(AclUpdateOrder::BeforeData)) {
+        let changes = match self.existing {
+            OnExistingZnode::Refuse => vec![None; batch.len()],
+            _ => self.probe_existing(batch)?,
+        };
+        let mut existing = changes.iter().flatten();
+        if overwrites && existing.any(|znode| znode.acl_change == AclUpdateOrder::BeforeData) {
             return Ok(false);
         }
 
@@ -353,7 +425,7 @@ impl<'a> SubtreeWriter<'a> {
             if changes[index].is_none() {
                 let acl = initial_acls[index].as_ref().unwrap_or(&node.acl);
                 writes.push(Write::Create { path, data, acl, mode: node.mode });
-            } else if overwrites {
+            } else if overwrites && changes[index].is_some_and(|znode| !znode.has_same_data) {
                 writes.push(Write::Set(path, data, -1));
             }
         }
@@ -365,13 +437,14 @@ impl<'a> SubtreeWriter<'a> {
                 _ => return Ok(false),
             }
         }
-        self.summary.written += writes.len() as u64;
-        self.summary.skipped += (batch.len() - writes.len()) as u64;
+        let skipped = if overwrites { 0 } else { batch.len() - writes.len() };
+        self.summary.written += (batch.len() - skipped) as u64;
+        self.summary.skipped += skipped as u64;
 
         let mut immediate_acls = Vec::new();
         for (entry, change) in batch.iter().zip(changes) {
             let needs_acl = match change {
-                Some(change) => change != AclUpdateOrder::Unchanged && overwrites,
+                Some(znode) => znode.acl_change != AclUpdateOrder::Unchanged && overwrites,
                 None => self.has_initial_acl(entry),
             };
             if needs_acl && entry.blocks_children {
@@ -570,18 +643,13 @@ impl<'a> SubtreeWriter<'a> {
 
     /// Sets ACLs with pipelined requests, because a multi cannot contain `setACL` operations.
     fn set_acls<'b>(&self, acls: impl Iterator<Item = (&'b str, &'b [Acl])>) -> Result<()> {
-        let replies = acls
-            .map(|(path, acl)| self.conn.start_set_acl(path, acl))
-            .collect::<Result<Vec<_>>>()?;
-        for reply in replies {
-            reply.wait()?;
-        }
-        Ok(())
+        let start = |&(path, acl): &(&str, &[Acl])| self.conn.start_set_acl(path, acl);
+        pipelined(acls.map(Ok), |_| 0, start).try_for_each(|started| started?.1.wait().map(drop))
     }
 }
 
 /// Returns whether `failure` has the error code that zk-agent sends for an oversized request.
-fn is_too_large(failure: &CommandFailure) -> bool {
+pub fn is_too_large(failure: &CommandFailure) -> bool {
     failure.code == Some(Code::CONNECTION_LOSS)
 }
 

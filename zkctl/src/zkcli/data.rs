@@ -13,7 +13,8 @@ use crate::output::printer::printable;
 use crate::output::progress::start_progress;
 use crate::session::context::child;
 use crate::tree::create_mode::mode_from_flags;
-use crate::tree::walk;
+use crate::tree::deletion;
+use crate::tree::walk::{self, SubtreeWalk, WalkStep};
 
 /// The maximum TTL, which must fit in 40 bits.
 const TTL_MS_MAX: i64 = 0xff_ffff_ffff;
@@ -147,7 +148,12 @@ impl ZkcliShell<'_> {
         let znode = validate_path(&options.words[1])?;
         let paths =
             walk::paths(self.conn(), znode).map_err(|failure| request_error(znode, &failure))?;
-        let deleted = walk::delete(self.conn(), &paths, &start_progress(false, "", 0), &|| Ok(()));
+        let deleted = deletion::delete(
+            self.conn(),
+            deletion::children_first(&paths),
+            &start_progress(false, "", 0),
+            &|| Ok(()),
+        );
         if deleted.is_err() {
             self.out.flush()?;
             eprintln!("Failed to delete some node(s) in the subtree!");
@@ -191,6 +197,9 @@ impl ZkcliShell<'_> {
     pub(super) fn ls(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let znode = validate_path(&options.words[1])?;
         let watch = options.has("w");
+        if options.has("R") && !watch {
+            return self.list_subtree(znode);
+        }
         if options.has("R") {
             return self.visit(znode, watch, &mut |cli, path| Ok(writeln!(cli.out, "{path}")?));
         }
@@ -201,6 +210,26 @@ impl ZkcliShell<'_> {
         }
         writeln!(self.out, "[{}]", names.join(", "))?;
         self.print_stat_if_asked(options, &stat)
+    }
+
+    /// Prints what [`Self::visit`] would visit, with pipelined requests.
+    fn list_subtree(&mut self, root: &str) -> ZkcliResult {
+        let conn = self.conn.as_ref().expect("commands are dispatched only while connected");
+        conn.get(root, false).map_err(|failure| request_error(root, &failure))?;
+        writeln!(self.out, "{root}")?;
+        for step in SubtreeWalk::new(conn, root) {
+            match step.map_err(|failure| request_error(root, &failure))? {
+                WalkStep::Readable(znode) => {
+                    for name in &znode.children {
+                        writeln!(self.out, "{}", child(&znode.path, name))?;
+                    }
+                }
+                WalkStep::Denied { path, failure, .. } => {
+                    return Err(request_error(&path, &failure));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Traverses a subtree in zkCli's order, which visits all children of a znode before descending

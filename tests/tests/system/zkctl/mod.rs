@@ -26,6 +26,7 @@ mod hosts;
 mod in_place;
 mod jobs;
 mod keeper_source;
+mod large_trees;
 mod maintenance_jobs;
 mod messages;
 mod private_subtrees;
