@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
-use std::time::{Duration, Instant};
 
 use zk_core::replica::saved_identities;
 use zk_core::{ConnId, Event};
@@ -18,9 +17,6 @@ use crate::net::clients::framing::XidWidth;
 use crate::net::clients::readmission::TlsReadmission;
 use crate::settings::PortTlsMode;
 use crate::sys::clock;
-
-/// A shorter hold is likely to expire before the server serves, so it does not limit verification.
-const USEFUL_HOLD_MS_MIN: i64 = 150;
 
 impl RunningServer {
     /// Returns whether stopping now would hand any connections over to the service manager.
@@ -162,7 +158,7 @@ impl RunningServer {
     }
 
     fn adopt_admitted(&mut self, mut inherited: AdoptedConnections) {
-        // If time runs out, the clients that must reconnect are those with the most time to do so.
+        // At a connection limit, the clients with the most time to reconnect are closed.
         inherited.conns.sort_by_key(|(conn, _)| conn.due_ms);
         let mut readmission = match inherited.tls_admission.check(&self.clients.tls_admission) {
             Ok(()) => self.clients.table.tls_readmission().ok_or("TLS is turned off".to_owned()),
@@ -170,12 +166,10 @@ impl RunningServer {
         };
 
         if let Ok(readmission) = &mut readmission {
-            let conns = inherited.conns.iter().map(|(conn, _)| conn);
             let now_ms = clock::now().mono_ms;
-            let holds = conns.clone().map(|conn| (conn.due_ms - now_ms, conn.peer));
-            let (time, limiting_client) = verification_time(holds);
-            let certificates = conns.filter_map(|conn| conn.tls.as_ref()?.certificate.as_deref());
-            readmission.verify_chains(certificates, Instant::now() + time, limiting_client);
+            readmission.verify_chains(inherited.conns.iter().filter_map(|(conn, _)| {
+                Some((conn.tls.as_ref()?.certificate.as_deref()?, conn.due_ms - now_ms))
+            }));
         }
 
         let mut states = Vec::new();
@@ -238,18 +232,6 @@ impl RunningServer {
     }
 }
 
-/// Returns how long certificates may be verified, and the client whose hold limits that time.
-/// `holds` contains the milliseconds that are left for each client.
-///
-/// A third of the shortest hold remains for adopting the connections and finding the leader, so
-/// slow certificates close only their own connections.
-fn verification_time<C: Ord>(holds: impl Iterator<Item = (i64, C)>) -> (Duration, Option<C>) {
-    let useful_holds = holds.filter(|(hold_ms, _)| *hold_ms >= USEFUL_HOLD_MS_MIN);
-    let (hold_ms, client) = useful_holds.min().unzip();
-    let hold_ms = hold_ms.unwrap_or(USEFUL_HOLD_MS_MIN);
-    (Duration::from_millis((hold_ms - hold_ms / 3) as u64), client)
-}
-
 fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
     let count: usize = closed.values().sum();
     let mut line = format!("{HANDED_OVER} connections={connections} closed={count}");
@@ -263,22 +245,5 @@ fn log_handed_over(connections: usize, closed: &BTreeMap<&str, usize>) {
     }
     if connections + count > 0 {
         log::info!("{line}");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn verification_ends_well_before_the_shortest_hold() {
-        let time_ms = |holds_ms: &[i64]| {
-            let (time, client) = verification_time(holds_ms.iter().copied().zip(0..));
-            (time.as_millis(), client)
-        };
-        assert_eq!(time_ms(&[3000, 900, 3000]), (600, Some(1)));
-        assert_eq!(time_ms(&[3000, 130, 1800]), (1200, Some(2)));
-        assert_eq!(time_ms(&[3000, -5]), (2000, Some(0)));
-        assert_eq!(time_ms(&[]), (100, None));
     }
 }

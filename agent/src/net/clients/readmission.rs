@@ -1,9 +1,11 @@
 //! Decides whether a TLS connection from the previous process would be admitted now.
 //!
-//! Each distinct chain is verified once. Whatever cannot be verified in time is refused.
+//! Each distinct chain is verified once. A chain that cannot be verified within its own client's
+//! hold is refused, and the holds of other clients play no part in that.
 
+use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -21,6 +23,9 @@ const LOOKUPS_TIMEOUT: Duration = Duration::from_millis(250);
 const THREADS_MAX: usize = 8;
 /// The number of chains for which an additional thread is worthwhile.
 const CHAINS_PER_THREAD: usize = 64;
+const NOT_VERIFIED: &str = "the client's certificate was not verified in time; its hold lasts for \
+                            agent.holdMs or a third of its session timeout, so raise whichever is \
+                            less";
 
 /// The TLS state of a connection while it is handed over.
 #[derive(Debug, PartialEq, Eq)]
@@ -42,8 +47,6 @@ pub struct TlsReadmission {
     ids: ClientIdSource,
     /// The time left for DNS lookups, or `None` if host names are not verified.
     lookup_time_left: Option<Duration>,
-    /// The client whose hold has limited the time for verification.
-    limiting_client: Option<SocketAddr>,
     chains: HashMap<CertificateChain, Result<AdmittedClient, String>>,
     hosts: HashMap<(CertificateChain, IpAddr), Result<(), String>>,
 }
@@ -54,32 +57,25 @@ impl TlsReadmission {
             server,
             ids,
             lookup_time_left: checks_hosts.then_some(LOOKUPS_TIMEOUT),
-            limiting_client: None,
             chains: HashMap::new(),
             hosts: HashMap::new(),
         }
     }
 
-    /// Verifies as many of the certificates as possible before `deadline`, but leaves time for
-    /// the later DNS lookups. [`Self::readmit`] refuses all other certificates.
-    pub fn verify_chains<'a>(
-        &mut self,
-        certificates: impl Iterator<Item = &'a ClientCertificate>,
-        deadline: Instant,
-        limiting_client: Option<SocketAddr>,
-    ) {
-        self.limiting_client = limiting_client;
-        let time = deadline.saturating_duration_since(Instant::now());
-        let reserved = self.lookup_time_left.unwrap_or_default().min(time / 3);
-        let chains_deadline = deadline - reserved;
-
+    /// Verifies the certificates, each of which comes with the milliseconds left of its client's
+    /// hold. [`Self::readmit`] refuses the certificates for which the time has run out.
+    pub fn verify_chains<'a>(&mut self, holds: impl Iterator<Item = (&'a ClientCertificate, i64)>) {
+        let started = Instant::now();
+        let mut distinct = schedule(holds, self.lookup_time_left.unwrap_or_default());
         let mut seen = HashSet::new();
-        let distinct = Vec::from_iter(certificates.filter(|each| seen.insert(&each.chain)));
+        distinct.retain(|(certificate, _)| seen.insert(&certificate.chain));
+
         let next_index = AtomicUsize::new(0);
+        let take_next = || distinct.get(next_index.fetch_add(1, Ordering::Relaxed));
         let verify_some = || {
             let mut verdicts = Vec::new();
-            while Instant::now() < chains_deadline
-                && let Some(certificate) = distinct.get(next_index.fetch_add(1, Ordering::Relaxed))
+            while let Some((certificate, time_limit)) = take_next()
+                && started.elapsed() < *time_limit
             {
                 verdicts.push((certificate.chain.clone(), self.verify_chain(certificate)));
             }
@@ -102,11 +98,6 @@ impl TlsReadmission {
             verdicts
         });
         self.chains.extend(verdicts);
-
-        if let Some(time_left) = &mut self.lookup_time_left {
-            *time_left =
-                deadline.saturating_duration_since(Instant::now()).clamp(reserved, *time_left);
-        }
     }
 
     /// Continues the TLS connection of the client at `peer`.
@@ -135,17 +126,7 @@ impl TlsReadmission {
         let Some(certificate) = certificate else {
             return self.admit(CertificateChain::default());
         };
-        self.chains.get(&certificate.chain).cloned().unwrap_or_else(|| Err(self.explain_timeout()))
-    }
-
-    fn explain_timeout(&self) -> String {
-        let client =
-            self.limiting_client.map(|peer| format!(" (the shortest hold was for {peer})"));
-        format!(
-            "the client's certificate was not verified in time{}; a hold lasts for agent.holdMs or a \
-             third of the session timeout, so raise whichever is less",
-            client.unwrap_or_default()
-        )
+        self.chains.get(&certificate.chain).cloned().unwrap_or_else(|| Err(NOT_VERIFIED.to_owned()))
     }
 
     fn verify_chain(&self, certificate: &ClientCertificate) -> Result<AdmittedClient, String> {
@@ -169,5 +150,34 @@ impl TlsReadmission {
             verdict
         });
         verdict.clone()
+    }
+}
+
+/// Returns the order in which to verify certificates, and the time after which each is skipped.
+///
+/// A third of a hold remains for adopting the connection and finding the leader, and some more for
+/// `lookups`. The longest holds come first, so later work never outlasts a verified client's hold.
+fn schedule<C>(holds: impl Iterator<Item = (C, i64)>, lookups: Duration) -> Vec<(C, Duration)> {
+    let mut limits = Vec::from_iter(holds.map(|(certificate, hold_ms)| {
+        let time = Duration::from_millis(hold_ms.max(0) as u64) * 2 / 3;
+        (certificate, time - lookups.min(time / 3))
+    }));
+    limits.sort_by_key(|(_, time)| Reverse(*time));
+    limits
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_hold_limits_only_its_own_certificate() {
+        let limits_ms = |lookups| {
+            let holds = [("short", 900), ("long", 3000), ("expired", -5)];
+            let limits = schedule(holds.into_iter(), lookups);
+            Vec::from_iter(limits.into_iter().map(|(name, time)| (name, time.as_millis())))
+        };
+        assert_eq!(limits_ms(Duration::ZERO), [("long", 2000), ("short", 600), ("expired", 0)]);
+        assert_eq!(limits_ms(LOOKUPS_TIMEOUT), [("long", 1750), ("short", 400), ("expired", 0)]);
     }
 }
