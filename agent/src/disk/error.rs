@@ -101,6 +101,13 @@ impl DiskError {
         matches!(self, DiskError::Io { error, .. } if error.kind() == io::ErrorKind::NotFound)
     }
 
+    /// Returns whether a listed file has since been removed, even if a new file now has its name.
+    /// A broken symbolic link was not removed.
+    pub fn is_purged_file(&self) -> bool {
+        self.is_missing_file()
+            && matches!(self, DiskError::Io { path, .. } if path.exists() || !path.is_symlink())
+    }
+
     /// Returns whether the log or the snapshots are damaged, which a member can repair by fetching
     /// the leader's data.
     ///

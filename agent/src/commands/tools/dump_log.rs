@@ -174,7 +174,7 @@ pub fn dump(
 /// Returns the file at or below `input` that caused `error` by being deleted or recycled.
 fn purged_file<'e>(error: &'e DiskError, input: &Path) -> Option<&'e Path> {
     let (DiskError::Io { path, .. } | DiskError::Corrupt { path, .. }) = error else { return None };
-    (path.starts_with(input) && is_purged(path)).then_some(path)
+    (path.starts_with(input) && (error.is_purged_file() || is_purged(path))).then_some(path)
 }
 
 /// Removes the advice to cut the log from a corruption error. The damage may predate the snapshots,

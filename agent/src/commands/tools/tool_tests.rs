@@ -13,7 +13,7 @@ use zk_wire::{Op, StatPersisted, Writer, Zxid};
 use super::backup_writer::{BackupOptions, write_backup};
 use super::dump_log::{DumpOptions, dump};
 use super::truncate_log::truncate_segment;
-use super::verify::{FileVerdict, verify};
+use super::verify::{FileVerdict, VerifyFinding, verify};
 use crate::commands::args::{AgentCommand, parse};
 use crate::disk::apache::export::ZooKeeperSnapshotWriter;
 use crate::disk::directory::identity::save_epochs;
@@ -21,6 +21,8 @@ use crate::disk::directory::layout::{list_segments, segment_path, snapshot_path}
 use crate::disk::directory::past_files::keep_as_past;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::log::allocator::LogSpaceAllowance;
+use crate::disk::log::segment::SegmentHeader;
+use crate::disk::log::segment_set::ListedSegment;
 use crate::disk::recover;
 use crate::disk::recovery::salvage::salvage;
 use crate::disk::snapshots::snapshot::SnapshotFile;
@@ -160,6 +162,54 @@ fn a_purge_fails_a_dump_only_if_it_leaves_a_gap_in_the_output() {
     let mut options = DumpOptions::default();
     options.filter.path = Some("/unchanged".to_owned());
     assert_eq!(dump_during_purge(&options).unwrap(), 0);
+}
+
+/// Gives a segment a new salt, as a server does when it recycles the file under the same name.
+fn recycle(test: &TempDir, serial: u64) {
+    let path = segment(test, serial);
+    let header = ListedSegment::read(&path, None).unwrap().header.unwrap();
+    let recycled = SegmentHeader { salt: 1, ..header };
+    fs::File::options()
+        .write(true)
+        .open(path)
+        .unwrap()
+        .write_all_at(&recycled.encode(), 0)
+        .unwrap();
+}
+
+/// Returns a populated directory whose fourth segment is unused.
+fn dir_with_unused_segment() -> TempDir {
+    let test = populated_dir();
+    let third = ListedSegment::read(&segment(&test, 3), None).unwrap().header.unwrap();
+    fs::write(segment(&test, 4), SegmentHeader { serial: 4, ..third }.encode()).unwrap();
+    fs::File::options().write(true).open(segment(&test, 4)).unwrap().set_len(third.size).unwrap();
+    test
+}
+
+#[test]
+fn verify_skips_a_segment_that_is_recycled_under_the_same_name() {
+    for serial in [3, 4] {
+        let test = dir_with_unused_segment();
+        let mut on_finding = |finding: VerifyFinding| {
+            assert_eq!(finding.verdict, FileVerdict::Good, "{finding:?}");
+            if finding.line.contains("log-0000000000000001") {
+                recycle(&test, serial);
+            }
+        };
+        assert!(verify(test.path(), None, &mut on_finding, &mut |_, _| ()).unwrap());
+    }
+}
+
+#[test]
+fn a_recycled_segment_fails_a_dump_only_if_it_had_transactions() {
+    let dump_while_recycling = |serial| {
+        let test = dir_with_unused_segment();
+        let mut progress = |_, _| recycle(&test, serial);
+        dump(test.path(), &DumpOptions::default(), &mut Vec::new(), &mut progress)
+    };
+    assert_eq!(dump_while_recycling(4).unwrap().shown, 30);
+    let error = dump_while_recycling(3).unwrap_err();
+    assert!(error.to_string().contains("the server has purged this file"), "{error}");
 }
 
 #[test]

@@ -249,6 +249,7 @@ impl DirectoryVerifier<'_> {
             });
             match (read, first_gap) {
                 _ if is_purged(&segment.path) => {}
+                (Err(error), _) if error.is_purged_file() => {}
                 (Err(error), _) => return Err(error),
                 (Ok(_), Some(gap)) => damaged.push(DiskError::from(gap).cause()),
                 (Ok(_), None) => {
@@ -342,11 +343,12 @@ impl DirectoryVerifier<'_> {
 /// Returns the error that the server would report for these files at startup, if any. If the server
 /// is running, only the durable part of its log is checked.
 fn startup_error(dirs: &DataPaths) -> Result<Option<DiskError>> {
+    let is_running = || is_locked(&dirs.data.join(LOCK));
     let mut retries = ReadRetries::default();
     loop {
-        let is_running = is_locked(&dirs.data.join(LOCK));
-        match load_as_at_startup(dirs, is_running) {
-            Err(_) if is_running && retries.wait() => {}
+        let was_running = is_running();
+        match load_as_at_startup(dirs, was_running) {
+            Err(_) if (was_running || is_running()) && retries.wait() => {}
             Err(error @ DiskError::Io { .. }) => return Err(error),
             result => return Ok(result.err()),
         }

@@ -13,7 +13,6 @@ use super::cursor::{LogCursor, ReadStopReason, RecordHead, SegmentFile};
 use super::segment::{HeaderError, RECORDS_START, SegmentHeader, SegmentInfo};
 use crate::disk::directory::layout::list_segments;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
-use crate::disk::files::is_purged;
 use crate::disk::source::MappedFile;
 
 /// A gap in the log, where transactions are missing or unreadable.
@@ -279,7 +278,7 @@ impl SegmentSet {
         // mistaken for a gap.
         for (serial, path) in files.iter().rev() {
             match ListedSegment::read(path, Some(*serial)) {
-                Err(error) if error.is_missing_file() && is_purged(path) => {}
+                Err(error) if error.is_purged_file() => {}
                 listed => segments.push(listed?),
             }
         }
@@ -354,6 +353,15 @@ impl SegmentSet {
         index: usize,
         visit: &mut LogItemVisitor<'_>,
     ) -> Result<ControlFlow<()>> {
+        let is_past_end = || self.segments[index..].iter().all(|segment| segment.first.is_none());
+        match self.read_listed(index, visit) {
+            // A restart recycles the unused segments, which had nothing to read.
+            Err(error) if error.is_purged_file() && is_past_end() => Ok(ControlFlow::Break(())),
+            result => result,
+        }
+    }
+
+    fn read_listed(&self, index: usize, visit: &mut LogItemVisitor<'_>) -> Result<ControlFlow<()>> {
         let segment = &self.segments[index];
         let next = self.segments.get(index + 1).filter(|next| next.serial == segment.serial + 1);
         if visit(LogItem::Segment(segment))?.is_break() {
