@@ -71,8 +71,8 @@ pub(super) struct ConnectFailures {
     by_address: Vec<(SocketAddr, ConnectFailure)>,
     /// Whether the current attempt has received data in a different protocol.
     pub(super) saw_other_protocol: bool,
-    /// The size of the largest unanswered request when the last established connection ended.
-    lost_bytes: u32,
+    /// See [`Session::oversized_bytes`].
+    pub(super) oversized_bytes: Option<u32>,
     /// Whether the server ended the session because the client had not authenticated.
     pub(super) lacks_login: bool,
 }
@@ -84,7 +84,7 @@ impl ConnectFailures {
 
     /// Records that the client closed the connection itself, so no request caused the disconnect.
     pub(super) fn on_server_switch(&mut self) {
-        self.lost_bytes = 0;
+        self.oversized_bytes = None;
     }
 }
 
@@ -95,7 +95,7 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         if self.state.is_connected() {
             // The limit does not include the frame's four-byte length prefix.
             let largest = self.pending.iter().map(|pending| pending.bytes - 4).max();
-            self.failures.lost_bytes = largest.unwrap_or(0);
+            self.failures.oversized_bytes = largest.filter(|bytes| *bytes > REQUEST_BYTES_DEFAULT);
             return;
         }
 
@@ -147,10 +147,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         self.failures.lacks_login
     }
 
-    /// Returns the size of the largest request that was unanswered when the last connection ended,
-    /// if it exceeds [`REQUEST_BYTES_DEFAULT`].
+    /// Returns the size of the last request that this connection's server rejected as too large.
+    /// Otherwise, returns that of the largest request that was unanswered when the last connection
+    /// ended, if it exceeds [`REQUEST_BYTES_DEFAULT`].
     pub fn oversized_bytes(&self) -> Option<u32> {
-        let bytes = self.failures.lost_bytes;
-        (bytes > REQUEST_BYTES_DEFAULT).then_some(bytes)
+        self.failures.oversized_bytes
     }
 }

@@ -172,6 +172,9 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
             self.finish_close();
             return Ok(());
         }
+        if header.code == Code::CONNECTION_LOSS {
+            self.failures.oversized_bytes = Some(pending.bytes - 4);
+        }
         if pending.seq == 0 && header.code != Code::OK {
             // The watches could not be restored. Continuing would silently lose events.
             return Err(Error::Server(header.code));

@@ -11,7 +11,7 @@ use zk_config::packaged_unit::SERVICE_SOCKET;
 use zk_wire::{Acl, Code};
 
 /// The default value of `jute.maxbuffer`.
-pub const REQUEST_BYTES_MAX: usize = 0xfffff;
+const REQUEST_BYTES_MAX: usize = 0xfffff;
 
 /// The root of the subtree that is reserved for the server's own metadata.
 pub const RESERVED_ROOT: &str = "/zookeeper";
@@ -106,11 +106,11 @@ pub const SESSION_EXPIRED: &str =
     "the session has expired; its ephemeral znodes and watches are gone";
 
 /// Describes a request that exceeded the server's size limit.
-pub fn too_large(bytes: usize) -> String {
+pub fn too_large(bytes: u32) -> String {
     format!(
-        "{bytes} bytes is more than the server accepts (jute.maxbuffer limits the whole request, \
-         to {REQUEST_BYTES_MAX} bytes by default); send less data, or raise the limit on all \
-         servers and clients. While any member runs ZooKeeper, a zk-agent leader also enforces \
+        "a request of {bytes} bytes is more than the server accepts (jute.maxbuffer, by default \
+         {REQUEST_BYTES_MAX} bytes); send less data, or raise the limit on all servers and \
+         clients. While any member runs ZooKeeper, a zk-agent leader also enforces \
          agent.zookeeperMaxBuffer"
     )
 }

@@ -296,11 +296,8 @@ impl ClientSession {
         } else {
             checked(path)?;
         }
-        let request = RequestDetails {
-            acl,
-            ttl_ms: mode.parts().2,
-            ..RequestDetails::with_data("create", path, data)
-        };
+        let request =
+            RequestDetails { acl, ttl_ms: mode.parts().2, ..RequestDetails::new("create", path) };
         self.write(request, calls::create(path, data, acl, mode)).map(|(path, _)| path)
     }
 
@@ -315,11 +312,8 @@ impl ClientSession {
     ) -> Result<()> {
         let result =
             self.client.run(calls::restore(checked(path)?, data, acl, mode, version, counter));
-        let request = RequestDetails {
-            acl,
-            ttl_ms: mode.parts().2,
-            ..RequestDetails::with_data("create", path, data)
-        };
+        let request =
+            RequestDetails { acl, ttl_ms: mode.parts().2, ..RequestDetails::new("create", path) };
         result.map_err(|error| self.diagnose(request, &error))
     }
 
@@ -351,10 +345,7 @@ impl ClientSession {
 
     /// Sets a znode's data. A `version` of -1 matches any version.
     pub fn set(&self, path: &str, data: Option<&[u8]>, version: i32) -> Result<Stat> {
-        self.write(
-            RequestDetails::with_data("set", path, data),
-            calls::set(checked(path)?, data, version),
-        )
+        self.write(RequestDetails::new("set", path), calls::set(checked(path)?, data, version))
     }
 
     pub fn get_acl(&self, path: &str) -> Result<(Vec<Acl>, Stat)> {
@@ -496,18 +487,15 @@ impl ClientSession {
 
     /// Runs the writes in one transaction, and returns the outcome of each.
     pub fn multi(&self, writes: &[Write<'_>]) -> Result<Vec<Outcome>> {
-        let mut bytes = 0;
         for write in writes {
-            let (path, data) = match write {
-                Write::Create { path: "/", data, .. } => ("/", *data),
-                Write::Create { path, data, .. } => (path.trim_end_matches('/'), *data),
-                Write::Set(path, data, _) => (*path, *data),
-                Write::Delete(path, _) | Write::Check(path, _) => (*path, None),
-            };
-            bytes += checked(path)?.len() + data.map_or(0, <[u8]>::len);
+            checked(match write {
+                Write::Create { path: "/", .. } => "/",
+                Write::Create { path, .. } => path.trim_end_matches('/'),
+                Write::Set(path, ..) | Write::Delete(path, _) | Write::Check(path, _) => path,
+            })?;
         }
 
-        let request = RequestDetails { bytes, ..RequestDetails::new("multi", "") };
+        let request = RequestDetails::new("multi", "");
         multi::check_writes(&self.client, writes)
             .map_err(|error| self.diagnose(request, &error))?;
         self.write(request, multi::multi(writes))

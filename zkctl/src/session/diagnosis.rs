@@ -6,7 +6,7 @@
 use zk_wire::{Acl, Code, perms};
 use zkclient::{Client, Error, calls};
 
-use crate::base::error_messages::{self, REQUEST_BYTES_MAX};
+use crate::base::error_messages;
 use crate::base::failure::CommandFailure;
 use crate::output::acl_text;
 use crate::session::interruptible;
@@ -18,8 +18,6 @@ pub struct RequestDetails<'a> {
     pub operation: &'a str,
     /// The znode path, or an empty string if the operation has none.
     pub path: &'a str,
-    /// The size of the request's data.
-    pub bytes: usize,
     /// The ACL to set.
     pub acl: &'a [Acl],
     /// The TTL to set.
@@ -27,17 +25,9 @@ pub struct RequestDetails<'a> {
 }
 
 impl<'a> RequestDetails<'a> {
-    /// Describes a request that carries no data.
+    /// Describes a request that sets no ACL or TTL.
     pub fn new(operation: &'a str, path: &'a str) -> RequestDetails<'a> {
-        RequestDetails { operation, path, bytes: 0, acl: &[], ttl_ms: None }
-    }
-
-    /// Describes a request that carries znode data.
-    pub fn with_data(operation: &'a str, path: &'a str, data: Option<&[u8]>) -> RequestDetails<'a> {
-        RequestDetails {
-            bytes: data.map_or(0, <[u8]>::len),
-            ..RequestDetails::new(operation, path)
-        }
+        RequestDetails { operation, path, acl: &[], ttl_ms: None }
     }
 }
 
@@ -50,8 +40,9 @@ pub fn explain(
     request: RequestDetails<'_>,
     error: &Error,
 ) -> CommandFailure {
-    let RequestDetails { operation, path, bytes, acl, ttl_ms } = request;
+    let RequestDetails { operation, path, acl, ttl_ms } = request;
     let failure = CommandFailure::from_client_error(operation, path, error);
+    let too_large = || client.oversized_request_bytes().map(error_messages::too_large);
     let is_root_missing = || {
         interruptible::read(client, calls::exists("/", false), None)
             .is_err_and(|error| error.code() == Code::NO_NODE)
@@ -60,10 +51,10 @@ pub fn explain(
     let reason = match (error.of_server(), error.code()) {
         // zk-agent replies to an oversized request with this code, whereas ZooKeeper closes the
         // connection.
-        (Some(Code::CONNECTION_LOSS), _) => Some(error_messages::too_large(bytes)),
-        (None, Code::CONNECTION_LOSS) if bytes + path.len() + 64 > REQUEST_BYTES_MAX => Some(
-            format!("the connection was lost; it seems that {}", error_messages::too_large(bytes)),
-        ),
+        (Some(Code::CONNECTION_LOSS), _) => too_large(),
+        (None, Code::CONNECTION_LOSS) => {
+            too_large().map(|reason| format!("the connection was lost; it seems that {reason}"))
+        }
         (Some(Code::NO_NODE), _) if !client.chroot().is_empty() && is_root_missing() => {
             Some(error_messages::no_chroot(servers, client.chroot()))
         }

@@ -51,6 +51,12 @@ impl Client {
         self.shared.handle.why_not_connected()
     }
 
+    /// Returns the size of the request that the server has just rejected as too large, or that has
+    /// probably made it close the connection. `jute.maxbuffer` limits this size.
+    pub fn oversized_request_bytes(&self) -> Option<u32> {
+        self.shared.handle.with(|session| session.oversized_bytes())
+    }
+
     /// Formats an error that this client has just returned, together with its likely cause.
     ///
     /// For a timeout while disconnected, the text includes [`Client::why_not_connected`]. For a
@@ -65,7 +71,7 @@ impl Client {
             Error::SessionExpired if !self.recreates() => Some("open a new one".to_owned()),
             Error::Timeout { .. } => self.why_not_connected(),
             Error::ConnectionLoss { maybe_executed: true } => {
-                self.shared.handle.with(|session| session.oversized_bytes()).map(|bytes| {
+                self.oversized_request_bytes().map(|bytes| {
                     format!(
                         "a request of {bytes} bytes is probably more than the server accepts \
                          (jute.maxbuffer, by default {REQUEST_BYTES_DEFAULT}): send less data, or \

@@ -61,7 +61,10 @@ fn mistakes_with_znodes() {
         assert!(!ran.error.contains("secret") && !ran.error.contains("wrong"), "{ran:?}");
     }
     let large = fed(server.address(), &["create", "/large", "-"], &"x".repeat(1_100_000));
-    names(&large, 1, &["1100000 bytes", "jute.maxbuffer"]);
+    names(&large, 1, &["a request of 1100053 bytes", "jute.maxbuffer"]);
+    // Each of these operations takes 51 bytes, although it has only 3 bytes of path and data.
+    let many = fed(server.address(), &["multi", "-"], &"create /n x\n".repeat(25_000));
+    names(&many, 1, &["a request of 1275017 bytes"]);
     let child = fed(server.address(), &["shell"], "create -e /e\ncreate /e/child\n");
     names(&child, 1, &["its parent is ephemeral"]);
 }
