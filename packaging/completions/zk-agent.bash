@@ -8,7 +8,7 @@ _zk_agent() {
             COMPREPLY=($(compgen -f -- "$word"))
             return
             ;;
-        --epoch | --keep | --port | --path | --since | --before | --session | --limit) return ;;
+        --epoch | --keep | --upload | --port | --path | --since | --before | --session | --limit) return ;;
         --from) [[ $command == log ]] && return ;;
     esac
     case $command in
@@ -17,7 +17,7 @@ _zk_agent() {
         snapshot) options='--tree --json --data --export --path --config' ;;
         verify) options='--strict --log-dir --config' ;;
         export) options='--data-dir --log-dir --extended-types --config' ;;
-        backup) options='--config --to --keep --before' ;;
+        backup) options='--config --to --keep --before --upload' ;;
         history) options='--config --data-dir --recursive --since --before --session --limit --json --data --export' ;;
         recover) options='--config --from --epoch --if-empty --dry-run --json' ;;
         move-data) options='--config --from --from-log' ;;

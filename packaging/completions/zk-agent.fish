@@ -25,6 +25,7 @@ complete -c zk-agent -n '__fish_seen_subcommand_from snapshot' -l tree
 complete -c zk-agent -n '__fish_seen_subcommand_from export' -l extended-types
 complete -c zk-agent -n '__fish_seen_subcommand_from backup' -l to -r -F
 complete -c zk-agent -n '__fish_seen_subcommand_from backup' -l keep -r
+complete -c zk-agent -n '__fish_seen_subcommand_from backup' -l upload -r
 complete -c zk-agent -n '__fish_seen_subcommand_from recover move-data' -l from -r -F
 complete -c zk-agent -n '__fish_seen_subcommand_from move-data' -l from-log -r -F
 complete -c zk-agent -n '__fish_seen_subcommand_from recover' -l epoch -r

@@ -271,12 +271,13 @@ groups:
         expr: |
           time() - max by (namespace, job, ensemble) (max_over_time(zk_agent_last_backup_timestamp_seconds[14d])) > 2 * 86400
           and on (namespace, job, ensemble) zk_agent_build_info
+          or max by (namespace, job, ensemble) (zk_agent_backup_upload_failed) == 1
         labels: {severity: warning}
         annotations:
-          summary: "The latest backup of {{ $labels.job }} is more than two days old"
+          summary: "The latest backup of {{ $labels.job }} is more than two days old, or was not uploaded"
           description: >-
-            The latest backup of any member is more than two days old. The alert does not fire if Prometheus has no
-            sample of the backup metric from the last 14 days.
+            The latest backup of any member is more than two days old, or a member could not upload its backup. The age
+            is unknown if Prometheus has no sample of the backup metric from the last 14 days.
 
             Check `journalctl -u zk-agent-backup` or the log of your backup job.
           manual: docs/guides/back-up-and-restore.md#monitor-backups

@@ -2,7 +2,7 @@
 //!
 //! Backup jobs have read-only access to the directory and no credentials, so they use the
 //! four-letter word `self`. Its response includes the line `Directory: ID`. A job reports a
-//! successful backup by appending the backup token to its request.
+//! backup's outcome by appending a token to its request.
 
 use std::os::unix::fs::MetadataExt;
 
@@ -13,6 +13,13 @@ use crate::disk::directory::paths::DataPaths;
 /// may have no certificate for the client port. It takes `directory` and optionally `backup_token`.
 pub const APPLIED_ZXID_PATH: &str = "/internal/applied-zxid";
 
+/// The result of a backup job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BackupOutcome {
+    Stored,
+    UploadFailed,
+}
+
 /// The two halves of the random ID in a data directory's `identity` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DirectoryId {
@@ -20,7 +27,7 @@ pub struct DirectoryId {
     /// different ID.
     public: u64,
     /// The secret half. The server never sends it, so knowing it proves access to the files.
-    pub backup_token: i64,
+    secret: i64,
 }
 
 impl DirectoryId {
@@ -28,7 +35,15 @@ impl DirectoryId {
     pub fn read(paths: &DataPaths) -> Option<DirectoryId> {
         let random = DirectoryIdentity::load(&paths.identity_path()).ok()??.directory_id;
         let inode = paths.data.metadata().ok()?.ino();
-        Some(DirectoryId { public: random as u64 ^ inode, backup_token: (random >> 64) as i64 })
+        Some(DirectoryId { public: random as u64 ^ inode, secret: (random >> 64) as i64 })
+    }
+
+    /// Returns the token that reports `outcome`. A server ignores a token that it does not know.
+    pub fn backup_token(&self, outcome: BackupOutcome) -> i64 {
+        match outcome {
+            BackupOutcome::Stored => self.secret,
+            BackupOutcome::UploadFailed => !self.secret,
+        }
     }
 
     /// Returns the ID as it appears in the answer to `self`.

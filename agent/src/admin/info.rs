@@ -53,6 +53,8 @@ pub struct ServerInfo {
     pub directory: Option<DirectoryId>,
     /// The Unix time of the latest backup.
     pub last_backup_ms: Option<i64>,
+    /// Whether the latest backup job since startup could not upload its backup.
+    pub has_upload_failed: bool,
 }
 
 impl ServerInfo {
@@ -91,6 +93,7 @@ impl ServerInfo {
                 .is_some_and(|sasl| sasl.requires_incoming),
             directory: DirectoryId::read(&DataPaths::new(&settings.data_dir, None)),
             last_backup_ms: None,
+            has_upload_failed: false,
         }
     }
 

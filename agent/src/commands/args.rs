@@ -78,7 +78,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
     },
     Subcommand {
         name: "backup",
-        usage: &["--config FILE --to DIR|- [--keep N | --before MOMENT]"],
+        usage: &["--config FILE --to DIR|- [--keep N | --before MOMENT]\n[--upload REMOTE]"],
         about: &["Back up a running or stopped server, and verify the backup."],
         style: UsageStyle::Standard,
         parse: backup_command,
@@ -428,12 +428,15 @@ fn backup_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
     let mut to = None;
     let mut keep = None;
     let mut before = None;
+    let mut upload = None;
     while let Some(argument) = parser.next()? {
         match argument {
             Arg::Long("config") => config = Some(parser.value()?.into()),
             Arg::Long("to") => to = Some(parser.value()?.into()),
             Arg::Long("before") => before = Some(parse_moment("--before", parser)?),
             Arg::Long("keep") => keep = Some(parser.value()?.parse()?),
+            // The parser's own error would repeat the value, which may contain credentials.
+            Arg::Long("upload") => upload = Some(parser.value()?.to_string_lossy().parse()?),
             other => return Err(other.unexpected()),
         }
     }
@@ -446,7 +449,7 @@ fn backup_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
     if keep.is_some() && before.is_some() {
         return Err("--keep does not apply to backups made with --before; omit --keep".into());
     }
-    let job = DataDirCommand::Backup { to, keep, before };
+    let job = DataDirCommand::Backup { to, keep, before, upload };
     Ok(AgentCommand::Offline { config, overrides: Vec::new(), job })
 }
 
@@ -646,7 +649,12 @@ mod tests {
         let backup = AgentCommand::Offline {
             config: None,
             overrides: Vec::new(),
-            job: DataDirCommand::Backup { to: "/b".into(), keep: Some(3), before: None },
+            job: DataDirCommand::Backup {
+                to: "/b".into(),
+                keep: Some(3),
+                before: None,
+                upload: None,
+            },
         };
         assert_eq!(parsed("backup --keep 3 --to /b"), Ok(backup));
         let rest =

@@ -9,6 +9,8 @@ use nix::sys::stat::{Mode, umask};
 use nix::unistd::{fsync, getegid};
 use zk_wire::Zxid;
 
+use crate::admin::directory_id::BackupOutcome;
+use crate::commands::backup_upload::RcloneRemote;
 use crate::commands::history::state_before;
 use crate::commands::server_query::{committed_log, report_backup, storage_problem};
 use crate::commands::tools::backup_writer::{
@@ -27,17 +29,20 @@ use crate::sys::clock;
 /// Writes a backup into the directory `to`, or to standard output if `to` is `-`, and returns the
 /// text to print.
 ///
-/// The backup contains the latest state, unless `before` selects an earlier state.
+/// The backup contains the latest state, unless `before` selects an earlier state. With a
+/// `remote`, the backup is reported to the server only after it has been uploaded.
 pub fn run(
     settings: &OfflineToolSettings,
     to: &Path,
     keep: Option<usize>,
     before: Option<HistoryMoment>,
+    remote: Option<&RcloneRemote>,
 ) -> Result<String, ToolError> {
     let to_stdout = to == Path::new("-");
-    if to_stdout && (keep.is_some() || stdout().is_terminal()) {
+    if to_stdout && (keep.is_some() || remote.is_some() || stdout().is_terminal()) {
         return Err(ToolError::Usage(
-            "--to - needs a file or a pipe as standard output, and cannot be used with --keep"
+            "--to - needs a file or a pipe as standard output, and cannot be used with --keep or \
+             --upload"
                 .into(),
         ));
     }
@@ -71,7 +76,7 @@ pub fn run(
         now_ms: clock::now().wall_ms,
         is_confirmed: committed.is_some() && !is_incomplete && problem.is_none(),
     };
-    let BackupSummary { path, zxid, znodes, removed, member_id } = if to_stdout {
+    let backup = if to_stdout {
         let written = stream_backup(&options, past_state, &settings.core, &mut stdout().lock())?;
         sync_stdout().context("sync", Path::new("standard output"))?;
         written
@@ -79,6 +84,13 @@ pub fn run(
         write_backup(&options, past_state, &settings.core)?
     };
 
+    let uploaded = remote.map(|remote| remote.upload(&backup)).transpose();
+    if uploaded.is_err() && committed.is_some() {
+        report_backup(settings, BackupOutcome::UploadFailed);
+    }
+    let uploaded = uploaded?;
+
+    let BackupSummary { path, zxid, znodes, removed, member_id } = backup;
     if is_newest {
         match staleness_warning(problem, committed, member_id, zxid) {
             Some(warning) => {
@@ -86,7 +98,7 @@ pub fn run(
                 let kept = if is_kept { "; no older backup was removed" } else { "" };
                 print_message(&format!("warning: {warning}{kept}"));
             }
-            None if committed.is_some() => report_backup(settings),
+            None if committed.is_some() => report_backup(settings, BackupOutcome::Stored),
             None => {}
         }
     }
@@ -95,6 +107,9 @@ pub fn run(
     if to_stdout {
         print_message(text.trim_end());
         text.clear();
+    }
+    if let Some(object) = uploaded {
+        text.push_str(&format!("uploaded={object}\n"));
     }
     for path in removed {
         text.push_str(&format!("removed={}\n", path.display()));

@@ -6,6 +6,7 @@ pub mod config_source;
 pub mod tools;
 mod server_query;
 pub mod history;
+pub mod backup_upload;
 pub mod backup;
 mod restored_access;
 pub mod recover;

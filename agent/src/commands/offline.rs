@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use zk_wire::tool_output::ASIDE_DIRECTORY;
 
+use super::backup_upload::RcloneRemote;
 use super::tools::run::ToolError;
 use super::{backup, recover};
 use crate::disk::directory::layout::list_snapshots;
@@ -23,6 +24,7 @@ pub enum DataDirCommand {
         to: PathBuf,
         keep: Option<usize>,
         before: Option<HistoryMoment>,
+        upload: Option<RcloneRemote>,
     },
     SetAside,
     Recover(recover::RecoverOptions),
@@ -40,7 +42,9 @@ pub fn run(job: &DataDirCommand, settings: &OfflineToolSettings) -> Result<Strin
     let data = data_dir.display();
     let log = log_dir.display();
     Ok(match job {
-        DataDirCommand::Backup { to, keep, before } => backup::run(settings, to, *keep, *before)?,
+        DataDirCommand::Backup { to, keep, before, upload } => {
+            backup::run(settings, to, *keep, *before, upload.as_ref())?
+        }
         DataDirCommand::Recover(options) => {
             recover::run(&paths, core, settings.application_record.as_deref(), options)?
         }

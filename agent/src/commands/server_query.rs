@@ -13,7 +13,7 @@ use zk_secure::tls::TlsClient;
 use zk_wire::Zxid;
 use zk_wire::status::{MemberStatus, ServerStatus};
 
-use crate::admin::directory_id::{APPLIED_ZXID_PATH, DirectoryId};
+use crate::admin::directory_id::{APPLIED_ZXID_PATH, BackupOutcome, DirectoryId};
 use crate::disk::directory::paths::{DataPaths, LOCK};
 use crate::disk::log::committed::CommittedLog;
 use crate::settings::ClientTlsSettings;
@@ -48,14 +48,16 @@ pub fn storage_problem(settings: &OfflineToolSettings) -> Option<String> {
     if status.is_disk_full { Some("its disk is full".to_owned()) } else { status.data_problem }
 }
 
-/// Notifies the server of a successful backup, so that it can update its backup metric. Call this
-/// only after [`committed_log`] has confirmed the server's identity.
-pub fn report_backup(settings: &OfflineToolSettings) {
-    if let Some(directory) = DirectoryId::read(&DataPaths::new(&settings.data_dir, None))
-        && query_admin_socket(settings, Some(directory.backup_token)).is_none()
-    {
+/// Reports a backup's outcome, so that the server can update its backup metrics. Call this only
+/// after [`committed_log`] has confirmed the server's identity.
+pub fn report_backup(settings: &OfflineToolSettings, outcome: BackupOutcome) {
+    let Some(directory) = DirectoryId::read(&DataPaths::new(&settings.data_dir, None)) else {
+        return;
+    };
+    let token = directory.backup_token(outcome);
+    if query_admin_socket(settings, Some(token)).is_none() {
         // A lost report only makes the latest backup appear older.
-        query(settings, &[&b"self"[..], &directory.backup_token.to_be_bytes()].concat());
+        query(settings, &[&b"self"[..], &token.to_be_bytes()].concat());
     }
 }
 

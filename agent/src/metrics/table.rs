@@ -224,6 +224,8 @@ metrics! {
             "The Unix time at which the latest snapshot was written.";
         zk_agent_last_backup_timestamp_seconds: Gauge()
             "The Unix time of the latest successful backup.";
+        zk_agent_backup_upload_failed: Gauge()
+            "1 if the latest backup since startup could not be uploaded.";
         zk_agent_history_seconds: Gauge() "How far back this server's change history goes.";
         zk_agent_snapshot_failures_total: Counter() "Snapshots that could not be written.";
         zk_agent_repairs_total: Counter()

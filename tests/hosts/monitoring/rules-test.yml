@@ -360,3 +360,18 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="ZkAgentBackupOld", severity="warning", job="a"}', value: 1}
+
+  - name: an upload that fails on one member while another has a recent backup, and then succeeds
+    interval: 1h
+    input_series:
+      - {series: 'zk_agent_backup_upload_failed{job="a", instance="a1"}', values: 1 0}
+      - {series: 'zk_agent_backup_upload_failed{job="a", instance="a2"}', values: 0 0}
+      - {series: 'zk_agent_last_backup_timestamp_seconds{job="a", instance="a2"}', values: 0 0}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 0m
+        exp_samples:
+          - {labels: '{alertname="ZkAgentBackupOld", severity="warning", job="a"}', value: 1}
+      - expr: *firing
+        eval_time: 1h
+        exp_samples: []

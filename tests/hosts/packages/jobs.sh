@@ -75,6 +75,8 @@ awk -v work="$work" '
     "$top"/docs/concepts/locks-and-fencing-tokens.md
 # tests/hosts/deploy/migrate.sh runs this section.
 rm "$work/commands/Migrate the servers"
+# tests/hosts/deploy/s3.sh runs these.
+rm "$work/commands/"{'Upload backups to S3','Download a backup from S3'}
 
 # On a dumb terminal, `zkctl top` prints one table and exits. The timeout ends a command that waits for input.
 on_terminal() { # on_terminal HOST LINE

@@ -14,6 +14,7 @@ use zk_core::{ConnId, Now, Replica};
 use zk_wire::status::{MemberStatus, NOT_WHITELISTED, RequestLatency, ServerStatus};
 
 use self::caller::WordCaller;
+use crate::admin::directory_id::BackupOutcome;
 use crate::admin::ensemble::NOT_SERVING;
 use crate::admin::format::{average, connections, expiry_sets, groups, minimum, peer, session};
 use crate::admin::info::ServerInfo;
@@ -161,10 +162,14 @@ fn not_serving(word: Word, core: &Replica) -> String {
     }
 }
 
-/// Records a successful backup if `token` is the backup token of the data directory.
+/// Records a backup's outcome if `token` is one of the data directory's backup tokens.
 pub(super) fn record_backup(info: &mut ServerInfo, token: Option<i64>, now: Now) {
-    if info.directory.is_some_and(|directory| Some(directory.backup_token) == token) {
+    let Some(directory) = info.directory else { return };
+    if token == Some(directory.backup_token(BackupOutcome::Stored)) {
         info.last_backup_ms = Some(now.wall_ms);
+        info.has_upload_failed = false;
+    } else if token == Some(directory.backup_token(BackupOutcome::UploadFailed)) {
+        info.has_upload_failed = true;
     }
 }
 

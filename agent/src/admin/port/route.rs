@@ -286,6 +286,8 @@ fn metrics(shared: &AdminState, request: &HttpRequest, shows_namespaces: bool) -
         out.begin(Metric::zk_agent_last_backup_timestamp_seconds)
             .sample(&[], (time_ms / 1000) as f64);
     }
+    let has_upload_failed = shared.queries.ask(|view| view.info.has_upload_failed)?;
+    out.begin(Metric::zk_agent_backup_upload_failed).sample(&[], f64::from(has_upload_failed));
     shared
         .queries
         .ask(|view| ClientCertificateMetrics::read(view.clients, view.now))?

@@ -77,7 +77,8 @@ fn load_native(path: &Path, load: &mut LoaderReplayTarget<'_>) -> std::result::R
     load.snapshot_end(zxid).map_err(|error| error.to_string())
 }
 
-fn newest_snapshot(dir: &Path) -> Result<std::path::PathBuf> {
+/// Returns the newest snapshot in a data directory or a backup.
+pub(crate) fn newest_snapshot(dir: &Path) -> Result<std::path::PathBuf> {
     for native_dir in [dir.join("zk-agent"), dir.to_owned()] {
         if let Some((_, path)) = list_snapshots(&native_dir)?.pop() {
             return Ok(path);

@@ -189,6 +189,31 @@ fn only_a_successful_backup_of_the_current_state_sets_the_metric() {
     assert_eq!(Admin::of(&server).metric(METRIC), recorded);
 }
 
+/// Goal: a backup that has to be uploaded is successful only if the upload is.
+/// Method: `false` and `true` stand in for rclone. `tests/hosts/deploy/s3.sh` uses the real one.
+#[test]
+fn a_failed_upload_is_reported_until_a_backup_succeeds() {
+    for settings in [&[][..], &["agent.adminSocket=admin.sock"]] {
+        let (server, admin, _conn) = standalone(settings);
+        let rclone = server.home().join("rclone");
+        let upload_with = |program: &str| {
+            std::os::unix::fs::symlink(program, &rclone).unwrap();
+            let mut command = std::process::Command::new(zk_tests::program::agent_binary());
+            command.args(["backup", "--config", "zoo.cfg", "--to", "backups", "--upload", "s3:zk"]);
+            let output = command.env("PATH", server.home()).current_dir(server.home()).output();
+            std::fs::remove_file(&rclone).unwrap();
+            (
+                output.unwrap().status.success(),
+                admin.metric("zk_agent_last_backup_timestamp_seconds").is_some(),
+                admin.metric("zk_agent_backup_upload_failed"),
+            )
+        };
+        assert_eq!(upload_with("/bin/false"), (false, false, Some(1.0)));
+        assert_eq!(upload_with("/bin/true"), (true, true, Some(0.0)));
+        assert_eq!(upload_with("/no/such/program"), (false, true, Some(1.0)));
+    }
+}
+
 #[test]
 fn a_backup_uses_the_admin_socket_if_it_cannot_use_the_client_port() {
     let (server, admin, _conn) = standalone(&["agent.adminSocket=admin.sock"]);
