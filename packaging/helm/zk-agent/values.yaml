@@ -58,9 +58,11 @@ auth:
 backup:
   # Such as "17 * * * *"; without it there is no CronJob.
   schedule: ""
-  # An existing PersistentVolumeClaim for the backups.
+  # An existing PersistentVolumeClaim for the backups, and how many it keeps.
   claim: ""
   keep: 7
+  # Where rclone uploads each backup, such as s3:zk-backups/prod. The claim is then optional.
+  remote: ""
 
 # Fills a new ensemble from a backup. Only helm install reads this.
 restore:
@@ -68,6 +70,15 @@ restore:
   claim: ""
   # A backup's file or folder on it. Default: the newest one of the CronJob.
   path: ""
+  # Instead of a claim: an uploaded backup, such as s3:zk-backups/prod/zk-20260706T100101Z-700000003.
+  remote: ""
+
+# For backup.remote and restore.remote.
+rclone:
+  # An existing Secret with the key rclone.conf, which defines the remote and its credentials.
+  secret: ""
+  # A copy of rclone's own image. Default: rclone/rclone in the release that the chart is tested with.
+  image: ""
 
 # For Prometheus: a port named metrics, of the pods and the headless service. It serves only /metrics, without TLS.
 metrics:

@@ -36,6 +36,7 @@ render open --set networkPolicy.enabled=false,image.tag=7,image.repository=regis
 render secure --set tls.secret=zk-tls,tls.plain=false,tls.quorum=only
 render clients --set 'tls.secret=zk-tls,tls.plain=true,tls.port=3181,tls.certificate=$(POD_NAME).pem,log.enabled=true'
 render servers --set tls.secret=zk-tls,tls.port=0,tls.quorum=dial
+render uploads --set backup.schedule=@daily,backup.remote=s3:zk,rclone.secret=rclone
 render single --set replicas=1
 render extras --values - << 'END'
 config: {a: 0.5, b: 10000000, c: x y}
@@ -78,6 +79,14 @@ tls.plain=false no port with TLS
 backup.schedule=@daily backup.claim
 restore.path=a without restore.claim
 restore.claim=backups no such claim
+backup.remote=s3:zk,rclone.secret=rclone give backup.schedule
+backup.schedule=@daily,backup.remote=s3:zk give rclone.secret
+backup.schedule=@daily,backup.claim=backups,backup.remtoe=s3:zk,rclone.secret=rclone no backup would be copied
+backup.schedule=@daily,backup.remote=s3://zk,rclone.secret=rclone need NAME:BUCKET/PATH
+backup.schedule=@daily,backup.remote=s3:zk,rclone.secret=rclone,restor.remote=s3:zk did you mean restore.remote
+restore.remote=s3:zk,rclone.secret=rclone the name of a backup
+restore.remote=s3:zk,restore.claim=backups,rclone.secret=rclone remove restore.claim
+restore.remote=s3:zk/zk-20260706T100101Z-1,rclone.secret=rclone no such Secret
 podLabels.a=b+c not a valid label
 jobPodLabels.a=false not a valid label
 resources.requests.memory=1025Mi exceeds the limit

@@ -22,6 +22,23 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext: {{ include "zk-agent.replaced" (list $context .Values.securityContext) }}
 {{- end }}
 
+{{- /* A container that runs rclone's image. */ -}}
+{{- define "zk-agent.rcloneContainer" -}}
+{{- $container := include "zk-agent.container" . | fromYaml -}}
+name: rclone
+image: {{ .Values.rclone.image | default "rclone/rclone:1.73.3" | quote }}
+securityContext: {{ toJson $container.securityContext }}
+resources: {{ toJson .Values.resources }}
+{{- end }}
+{{- define "zk-agent.rcloneConfigVolume" -}}
+- {name: rclone-config, secret: {secretName: {{ quote .Values.rclone.secret }}, defaultMode: 0440}}
+{{- end }}
+
+{{- /* The volume of a job's backups. Takes the values backup or restore. */ -}}
+{{- define "zk-agent.backupsVolume" -}}
+- {name: backups, {{ with .claim }}persistentVolumeClaim: {claimName: {{ quote . }}}{{ else }}emptyDir: {}{{ end }}}
+{{- end }}
+
 {{- /* The first of two maps with the fields of the second, also those that are false or 0. */ -}}
 {{- define "zk-agent.replaced" -}}
 {{- range $key, $value := last . }}{{ $_ := set (first $) $key $value }}{{ end -}}

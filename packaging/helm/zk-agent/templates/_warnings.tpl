@@ -7,12 +7,13 @@
     "networkPolicy" "service" "spread" "zoneSpread" "serviceAccountName" "nodeSelector" "tolerations"
     "podAnnotations" "podLabels" "affinity" "priorityClassName" "podSecurityContext" "securityContext"
     "assignedUser" "runVolume" "extraEnv" "extraVolumes" "extraVolumeMounts" "ensembleName" "jobPodLabels"
-    "jobPodAnnotations")
+    "jobPodAnnotations" "rclone")
   "image" (list "repository" "tag" "pullPolicy")
   "tls" (list "secret" "certificate" "ca" "port" "clientAuth" "plain" "quorum")
   "auth" (list "secret" "optional" "quorumSecret")
-  "backup" (list "schedule" "claim" "keep")
-  "restore" (list "claim" "path")
+  "backup" (list "schedule" "claim" "keep" "remote")
+  "restore" (list "claim" "path" "remote")
+  "rclone" (list "secret" "image")
   "metrics" (list "enabled" "port" "from" "serviceMonitor" "rules" "labels")
   "data" (list "size" "storageClass")
   "log" (list "enabled" "size" "storageClass")

@@ -11,15 +11,24 @@
 {{- if and (kindIs "string" .Values.tls.plain) (regexMatch "^(?i:false|no|off|0)$" (toString .Values.tls.plain)) -}}
 {{- fail "tls.plain is a string, so the plaintext port would stay open; write false without quotes" -}}
 {{- end -}}
-{{- if ne (empty (.Values.backup).schedule) (empty (.Values.backup).claim) -}}
-{{- fail "backup: no backup would be made; give both backup.schedule and backup.claim, or neither" -}}
+{{- if ne (empty (.Values.backup).schedule) (empty (or (.Values.backup).claim (.Values.backup).remote)) -}}
+{{- fail "backup: no backup would be made; give backup.schedule together with backup.claim or backup.remote" -}}
+{{- end -}}
+{{- $remotes := list (.Values.backup).remote (.Values.restore).remote | compact -}}
+{{- if ne (empty $remotes) (empty (.Values.rclone).secret) -}}
+{{- fail "rclone: no backup would be copied; give rclone.secret together with backup.remote or restore.remote" -}}
+{{- end -}}
+{{- range $remotes -}}
+{{- if or (not (regexMatch "^[^:/,]+:" .)) (contains "://" .) -}}
+{{- fail "backup.remote and restore.remote need NAME:BUCKET/PATH, where NAME is a remote in the Secret's rclone.conf" -}}
+{{- end -}}
 {{- end -}}
 {{- if and (.Values.restore).path (not .Values.restore.claim) -}}
 {{- fail "restore.path without restore.claim: the ensemble would start empty; name the claim" -}}
 {{- end -}}
 
 {{- /* An unknown value is refused if it asks for a feature that is off, or resembles a value that restricts access. */ -}}
-{{- $switches := dict "tls" "secret" "auth" "secret" "backup" "schedule" "restore" "claim" -}}
+{{- $switches := dict "tls" "secret" "auth" "secret" "backup" "schedule" "restore" (ternary "claim" "remote" (empty (.Values.restore).remote)) -}}
 {{- $restrictions := dict "tls" (list "quorum" "plain") "auth" (list "quorumSecret") "networkPolicy" (list "clients") -}}
 {{- range $section, $keys := omit (include "zk-agent.unknownValues" . | fromJson) "" -}}
 {{- $values := get $.Values $section -}}
@@ -45,8 +54,10 @@
 {{- range $section, $switch := merge (dict "networkPolicy" "clients") $switches -}}
 {{- $isAnagram := eq (lower $key | splitList "" | sortAlpha | join "") (lower $section | splitList "" | sortAlpha | join "") -}}
 {{- if and (kindIs "map" $given) (or $isAnagram (hasPrefix (trunc 4 $section) (lower $key))) -}}
-{{- if and (get $given $switch) (not (get (get $.Values $section | default dict) $switch)) -}}
-{{- fail (printf "%s.%s: no such value; did you mean %s.%s?" $key $switch $section $switch) -}}
+{{- range $name := list $switch "remote" -}}
+{{- if and (get $given $name) (or (eq $name $switch) (has $section (list "backup" "restore"))) (not (get (get $.Values $section | default dict) $name)) -}}
+{{- fail (printf "%s.%s: no such value; did you mean %s.%s?" $key $name $section $name) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
