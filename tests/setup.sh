@@ -285,6 +285,8 @@ everything() {
     folder root-ssh host_root bookworm openssh-server,openssh-client
     # What Debian's zookeeper runs on, without the desktop that default-jre brings.
     folder root-java host_root bookworm adduser,lsb-base,ca-certificates-java,openjdk-17-jre-headless,libzookeeper-java
+    folder s3 conda_forge seaweedfs=4.18 rclone=1.73.3
+    folder rclone-debs host_debs ssh rclone ca-certificates
     folder zk38-debs debs zookeeper zookeeperd
     folder ava npm_install --ignore-scripts ava@6.4.1
     folder node node_clients "$here"/clients/node/{package.json,node26.h}
