@@ -21,12 +21,11 @@ use crate::output::style::format_thousands;
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 use crate::tree::interim_acl::{AWAITS_CHILDREN, AWAITS_DATA, is_interim};
+use crate::tree::pipeline::pipelined;
 use crate::tree::sequence_counters::{SequenceCounters, counter_of};
 use crate::tree::subtree::{ZnodeRecord, from_json};
 use crate::tree::writer::{OnExistingZnode, SubtreeWriter, WriteSummary};
 
-/// The number of znodes to read concurrently for comparison.
-const BATCH_SIZE: usize = 200;
 /// The maximum number of paths to list in a warning.
 const EXAMPLE_PATHS_MAX: usize = 5;
 
@@ -37,7 +36,8 @@ A MOMENT is a zxid (0x70000a1b2), an age (10m) or a time (2026-03-02T09:14:07Z).
 The history is read from a server's files. On a member, run this command with sudo. On any other
 host, it reaches a member through SSH, like zkctl ensemble.
 Ephemeral znodes are not restored. The exit code is 3 if there is nothing to restore, and 4 if
-some znodes were skipped. To use the files of a stopped server or a copy, pass --data-dir.")]
+another client's znode is in the way. To use the files of a stopped server or a copy, pass
+--data-dir.")]
 pub struct UndeleteArgs {
     /// The root of the subtree
     pub path: String,
@@ -223,53 +223,54 @@ impl PastSubtree {
         root: &str,
         overwrites: bool,
     ) -> Result<()> {
-        let start_reads =
-            |(path, ..): &(String, _, _)| Ok((conn.start_get_acl(path)?, conn.start_get(path)?));
+        let started = pipelined(
+            self.znodes.iter_mut().map(Ok),
+            |(_, node, _)| node.data.as_ref().map_or(0, Vec::len),
+            |(path, ..)| Ok((conn.start_get_acl(path)?, conn.start_get(path)?)),
+        );
         let is_numbered = root.ends_with(|last: char| last.is_ascii_digit());
         // Descendants directly follow their ancestor, so only the latest ephemeral znode matters.
         let mut ephemeral: Option<String> = None;
-        for batch in self.znodes.chunks_mut(BATCH_SIZE) {
+        for started in started {
             ctx.check_interrupt()?;
-            let requests = batch.iter().map(start_reads).collect::<Result<Vec<_>>>()?;
-            for ((path, node, status), (acl, data)) in batch.iter_mut().zip(requests) {
-                let acl = acl.wait();
-                match &acl {
-                    Ok((_, stat)) if stat.ephemeral_owner != 0 => ephemeral = Some(path.clone()),
-                    Ok((_, stat)) if counter_of(stat) < node.counter && is_inside(root, path) => {
-                        self.low_counters.push(path.clone());
-                    }
-                    _ => {}
+            let ((path, node, status), (acl, data)) = started?;
+            let acl = acl.wait();
+            match &acl {
+                Ok((_, stat)) if stat.ephemeral_owner != 0 => ephemeral = Some(path.clone()),
+                Ok((_, stat)) if counter_of(stat) < node.counter && is_inside(root, path) => {
+                    self.low_counters.push(path.clone());
                 }
-                *status = match (acl, data.wait()) {
-                    _ if ephemeral.as_ref().is_some_and(|ancestor| is_inside(ancestor, path)) => {
-                        RestoreStatus::Ephemeral
-                    }
-                    (Err(failure), _) | (_, Err(failure)) if failure.is_no_node() => {
-                        RestoreStatus::Missing
-                    }
-                    (Err(failure), _) | (_, Err(failure)) if failure.exit_code != exit::NO_AUTH => {
-                        return Err(failure);
-                    }
-                    (Ok((acl, stat)), _)
-                        if stat.aversion == 0
-                            && [AWAITS_CHILDREN, AWAITS_DATA]
-                                .iter()
-                                .any(|perms| is_interim(&acl, &node.acl, *perms)) =>
-                    {
-                        RestoreStatus::Unfinished
-                    }
-                    (Err(_), _) if is_numbered && path == parent(root) => RestoreStatus::Unreadable,
-                    _ if !is_inside(root, path) => RestoreStatus::Intact,
-                    (Ok((acl, _)), Ok((data, _)))
-                        if is_shown_as(&node.acl, &acl) && data == node.data =>
-                    {
-                        RestoreStatus::Intact
-                    }
-                    (Err(_), _) | (_, Err(_)) => RestoreStatus::Unreadable,
-                    _ if overwrites => RestoreStatus::Overwrite,
-                    _ => RestoreStatus::Differs,
-                };
+                _ => {}
             }
+            *status = match (acl, data.wait()) {
+                _ if ephemeral.as_ref().is_some_and(|ancestor| is_inside(ancestor, path)) => {
+                    RestoreStatus::Ephemeral
+                }
+                (Err(failure), _) | (_, Err(failure)) if failure.is_no_node() => {
+                    RestoreStatus::Missing
+                }
+                (Err(failure), _) | (_, Err(failure)) if failure.exit_code != exit::NO_AUTH => {
+                    return Err(failure);
+                }
+                (Ok((acl, stat)), _)
+                    if stat.aversion == 0
+                        && [AWAITS_CHILDREN, AWAITS_DATA]
+                            .iter()
+                            .any(|perms| is_interim(&acl, &node.acl, *perms)) =>
+                {
+                    RestoreStatus::Unfinished
+                }
+                (Err(_), _) if is_numbered && path == parent(root) => RestoreStatus::Unreadable,
+                _ if !is_inside(root, path) => RestoreStatus::Intact,
+                (Ok((acl, _)), Ok((data, _)))
+                    if is_shown_as(&node.acl, &acl) && data == node.data =>
+                {
+                    RestoreStatus::Intact
+                }
+                (Err(_), _) | (_, Err(_)) => RestoreStatus::Unreadable,
+                _ if overwrites => RestoreStatus::Overwrite,
+                _ => RestoreStatus::Differs,
+            };
         }
         Ok(())
     }
