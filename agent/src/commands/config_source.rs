@@ -49,11 +49,17 @@ pub fn default_config_file() -> Option<PathBuf> {
 /// Returns the data directory of a server that runs without a configuration file.
 fn state_dir() -> Option<PathBuf> {
     let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
-    if let Some(list) = variable("STATE_DIRECTORY") {
-        return std::env::split_paths(&list).next();
+    if let Some(dir) = service_state_dir() {
+        return Some(dir);
     }
     if let Some(home) = variable("XDG_STATE_HOME") {
         return Some(PathBuf::from(home).join("zk-agent"));
     }
     variable("HOME").map(|home| PathBuf::from(home).join(".local/state/zk-agent"))
+}
+
+/// Returns the state directory that the service manager has provided, if any.
+pub fn service_state_dir() -> Option<PathBuf> {
+    let list = std::env::var_os("STATE_DIRECTORY").filter(|list| !list.is_empty())?;
+    std::env::split_paths(&list).next()
 }

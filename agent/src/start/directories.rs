@@ -8,6 +8,7 @@ use nix::unistd::{AccessFlags, Uid, User, eaccess, geteuid};
 use zk_config::stored_data::{MIGRATION_ORIGIN, MIGRATION_UNIT, ZOOKEEPER_GUARD};
 
 use super::ServerError;
+use crate::commands::config_source::service_state_dir;
 use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::directory::log_extent::LogExtentRecord;
 use crate::disk::directory::paths::{AGENT_DIR, DataPaths, ZOOKEEPER_DIR};
@@ -41,17 +42,16 @@ pub(super) fn check(settings: &ServerSettings) -> Result<(), ServerError> {
     Ok(())
 }
 
-/// Fails if a standalone server would start empty while the default directory contains
-/// transactions. A member receives the data from its leader instead.
-pub(super) fn check_no_data_left_behind(
-    settings: &ServerSettings,
-    default: Option<&Path>,
-) -> Result<(), ServerError> {
+/// Fails if a server without other voters would start empty while its service's state directory
+/// contains transactions. A user's own default directory only holds the data of experiments.
+pub(super) fn check_no_data_left_behind(settings: &ServerSettings) -> Result<(), ServerError> {
+    let ensemble = settings.core.ensemble.as_ref();
+    let has_other_voter = ensemble.is_some_and(|it| it.members.voters().any(|sid| sid != it.me));
     let is_new =
         [AGENT_DIR, ZOOKEEPER_DIR].iter().all(|name| !settings.data_dir.join(name).exists());
     if is_new
-        && settings.peers.is_none()
-        && let Some(old) = default
+        && !has_other_voter
+        && let Some(old) = service_state_dir()
         && let Ok(Some(LogExtentRecord { zxid, .. })) = LogExtentRecord::load(&old.join(AGENT_DIR))
         && zxid.0 > 0
     {

@@ -218,7 +218,7 @@ pub fn assemble(
 
     let memory = memory::MemoryMonitor::new(settings.tree_memory_percent, &mut settings.core);
     directories::check(&settings)?;
-    directories::check_no_data_left_behind(&settings, source.state_dir.as_deref())?;
+    directories::check_no_data_left_behind(&settings)?;
     let members = membership(&settings, wake)?;
     let (core, disk, loaded, epoch) = data::recover(&settings, wake)?;
     directories::warn_of_unguarded_switch(disk.dir().paths(), source.file.as_deref());

@@ -114,7 +114,7 @@ fn without_a_file_it_serves_loopback_from_the_state_directory() {
 fn a_new_data_dir_is_refused_until_the_old_data_is_moved_or_renamed() {
     for keeps_data in [true, false] {
         let scratch = ScratchDir::new("left");
-        let old = scratch.path().join("state").display().to_string();
+        let old = scratch.path().join("zk-agent").display().to_string();
         let config = write_config(&scratch, "");
         let new = ["--config", config.to_str().unwrap()];
         let create = |arguments: &[&str]| {
@@ -127,6 +127,11 @@ fn a_new_data_dir_is_refused_until_the_old_data_is_moved_or_renamed() {
             code
         };
         assert_eq!(create(&["-DclientPort=0"]), Code::OK);
+
+        let other = ScratchDir::new("left-other");
+        let mut by_user = command();
+        by_user.env("XDG_STATE_HOME", scratch.path()).arg("--config").arg(write_config(&other, ""));
+        start(&mut by_user, &other);
 
         let log = scratch.path().join("refused.log");
         let mut refused =
