@@ -7,17 +7,21 @@
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use nix::sys::prctl::set_child_subreaper;
-use nix::sys::wait::{WaitStatus, wait};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, wait, waitpid};
 use nix::unistd::{Pid, getppid};
 
+use super::child_job::GRACE_PERIOD;
 use super::failure::{CommandFailure, Result, exit};
 use super::interrupt::{self, POLL_INTERVAL};
 use super::process_tree::{self, SHORT_GRACE_PERIOD};
 
 /// The name under which the executable acts as the supervisor.
 pub const PROGRAM_NAME: &str = "lock-supervisor";
+/// How long a background process, such as a filter for the command's output, may outlast the command.
+const LEFTOVER_WAIT: Duration = Duration::from_secs(1);
 
 /// Returns a command that runs `words` under a supervisor.
 pub fn command(words: &[String]) -> Command {
@@ -67,5 +71,22 @@ pub fn run(arguments: &[String]) -> Result<ExitCode> {
     if is_orphaned() {
         process_tree::terminate(SHORT_GRACE_PERIOD, &[], None);
     }
+    stop_leftovers();
     Ok(ExitCode::from(code as u8))
+}
+
+/// Stops the command's background processes, so that they do not run beside the next holder.
+fn stop_leftovers() {
+    let deadline = Instant::now() + LEFTOVER_WAIT;
+    while let Ok(status) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {
+        if Instant::now() >= deadline {
+            eprintln!(
+                "zkctl: stopping the processes that the command has left running; to keep one, \
+                 start it with systemd-run"
+            );
+            return process_tree::terminate(GRACE_PERIOD, &[], None);
+        } else if status == WaitStatus::StillAlive {
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
 }

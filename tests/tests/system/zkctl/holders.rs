@@ -70,6 +70,15 @@ fn a_command_ends_with_a_killed_zkctl() {
 }
 
 #[test]
+fn a_background_process_ends_before_the_lock_is_released() {
+    let server = super::server(ServerKind::Ours);
+    let script = "sleep 100 > /dev/null 2>&1 & echo $!; exit 7";
+    let ran = super::zkctl(server.address(), &["lock", "/l", "--", "sh", "-c", script]);
+    assert!(ran.exit == 7 && ran.error.contains("systemd-run"), "{ran:?}");
+    assert!(!std::fs::exists(format!("/proc/{}/fd/1", ran.out.trim())).unwrap());
+}
+
+#[test]
 fn the_data_of_a_contender_stays_in_its_field() {
     let server = super::server(ServerKind::Ours);
     let data = format!("a\nholds\t0x1{}", "x".repeat(5000));
