@@ -205,6 +205,10 @@ impl TxnPreparer<'_> {
 
         let numbered;
         let path: &str = if is_sequential(request.flags) {
+            // The counter stops here, and children with equal numbers could all hold one lock.
+            if parent.stat.cversion == i32::MAX {
+                return Err(Code::BAD_ARGUMENTS);
+            }
             numbered = format!("{requested}{:010}", parent.stat.cversion);
             &numbered
         } else {

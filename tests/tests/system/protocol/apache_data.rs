@@ -29,15 +29,20 @@ fn with(options: TestServerOptions, znodes: &[Crafted<'_>]) -> TestServerOptions
         .property("zookeeper.snapshot.trust.empty", "true")
 }
 
-/// D7: the number after a name stops at the largest one; the next create collides.
+/// D7: the number after a name stops at the largest one; only ZooKeeper hands it out, again and again.
 #[test]
 fn sequential_numbers_end() {
     let stat = StatPersisted { cversion: i32::MAX - 1, ..StatPersisted::default() };
     let server = fixture::server_with(|options| with(options, &[("/q", stat)]));
     let mut conn = RawSession::open(server.address());
     assert_eq!(conn.create("/q/n", 2), "/q/n2147483646");
-    assert_eq!(conn.create("/q/n", 2), "/q/n2147483647");
-    assert_eq!(conn.code(Op::CREATE, &record::create("/q/n", b"", 2)), Code::NODE_EXISTS);
+    let codes = ["/q/n", "/q/n", "/q/other"]
+        .map(|path| conn.code(Op::CREATE, &record::create(path, b"", 2)));
+    let on_zookeeper = [Code::OK, Code::NODE_EXISTS, Code::OK];
+    assert_eq!(
+        codes,
+        if server.kind().is_apache() { on_zookeeper } else { [Code::BAD_ARGUMENTS; 3] }
+    );
 }
 
 /// E7: versions wrap around and leave out -1, which would mean any, as in ZooKeeper 3.10.
