@@ -38,7 +38,7 @@ tls:
   # Whether clients have to show a certificate: need, want or none.
   clientAuth: need
   # Whether clients also reach port 2181, where they need no certificate. With a TLS port, you must set this to true or
-  # false. zkctl in the pods and the servers always reach it.
+  # false. With false and clientAuth need, the servers also reject anonymous requests there.
   plain: ""
   # TLS between servers: only, or "" for none. To switch a running ensemble without downtime, upgrade three times:
   # with accept, then dial, then only.

@@ -112,7 +112,6 @@ tls: {enabled: true, secret: zk-tls, plain: true}|tls.enabled has no effect
 auth: {client: {enabled: false}}|auth.client has no effect
 log: {enabled: "false"}|counts as true
 tls: {secret: zk-tls, plain: false}|
-{tls: {secret: zk-tls, plain: false}, networkPolicy: {enabled: false}}|port 2181 stays open
 terminationGracePeriod: 30|raise terminationGracePeriod
 handOver: 2m|raise terminationGracePeriod
 handOver: 1000000|raise terminationGracePeriod
@@ -219,6 +218,8 @@ opened = load(f"{work}/open.yaml")
 check(opened, 3)
 assert not any(kind == "NetworkPolicy" for kind, _ in opened)
 assert reached(usual) == {2181}
+assert check(load(f"{work}/secure.yaml"), 3)["enforce.auth.schemes"] == "x509"
+assert "enforce.auth.enabled" not in check(load(f"{work}/clients.yaml"), 3)
 watched, unwatched = (load(f"{work}/{name}.yaml") for name in ("watched", "unwatched"))
 assert check(watched, 3)["metricsProvider.httpPort"] == "7001" and reached(watched) == {2181}
 assert "metricsProvider.className" not in check(usual, 3)

@@ -89,6 +89,12 @@ annotations: {{ toJson . }}
 {{- if .Values.tls.port -}}
 {{- $families = append $families "ssl." -}}
 {{- $lines = append $lines (printf "secureClientPort=%d ssl.clientAuth=%s" (int .Values.tls.port) .Values.tls.clientAuth) -}}
+{{- /* Port 2181 stays open for the probes and hooks, and not every cluster enforces a NetworkPolicy. */ -}}
+{{- if and (not .Values.tls.plain) (eq .Values.tls.clientAuth "need") (not (hasKey (.Values.config | default dict) "enforce.auth.enabled")) -}}
+{{- if or (not (.Values.auth).secret) .Values.auth.optional -}}
+{{- $lines = append $lines "enforce.auth.enabled=true enforce.auth.schemes=x509" -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 {{- if .Values.tls.quorum -}}
 {{- $step := get $steps .Values.tls.quorum -}}
