@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from ensemble import Ensemble
-from hosts import Host, Result, log
+from hosts import Host, Result, log, wait
 
 INTERRUPTED_SHARE = 0.3
 REPEATED_SHARE = 0.15
@@ -140,6 +140,11 @@ def _apply_remedy(ensemble: Ensemble, host: Host, command: str, refusal: str) ->
         return f"{command} --drop-protections"
     if fixes := re.findall(r"may not read it: (ch[a-z]+ .+)", refusal):
         execute(host, " && ".join(fixes))
+        return command
+    # A rollback that was killed right after it stopped the server has left no sign that it had checked the membership.
+    if "start it and wait until it has caught up" in refusal:
+        execute(host, "systemctl start zk-agent")
+        wait(f"{host} to serve", lambda: ensemble.access.status(str(host)))
         return command
     return None
 
