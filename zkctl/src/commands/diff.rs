@@ -74,7 +74,8 @@ impl Difference<'_> {
     fn into_json(self, path: &str) -> Value {
         let (Difference::Data(what, _) | Difference::Other(what, _)) = self;
         let mut object = Map::new();
-        object.extend([("what".to_owned(), json!(what)), ("path".to_owned(), json!(path))]);
+        let fields = [("what", Some(what)), ("path", Some(path)), ("left", None), ("right", None)];
+        object.extend(fields.map(|(name, text)| (name.to_owned(), json!(text))));
         match self {
             Difference::Data(_, [left, right]) => {
                 put_data_as(&mut object, "left", left);

@@ -11,8 +11,8 @@ use crate::tree::compare::{ZnodePair, pairs};
 use crate::tree::copy::{
     CopyArgs, close_destination, copy_subtree, open_destination, print_summary, scan_source,
 };
-use crate::tree::deletion;
 use crate::tree::subtree::{absolute_path, read, relative};
+use crate::tree::{deletion, walk};
 
 /// Returns whether the copy would write into its own source. The two sessions may be connected to
 /// the same ensemble even if their addresses and chroots differ.
@@ -78,8 +78,9 @@ pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
         )));
     }
 
-    let summary = copy_subtree(ctx, &from, &to, args, counters)?;
-    if args.how.dry_run {
+    let mut summary = copy_subtree(ctx, &from, &to, args, counters)?;
+    if let Some(plan) = &mut summary.plan {
+        plan.extend(walk::paths(&from, &source)?.into_iter().rev().map(|path| ("delete", path)));
         close_destination(args.to_servers.as_ref(), to)?;
         return print_summary(ctx, summary);
     }

@@ -87,7 +87,7 @@ fn long_paths_are_deleted_whatever_the_request_limit() {
 #[test]
 fn a_dry_run_lists_the_writes_that_a_copy_makes() {
     let server = server_with(&["/t", "/t/a", "/t/b", "/t/c"].map(str::to_owned), &[]);
-    assert_eq!(good(&server, &["mv", "-n", "/t/a", "/new/a"]), "create\t/new/a\n");
+    assert_eq!(good(&server, &["mv", "-n", "/t/a", "/new/a"]), "create\t/new/a\ndelete\t/t/a\n");
     assert_eq!(good(&server, &["ls", "/"]), "t\nzookeeper\n");
 
     good(&server, &["cp", "/t", "/u"]);
@@ -113,7 +113,8 @@ fn diff_has_exact_values_in_json() {
     good(&server, &["set", "/a", &text]);
     good(&server, &["set", "/b", "-b", "/w=="]);
     let out = zkctl(server.address(), &["diff", "/a", "/b", "-o", "json"]).out;
-    let expected = json!([{"what": "data", "path": ".", "left": text, "right64": "/w=="}]);
+    let expected =
+        json!([{"what": "data", "path": ".", "left": text, "right": null, "right64": "/w=="}]);
     assert_eq!(serde_json::from_str::<Value>(&out).unwrap(), expected);
 }
 
