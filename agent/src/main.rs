@@ -203,10 +203,8 @@ fn run_tool(tool: FileTool, mut arguments: ToolArguments) -> ExitCode {
         Err(refusal) if has_config => return refuse(&refusal.to_string()),
         Err(_) => None,
     };
-    if (arguments.export || arguments.data)
-        && let Err(failure) = run::make_output_private()
-    {
-        return fail(&failure);
+    if arguments.export || arguments.data {
+        zk_config::private_output::close_stdout_to_others();
     }
     exit_with(run::run(
         tool,

@@ -7,6 +7,7 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::{fsync, getegid};
+use zk_config::private_output::close_stdout_to_others;
 use zk_wire::Zxid;
 
 use crate::admin::directory_id::BackupOutcome;
@@ -16,7 +17,7 @@ use crate::commands::server_query::{committed_log, report_backup, storage_proble
 use crate::commands::tools::backup_writer::{
     BackupOptions, BackupSummary, stream_backup, write_backup,
 };
-use crate::commands::tools::run::{ToolError, make_output_private};
+use crate::commands::tools::run::ToolError;
 use crate::disk::directory::layout::list_segments;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::IoErrorContext;
@@ -48,7 +49,7 @@ pub fn run(
     }
 
     if to_stdout {
-        make_output_private()?;
+        close_stdout_to_others();
     }
 
     // Backups of a replaced server would look current, and displace the last useful ones.

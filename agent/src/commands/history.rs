@@ -7,13 +7,14 @@ use std::io::{self, BufWriter, IsTerminal, Write, stderr, stdout};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use zk_config::private_output::close_stdout_to_others;
 use zk_core::tree::DataTree;
 use zk_wire::Zxid;
 use zk_wire::wording::{printable, printable_multiline};
 
 use super::server_query::committed_log;
 use super::tools::json_lines::{write_subtree, write_znode};
-use super::tools::run::{ToolError, make_output_private};
+use super::tools::run::ToolError;
 use super::tools::stored_state::StoredState;
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::paths::{DataPaths, LOCK};
@@ -119,7 +120,7 @@ fn print_state(
         ))
     })?;
 
-    make_output_private()?;
+    close_stdout_to_others();
     let data = tree.data(root).unwrap_or_default();
     let written = match options.output {
         HistoryOutputFormat::Data if stdout().is_terminal() => {

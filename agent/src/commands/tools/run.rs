@@ -4,7 +4,6 @@ use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use zk_config::private_output::close_stdout_to_others;
 use zk_core::Config;
 use zk_wire::Zxid;
 use zk_wire::tool_output::{EXPORTED_ZXID, VERIFIED_GOOD};
@@ -325,11 +324,6 @@ fn progress_reporter<'s>(print_notice: &'s mut dyn FnMut(&str)) -> impl FnMut(u6
 
 fn write_output(out: &mut dyn Write, text: &str) -> Result<(), ToolError> {
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|error| write_error(&error))
-}
-
-/// Prepares standard output for znode data.
-pub fn make_output_private() -> Result<(), ToolError> {
-    close_stdout_to_others().map_err(|error| write_error(&error))
 }
 
 fn write_error(error: &std::io::Error) -> ToolError {

@@ -47,7 +47,7 @@ pub fn backup(ctx: &mut CommandContext<'_>, args: &BackupArgs) -> Result<()> {
                 "backup: cannot write to a terminal; redirect standard output to a file or a pipe",
             ));
         }
-        close_stdout_to_others()?;
+        close_stdout_to_others();
         return download_from_any(ctx, args, None).map(drop);
     }
     if args.file.symlink_metadata().is_ok() {
