@@ -84,7 +84,9 @@ fn stop_leftovers() {
                 "zkctl: stopping the processes that the command has left running; to keep one, \
                  start it with systemd-run"
             );
-            return process_tree::terminate(GRACE_PERIOD, &[], None);
+            process_tree::terminate(GRACE_PERIOD, &[], None);
+            // A process of another user, as under `sudo`, cannot be signaled. It keeps the lock.
+            while wait() != Err(nix::Error::ECHILD) {}
         } else if status == WaitStatus::StillAlive {
             std::thread::sleep(POLL_INTERVAL);
         }
