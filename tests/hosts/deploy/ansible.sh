@@ -112,11 +112,12 @@ without 23
 # The role also finds the members in a file with indentation and Windows line endings.
 host_exec zk1 sed -Ei 's/^(server[^=]*)=(.*)/ \1 = \2\r/' /etc/zk-agent/zoo.cfg
 # The leader is removed too.
-host_exec zk1 zkctl cluster move-leader 3 > /dev/null
-# Server 2 is down, so it must be removed before server 3.
-host_exec zk2 systemctl stop zk-agent
+host_exec zk1 zkctl cluster move-leader 2 > /dev/null
+# Server 3 is down, so it must be removed before server 2.
+host_exec zk3 systemctl stop zk-agent
 secure shrink only || fail "it did not shrink"
 members_are 1
+host_exec zk2 systemctl stop zk-agent
 host_exec zk3 sh -c 'ZK_AGENT_PURGE_DATA=1 apt-get purge -q -y zk-agent' > /dev/null
 host_exec zk1 zkctl create /shrunk > /dev/null || fail "zk1 takes no write without the removed servers"
 without 0
