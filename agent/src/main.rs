@@ -203,8 +203,10 @@ fn run_tool(tool: FileTool, mut arguments: ToolArguments) -> ExitCode {
         Err(refusal) if has_config => return refuse(&refusal.to_string()),
         Err(_) => None,
     };
-    if arguments.export || arguments.data {
-        zk_config::private_output::close_stdout_to_others();
+    if (arguments.export || arguments.data)
+        && let Err(error) = zk_config::private_output::close_stdout_to_others()
+    {
+        return fail(&ToolError::Usage(error.to_string()));
     }
     exit_with(run::run(
         tool,

@@ -120,7 +120,7 @@ fn print_state(
         ))
     })?;
 
-    close_stdout_to_others();
+    close_stdout_to_others().map_err(|error| ToolError::Usage(error.to_string()))?;
     let data = tree.data(root).unwrap_or_default();
     let written = match options.output {
         HistoryOutputFormat::Data if stdout().is_terminal() => {

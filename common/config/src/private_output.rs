@@ -9,14 +9,23 @@ const OTHERS: u32 = 0o007;
 
 /// Removes the access of other users if the shell has redirected standard output to a file.
 ///
-/// A file of another user, as under `sudo -u`, only causes a warning. Failing would cost a backup,
-/// because the shell has already emptied the file.
-pub fn close_stdout_to_others() {
-    if let Err(error) = remove_access() {
-        eprintln!(
-            "warning: cannot close the output file to other users: {error}; run chmod o= on it, \
-             and use umask 027 next time"
+/// # Errors
+/// Fails if they have access to another user's file, as under `sudo -u`.
+pub fn close_stdout_to_others() -> io::Result<()> {
+    remove_access().map_err(|error| {
+        let message = format!(
+            "cannot close the output file to other users: {error}; run chmod o= on it, or set \
+             umask 027 before you create it"
         );
+        io::Error::new(error.kind(), message)
+    })
+}
+
+/// Only warns where [`close_stdout_to_others`] fails. The shell has already emptied the file, so
+/// failing would leave a scheduled job without any backup.
+pub fn close_backup_to_others() {
+    if let Err(error) = close_stdout_to_others() {
+        eprintln!("warning: {error}");
     }
 }
 

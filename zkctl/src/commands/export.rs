@@ -90,7 +90,7 @@ fn export_to_stdout(
     root: &str,
     args: &ExportArgs,
 ) -> Result<()> {
-    close_stdout_to_others();
+    close_stdout_to_others()?;
     let mut chunk = Vec::new();
     let exported = export_lines(conn, root, args, |line| {
         ctx.check_interrupt()?;

@@ -85,7 +85,7 @@ pub fn history(ctx: &mut CommandContext<'_>, args: &HistoryArgs) -> Result<()> {
         return result.and(print_list(ctx, args, &stdout));
     }
     result?;
-    close_stdout_to_others();
+    close_stdout_to_others()?;
     if args.data {
         return print_data(ctx, &path, &stdout);
     }
