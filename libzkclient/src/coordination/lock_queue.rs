@@ -9,6 +9,9 @@ use crate::error::{Error, Result};
 /// The number of digits that the server appends to the name of a sequential znode.
 const SEQUENCE_DIGITS: usize = 10;
 
+/// The label of kazoo's `ReadLock`.
+const KAZOO_READER: &str = "__rlock__";
+
 /// The kind of access that a contender asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -64,17 +67,21 @@ impl LockKind {
     ) -> LockBlocker<'a> {
         let own_position = position(own);
         let earlier = children.filter_map(position).filter(|other| Some(*other) < own_position);
-        let nearest = match self {
-            LockKind::Exclusive | LockKind::Write => earlier.max(),
-            LockKind::Read => earlier.filter(|(_, name)| is_writer(name)).max(),
-            LockKind::Semaphore(permits) => {
-                if earlier.count() >= permits {
-                    return LockBlocker::AnyEarlier;
-                }
-                None
-            }
+        // A contender of another kind or of an unknown library is treated as exclusive.
+        let may_share = |name: &str| match self {
+            LockKind::Exclusive | LockKind::Write => false,
+            LockKind::Read => has_label(name, self.label()) || has_label(name, KAZOO_READER),
+            LockKind::Semaphore(_) => has_label(name, self.label()),
         };
-        nearest.map_or(LockBlocker::Nothing, |(_, name)| LockBlocker::One(name))
+        let mut earlier_count = 0;
+        let earlier = earlier.inspect(|_| earlier_count += 1);
+        match (earlier.filter(|(_, name)| !may_share(name)).max(), self) {
+            (Some((_, name)), _) => LockBlocker::One(name),
+            (None, LockKind::Semaphore(permits)) if earlier_count >= permits => {
+                LockBlocker::AnyEarlier
+            }
+            (None, _) => LockBlocker::Nothing,
+        }
     }
 }
 
@@ -97,10 +104,10 @@ fn position(name: &str) -> Option<(u64, &str)> {
     Some((digits.parse().ok()?, name))
 }
 
-fn is_writer(name: &str) -> bool {
+fn has_label(name: &str, label: &str) -> bool {
     let stem = &name[..name.len() - SEQUENCE_DIGITS];
-    // Curator's read-write locks omit the dash before the number.
-    stem.trim_end_matches('-').ends_with(LockKind::Write.label())
+    // Curator's read-write locks and kazoo omit the dash before the number.
+    stem.trim_end_matches('-').ends_with(label)
 }
 
 #[cfg(test)]
@@ -118,10 +125,20 @@ mod tests {
     }
 
     #[test]
-    fn the_writers_of_both_libraries_are_recognized() {
-        assert!(is_writer("_c_a-__WRIT__0000000001"));
-        assert!(is_writer("_c_a-__WRIT__-0000000002"));
-        assert!(!is_writer("_c_a-__READ__0000000003"));
+    fn only_readers_share_with_readers_and_permits_with_permits() {
+        let readers = ["_c_a-__READ__-", "_c_a-__READ__", "a__rlock__"];
+        let writers = ["_c_a-__WRIT__-", "_c_a-__WRIT__", "_c_a-lock-", "_c_a-latch-", "a__lock__"];
+        let permit = "_c_a-lease-";
+        for prefix in readers.into_iter().chain(writers).chain([permit]) {
+            let earlier = format!("{prefix}0000000001");
+            let is_granted = |kind: LockKind| {
+                kind.blocker("own-0000000002", [&*earlier].into_iter()) == LockBlocker::Nothing
+            };
+            assert_eq!(is_granted(LockKind::Read), readers.contains(&prefix), "{prefix}");
+            assert_eq!(is_granted(LockKind::Semaphore(2)), prefix == permit, "{prefix}");
+            assert!(!is_granted(LockKind::Semaphore(1)), "{prefix}");
+            assert!(!is_granted(LockKind::Write), "{prefix}");
+        }
     }
 
     #[test]

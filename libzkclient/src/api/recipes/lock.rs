@@ -82,8 +82,8 @@ impl Lock {
 
 /// A lock that allows any number of readers or one writer.
 ///
-/// It is granted in order of arrival, so a waiting writer blocks later readers. It handles failures
-/// in the same way as [`Lock`].
+/// It is granted in order of arrival, so a waiting writer blocks later readers. A [`Lock`] on the
+/// same path counts as a writer. Failures are handled in the same way as for a [`Lock`].
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
