@@ -89,7 +89,11 @@ impl ApiFrontend for CompatFrontend {
 }
 
 /// The client that a `zhandle_t` pointer refers to.
+#[repr(C)]
 pub struct CompatClient {
+    /// Always -1. The handle of ZooKeeper's older clients began with the socket, and Perl's
+    /// `ZooKeeper` module closes that number after a fork.
+    no_socket: c_int,
     core: OnceLock<Arc<Handle<CompatFrontend>>>,
     engine: IoEngine,
     chroot: Vec<u8>,
@@ -117,6 +121,7 @@ impl CompatClient {
 
         let (engine, shared) = IoEngine::new(settings.threaded)?;
         let zoo = Arc::new(CompatClient {
+            no_socket: -1,
             core: OnceLock::new(),
             engine,
             chroot,

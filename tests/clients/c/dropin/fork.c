@@ -28,6 +28,8 @@ static void forks(const char *server) {
     if (child == 0) {
         zhandle_t *own;
 
+        /* Perl's ZooKeeper module closes this number, which was the socket in older clients. */
+        expect("first int", *(int *)zh, -1);
         expect("inherited", zoo_exists(zh, "/", 0, NULL), ZINVALIDSTATE);
         expect("close inherited", zookeeper_close(zh), ZOK);
         steps = 0;
