@@ -79,7 +79,8 @@
  *   wait_ms of locks, elections,    does not wait       no limit    ZKC_NOTHING
  *     queues, barriers and caches
  *
- * For an unsigned timeout, -1 converts to the maximum value, which is effectively unlimited. If
+ * For an unsigned timeout, -1 means no limit. Any other negative number is a deadline that has
+ * passed, so the call times out without being sent. Options and recipes reject such a number. If
  * wait_ms is 0, a recipe makes one attempt within call_timeout_ms. Any other wait_ms covers the
  * whole operation, even during an outage. An attempt still gets one second for a connection and
  * three seconds for each reply.
@@ -150,7 +151,8 @@
 // An argument is NULL, too long or otherwise invalid.
 #define ZKC_BAD_ARGUMENTS -8
 
-// The call needs a handle opened with `ZKC_OPEN_LOOP`, or another logger is already set.
+// A cache has not loaded yet, the call needs a handle opened with `ZKC_OPEN_LOOP`, or another
+// logger is already set.
 #define ZKC_INVALID_STATE -9
 
 // Too few servers in the new configuration are connected to form a quorum.
@@ -740,9 +742,28 @@ typedef struct zkc_status_t {
 typedef void (*zkc_status_fn)(const struct zkc_status_t *status, void *user_data);
 
 // A callback for cache updates, which runs on the same thread as watchers. It receives
-// `ZKC_EVENT_CHANGED` or `ZKC_EVENT_DELETED` with the znode's path, or `ZKC_EVENT_SESSION` with an
-// empty path once the entire subtree has been loaded.
+// `ZKC_EVENT_CHANGED` with the path of a new or changed znode, `ZKC_EVENT_DELETED` with that of a
+// deleted znode, or `ZKC_EVENT_SESSION` with an empty path once the entire subtree has been
+// loaded. To tell new znodes from changed ones, use `zkc_cache_subscribe`.
 typedef void (*zkc_cache_fn)(int32_t kind, const char *path, void *user_data);
+
+// A change to a cache. The event and its fields are valid only until the callback returns.
+typedef struct zkc_cache_event_t {
+  // The size of this struct in the loaded library. Later versions may append fields.
+  size_t size;
+  // `ZKC_EVENT_CREATED`, `ZKC_EVENT_CHANGED` or `ZKC_EVENT_DELETED`, or `ZKC_EVENT_SESSION` once
+  // the entire subtree has been loaded. The znodes of the first load are reported as created.
+  int32_t kind;
+  // The znode's path, or an empty string for `ZKC_EVENT_SESSION`.
+  const char *path;
+  // The data and stat of a created or changed znode, and otherwise NULL.
+  const struct zkc_result_t *node;
+  // The previous data and stat of a changed or deleted znode, and otherwise NULL.
+  const struct zkc_result_t *previous;
+} zkc_cache_event_t;
+
+// A callback for the events of `zkc_cache_subscribe`, which runs on the same thread as watchers.
+typedef void (*zkc_cache_event_fn)(const struct zkc_cache_event_t *event, void *user_data);
 
 // A callback that receives a log message, along with its `ZKC_LOG_*` level and the name of the
 // module that logged it (`part`). Both strings are valid only until the callback returns.
@@ -1130,9 +1151,11 @@ int32_t zkc_add_watch(struct zkc_client_t *client,
                       const struct zkc_call_t *call,
                       struct zkc_result_t **out);
 
-// Removes all watches of the given kind (`ZKC_WATCHES_*`) on `path`, from both the client and the
-// server. Their user data is freed without calling the watchers. Returns `ZKC_NO_WATCHER` if there
-// is no such watch.
+// Removes all of your watches of the given kind (`ZKC_WATCHES_*`) on `path`. Their user data is
+// freed without calling the watchers. Returns `ZKC_NO_WATCHER` if you have no such watch.
+//
+// Recipes keep their watches. While one of them watches the path, the server keeps your watch too,
+// and the client discards its events.
 int32_t zkc_remove_watches(struct zkc_client_t *client,
                            const char *path,
                            int32_t kind,
@@ -1158,7 +1181,7 @@ int32_t zkc_lock(struct zkc_client_t *client,
                  int64_t wait_ms,
                  struct zkc_held_t **out);
 
-// Acquires a read-write lock for shared access, after any writers that requested it earlier.
+// Acquires a read-write lock for shared access, after all earlier contenders that are not readers.
 // Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 int32_t zkc_read_lock(struct zkc_client_t *client,
                       const char *path,
@@ -1244,7 +1267,11 @@ int32_t zkc_queue_put(struct zkc_client_t *client,
                       size_t length,
                       uint32_t priority);
 
-// Removes the first item from a queue and returns it as the result's data (at-most-once delivery).
+// Writes the number of items in a queue to `length`. Claimed items are included.
+int32_t zkc_queue_length(struct zkc_client_t *client, const char *path, size_t *length);
+
+// Removes the first unclaimed item from a queue and returns it as the result's data. Each item is
+// delivered at most once.
 // Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 // To avoid losing an item, the request that removes it is limited by `call_timeout_ms` instead.
 int32_t zkc_queue_take(struct zkc_client_t *client,
@@ -1445,6 +1472,16 @@ int32_t zkc_cache_start(struct zkc_client_t *client,
                         zkc_drop_fn drop,
                         struct zkc_cache_t **out);
 
+// Starts caching a subtree like `zkc_cache_start`. Each event says whether its znode was created,
+// changed or deleted, and has the new and the previous value.
+int32_t zkc_cache_subscribe(struct zkc_client_t *client,
+                            const char *path,
+                            zkc_cache_event_fn on_event,
+                            zkc_status_fn on_status,
+                            void *user_data,
+                            zkc_drop_fn drop,
+                            struct zkc_cache_t **out);
+
 // Waits until the cache has loaded the entire subtree over the current connection.
 // Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 int32_t zkc_cache_wait(const struct zkc_cache_t *cache, int64_t wait_ms);
@@ -1454,14 +1491,22 @@ int32_t zkc_cache_wait(const struct zkc_cache_t *cache, int64_t wait_ms);
 int32_t zkc_cache_status(const struct zkc_cache_t *cache, struct zkc_status_t **out);
 
 // Reads a znode's data, stat and sorted child names from the cache, without contacting the server.
-// Returns `ZKC_NO_NODE` if the znode is not in the cache.
+// Returns `ZKC_NO_NODE` if the znode does not exist. On any failure, `out` receives NULL.
+//
+// A new cache first waits up to `call_timeout_ms` for its subtree, except in a callback or with
+// `ZKC_OPEN_LOOP`. Its callback for updates runs only after that. If the answer is unknown, the
+// result is `ZKC_INVALID_STATE` while the cache is loading, the cache's own error if it failed to
+// load, `ZKC_NO_AUTH` for an unreadable znode, or `ZKC_BAD_ARGUMENTS` outside the subtree.
 int32_t zkc_cache_get(const struct zkc_cache_t *cache,
                       const char *path,
                       struct zkc_result_t **out);
 
 // Looks up the leader of the election at `path` like `zkc_leader`, but in a cache that contains
-// that path. Call it from the cache's callback to follow the leader. Returns `ZKC_NOTHING` if no
-// leader is known.
+// that path. Call it from the cache's callback to follow the leader. It waits and fails like
+// `zkc_cache_get`, and also fails if the cache has failed.
+//
+// `ZKC_NOTHING` means that no leader is known: there is none, or the cache is loading or
+// disconnected. To be sure that there is no leader, call `zkc_leader`.
 int32_t zkc_cache_leader(const struct zkc_cache_t *cache,
                          const char *path,
                          struct zkc_result_t **out);

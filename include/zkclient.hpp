@@ -22,7 +22,8 @@
  *
  * Blocking calls throw zkc::Error on failure. Completions and watchers run on the same thread as
  * in the C API, and must not throw. You can use a Client from any thread. It is closed when you
- * call close() or destroy its last copy. zkclient.h documents each call in full.
+ * call close(), or once its copies and the objects of its recipes are all destroyed. Recipes do not
+ * keep a client with ZKC_OPEN_LOOP open. zkclient.h documents each call in full.
  *
  * Callbacks run with signals blocked, and a process that you start from one inherits that mask.
  * The destructor of a lock, contender, registration or cache waits for its running listener, so do
@@ -63,9 +64,10 @@ class Client {
   std::int32_t state() const { return zkc_state(get()); }
   /* Ends the session, which affects all copies of this client. */
   void close() { detail::must(zkc_close(get())); }
-  /* Waits until the session is established, and throws on timeout. A limit of 0 waits forever. */
+  /* Waits until the session is established, and throws on timeout. A limit of 0 waits forever,
+   * and a negative limit does not wait. */
   void wait_connected(std::chrono::milliseconds limit = {}) {
-    detail::must(zkc_wait_connected(get(), limit_ms(limit)));
+    detail::must(zkc_wait_connected(get(), remaining_ms(limit)));
   }
   /* Describes why the connection to each server failed. Returns "" while connected. */
   std::string why_not_connected() const {
@@ -233,8 +235,8 @@ class Client {
   void watch(const std::string &path, std::int32_t mode, Watcher watcher) {
     run(std::move(watcher), zkc_add_watch, path.c_str(), mode);
   }
-  /* Removes all watches of the given kind (ZKC_WATCHES_*) on `path`. Throws an Error with the
-   * code ZKC_NO_WATCHER if there are none. */
+  /* Removes your watches of the given kind (ZKC_WATCHES_*) on `path`, but not those of recipes.
+   * Throws an Error with the code ZKC_NO_WATCHER if you have none. */
   void remove_watches(const std::string &path, std::int32_t kind = ZKC_WATCHES_ANY) {
     run({}, zkc_remove_watches, path.c_str(), kind);
   }
@@ -381,7 +383,13 @@ class Client {
   void queue_put(const std::string &path, std::string_view data, std::uint32_t priority = 100) {
     detail::must(zkc_queue_put(get(), path.c_str(), detail::bytes(data), data.size(), priority));
   }
-  /* Removes and returns the first item in a queue. Each item is delivered at most once. */
+  /* Returns the number of items in a queue, including claimed items. */
+  std::size_t queue_length(const std::string &path) {
+    std::size_t length = 0;
+    detail::must(zkc_queue_length(get(), path.c_str(), &length));
+    return length;
+  }
+  /* Removes and returns the first unclaimed item in a queue. Each is delivered at most once. */
   std::optional<std::string> queue_take(const std::string &path, Wait wait = forever) {
     zkc_result_t *raw = nullptr;
     const std::int32_t code = zkc_queue_take(get(), path.c_str(), detail::wait_ms(wait), &raw);
@@ -416,8 +424,8 @@ class Client {
                                                        count, detail::wait_ms(wait));
   }
 
-  /* Starts caching a subtree, which does not need to exist yet. Use Cache::wait_ready to wait
-   * for the initial load. */
+  /* Starts caching a subtree, which does not need to exist yet. The first read of the cache
+   * waits for the subtree to be loaded. */
   [[nodiscard]]
   Cache cache(const std::string &path, Cache::Listener listener = {}) {
     const zkc_cache_fn forward = [](std::int32_t kind, const char *changed_path,
@@ -428,7 +436,7 @@ class Client {
     detail::must(zkc_cache_open(get(), path.c_str(), forward,
                                 new Cache::Listener(std::move(listener)),
                                 detail::drop<Cache::Listener>, &raw));
-    return Cache(raw);
+    return Cache(raw, kept());
   }
 
   /* ---- Recipes for long-running services ----
@@ -454,24 +462,32 @@ class Client {
   [[nodiscard]]
   Cache start_cache(const std::string &path, Cache::Listener on_event = {},
                     RecipeListener on_status = {}) {
-    struct Listeners {
-      Cache::Listener on_event;
-      RecipeListener on_status;
+    const zkc_cache_fn forward = [](std::int32_t kind, const char *changed_path,
+                                    void *data) noexcept {
+      auto &listener = static_cast<std::pair<Cache::Listener, RecipeListener> *>(data)->first;
+      if (listener) listener(kind, changed_path);
     };
-    const zkc_cache_fn forward_event = [](std::int32_t kind, const char *changed_path,
-                                          void *data) noexcept {
-      if (auto &listener = static_cast<Listeners *>(data)->on_event) listener(kind, changed_path);
+    return start_cache_with(zkc_cache_start, path, forward, std::move(on_event),
+                            std::move(on_status));
+  }
+  /* Starts caching a subtree like start_cache. Each event says whether its znode was created,
+   * changed or deleted, and has the new and the previous value. */
+  [[nodiscard]]
+  Cache subscribe_cache(const std::string &path, Cache::EventListener on_event,
+                        RecipeListener on_status = {}) {
+    const zkc_cache_event_fn forward = [](const zkc_cache_event_t *raw, void *data) noexcept {
+      CacheEvent event{raw->kind, raw->path};
+      if (raw->node) event.node = Result::of(raw->node);
+      if (raw->previous) event.previous = Result::of(raw->previous);
+      auto &listener = static_cast<std::pair<Cache::EventListener, RecipeListener> *>(data)->first;
+      if (listener) listener(event);
     };
-    const zkc_status_fn forward_status = [](const zkc_status_t *status, void *data) noexcept {
-      detail::forward_status(status, &static_cast<Listeners *>(data)->on_status);
-    };
-    return *obtain<Cache, zkc_cache_t>(zkc_cache_start, path.c_str(), forward_event, forward_status,
-                                       new Listeners{std::move(on_event), std::move(on_status)},
-                                       detail::drop<Listeners>);
+    return start_cache_with(zkc_cache_subscribe, path, forward, std::move(on_event),
+                            std::move(on_status));
   }
 
  private:
-  Client(const Options &options, bool wait) {
+  Client(const Options &options, bool wait) : is_driven_((options.flags & ZKC_OPEN_LOOP) != 0) {
     zkc_options_t raw;
     detail::must(zkc_options_init(&raw, sizeof raw));
     raw.servers = options.servers.c_str();
@@ -524,13 +540,35 @@ class Client {
     return static_cast<std::uint64_t>(limit.count());
   }
 
+  /* Converts the time until a deadline. The C API would take -1 as no limit. */
+  static std::uint64_t remaining_ms(std::chrono::milliseconds limit) {
+    return limit_ms(limit.count() < 0 ? std::chrono::milliseconds(-2) : limit);
+  }
+
+  /* Nothing could drive an event loop's client after its last copy is gone, so its recipes would
+   * stop unnoticed. That client is closed instead, which they report. */
+  detail::KeptClient kept() const { return is_driven_ ? nullptr : client_; }
+
+  /* Calls zkc_cache_start or zkc_cache_subscribe. `forward_event` receives the listeners. */
+  template <typename OnEvent, typename Function, typename Forward>
+  Cache start_cache_with(Function function, const std::string &path, Forward forward_event,
+                         OnEvent on_event, RecipeListener on_status) {
+    using Listeners = std::pair<OnEvent, RecipeListener>;
+    const zkc_status_fn forward_status = [](const zkc_status_t *status, void *data) noexcept {
+      detail::forward_status(status, &static_cast<Listeners *>(data)->second);
+    };
+    return *obtain<Cache, zkc_cache_t>(function, path.c_str(), forward_event, forward_status,
+                                       new Listeners(std::move(on_event), std::move(on_status)),
+                                       detail::drop<Listeners>);
+  }
+
   /* Calls a C recipe function and wraps the object that it creates. Returns std::nullopt for
    * ZKC_NOTHING. */
   template <typename Object, typename Raw, typename Function, typename... Arguments>
   std::optional<Object> obtain(Function function, Arguments... arguments) {
     Raw *raw = nullptr;
     if (!detail::in_time(function(get(), arguments..., &raw))) return std::nullopt;
-    return Object(raw);
+    return Object(raw, kept());
   }
 
   /* Builds the C call options. Passing them to the library transfers ownership of the watcher,
@@ -538,7 +576,7 @@ class Client {
   zkc_call_t prepare(Watcher watcher) const {
     zkc_call_t call;
     detail::must(zkc_call_init(&call, sizeof call));
-    call.timeout_ms = limit_ms(call_.timeout);
+    call.timeout_ms = remaining_ms(call_.timeout);
     if (watcher) {
       call.watcher = detail::told;
       call.watcher_data = new Watcher(std::move(watcher));
@@ -582,6 +620,7 @@ class Client {
   }
 
   std::shared_ptr<zkc_client_t> client_;
+  bool is_driven_;
   Call call_;
 };
 

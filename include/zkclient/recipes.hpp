@@ -34,7 +34,23 @@ struct RecipeStatus {
  * waits for a running call, so do not hold a mutex that the listener needs. */
 using RecipeListener = std::function<void(const RecipeStatus &)>;
 
+/* A change to a cache. See zkc_cache_event_t for the fields. */
+struct CacheEvent {
+  std::int32_t kind;
+  std::string path;
+  std::optional<Result> node{}, previous{};
+};
+
 namespace detail {
+
+/* Keeps a session open for as long as one of its recipes exists. */
+using KeptClient = std::shared_ptr<zkc_client_t>;
+
+/* A deleter that releases the client only after it has freed the recipe. */
+template <auto Function>
+struct FreeRecipe : Free<Function> {
+  KeptClient client;
+};
 
 inline RecipeStatus copy_status(const zkc_status_t &status) {
   return {status.state, status.code, status.message, status.token, status.path};
@@ -58,13 +74,15 @@ RecipeStatus read_status(std::int32_t (*function)(const T *, zkc_status_t **), c
 template <typename T, void (*Destroy)(T *)>
 class Listened {
  public:
-  explicit Listened(T *object)
-      : owned_(object), usable_(std::make_shared<std::atomic<T *>>(object)) {}
+  Listened(T *object, KeptClient client)
+      : client_(std::move(client)), owned_(object), usable_(std::make_shared<std::atomic<T *>>(object)) {}
   Listened(Listened &&other) noexcept
-      : owned_(other.owned_.exchange(nullptr)), usable_(std::move(other.usable_)) {}
+      : client_(std::move(other.client_)), owned_(other.owned_.exchange(nullptr)),
+        usable_(std::move(other.usable_)) {}
   Listened &operator=(Listened &&other) noexcept {
     if (this == &other) return *this;
     Destroy(owned_.exchange(nullptr));
+    client_ = std::move(other.client_);
     usable_ = std::move(other.usable_);
     owned_ = other.owned_.exchange(nullptr);
     return *this;
@@ -81,6 +99,7 @@ class Listened {
   }
 
  private:
+  KeptClient client_;
   std::atomic<T *> owned_;
   /* Shared with close(), because another thread may destroy the owner once `owned_` is taken. */
   std::shared_ptr<std::atomic<T *>> usable_;
@@ -92,7 +111,8 @@ class Listened {
  * leaves the queue or releases the lock in the background. */
 class Contender {
  public:
-  explicit Contender(zkc_contender_t *contender) : contender_(contender) {}
+  explicit Contender(zkc_contender_t *contender, detail::KeptClient client = {})
+      : contender_(contender, std::move(client)) {}
   /* Returns ZKC_WAITING, ZKC_HELD, ZKC_SUSPECT or ZKC_LOST. */
   std::int32_t state() const { return zkc_contender_state(contender_.get()); }
   /* Returns the current status, with the token and check() of a holder. Its message explains a
@@ -120,7 +140,8 @@ class Contender {
  * session expiry. The destructor deletes it in the background. */
 class Registration {
  public:
-  explicit Registration(zkc_registration_t *registration) : registration_(registration) {}
+  explicit Registration(zkc_registration_t *registration, detail::KeptClient client = {})
+      : registration_(registration, std::move(client)) {}
   /* Returns ZKC_REGISTERED, ZKC_SUSPECT, ZKC_CONFLICT or ZKC_FAILED. */
   std::int32_t state() const { return zkc_registration_state(registration_.get()); }
   /* Returns the current status. Its message explains a failure, or why the client is not
@@ -155,7 +176,8 @@ class Held {
    * block or throw. */
   using Listener = std::function<void(std::int32_t state)>;
 
-  explicit Held(zkc_held_t *held) : held_(held) {}
+  explicit Held(zkc_held_t *held, detail::KeptClient client = {})
+      : held_(held, std::move(client)) {}
   /* Returns the fencing token, which increases with each new holder. */
   std::int64_t token() const { return zkc_held_token(held_.get()); }
   /* Returns the path of the holder's znode. */
@@ -191,7 +213,8 @@ struct Leader {
  * or if the claim goes out of scope before you call done(). */
 class Claim {
  public:
-  explicit Claim(zkc_claim_t *claim) : claim_(claim) {}
+  explicit Claim(zkc_claim_t *claim, detail::KeptClient client = {})
+      : claim_(claim, {{}, std::move(client)}) {}
   /* Returns the item's data, or "" after done() has been called. */
   std::string data() const {
     std::size_t length = 0;
@@ -205,13 +228,14 @@ class Claim {
   void done() { detail::must(zkc_claim_done(claim_.release())); }
 
  private:
-  std::unique_ptr<zkc_claim_t, detail::Free<zkc_claim_drop>> claim_;
+  std::unique_ptr<zkc_claim_t, detail::FreeRecipe<zkc_claim_drop>> claim_;
 };
 
 /* A participant in a double barrier. It stays inside until you call leave() or the session ends. */
 class DoubleBarrier {
  public:
-  explicit DoubleBarrier(zkc_double_barrier_t *barrier) : barrier_(barrier) {}
+  explicit DoubleBarrier(zkc_double_barrier_t *barrier, detail::KeptClient client = {})
+      : barrier_(barrier, {{}, std::move(client)}) {}
   /* Leaves the barrier and waits until all participants have left. Returns false on timeout,
    * after which you can retry. */
   bool leave(Wait wait = forever) {
@@ -219,18 +243,21 @@ class DoubleBarrier {
   }
 
  private:
-  std::unique_ptr<zkc_double_barrier_t, detail::Free<zkc_double_barrier_free>> barrier_;
+  std::unique_ptr<zkc_double_barrier_t, detail::FreeRecipe<zkc_double_barrier_free>> barrier_;
 };
 
 /* An in-memory copy of a subtree that is kept up to date. Any thread may read it. */
 class Cache {
  public:
-  /* A callback for cache updates. It receives ZKC_EVENT_CHANGED or ZKC_EVENT_DELETED with the
-   * znode's path, or ZKC_EVENT_SESSION with an empty path once the entire subtree has been
-   * loaded. The rules for a RecipeListener apply. */
+  /* A callback for cache updates. It receives ZKC_EVENT_CHANGED with the path of a new or changed
+   * znode, ZKC_EVENT_DELETED with that of a deleted znode, or ZKC_EVENT_SESSION with an empty path
+   * once the entire subtree has been loaded. The rules for a RecipeListener apply. */
   using Listener = std::function<void(std::int32_t kind, const std::string &path)>;
+  /* A callback for Client::subscribe_cache. The rules for a RecipeListener apply. */
+  using EventListener = std::function<void(const CacheEvent &)>;
 
-  explicit Cache(zkc_cache_t *cache) : cache_(cache) {}
+  explicit Cache(zkc_cache_t *cache, detail::KeptClient client = {})
+      : cache_(cache, std::move(client)) {}
   /* Returns the current status, which is ZKC_CURRENT, ZKC_STALE or ZKC_FAILED. Its message explains
    * a failure, or why the client is not connected. */
   RecipeStatus status() const { return detail::read_status(zkc_cache_status, cache_.get()); }
@@ -240,7 +267,8 @@ class Cache {
     return detail::in_time(zkc_cache_wait(cache_.get(), detail::wait_ms(wait)));
   }
   /* Returns a znode's data, stat and sorted child names (in `strings`) without contacting the
-   * server. Returns std::nullopt if the znode is not in the cache. */
+   * server. Returns std::nullopt if the znode does not exist. A new cache first waits for its
+   * subtree. Throws if the answer is unknown, as described for zkc_cache_get. */
   std::optional<Result> get(const std::string &path) const {
     zkc_result_t *raw = nullptr;
     const std::int32_t code = zkc_cache_get(cache_.get(), path.c_str(), &raw);
@@ -248,7 +276,8 @@ class Cache {
     return detail::take(code, raw);
   }
   /* Returns the leader of the election at `path`, which must be inside the cached subtree. Call it
-   * from the listener to follow the leader. */
+   * from the listener to follow the leader. std::nullopt means that no leader is known, as
+   * described for zkc_cache_leader. */
   std::optional<Leader> leader(const std::string &path) const {
     zkc_result_t *raw = nullptr;
     if (!detail::in_time(zkc_cache_leader(cache_.get(), path.c_str(), &raw))) return std::nullopt;

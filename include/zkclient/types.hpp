@@ -221,7 +221,8 @@ using Watcher = std::function<void(const Event &)>;
 
 /* The options for individual calls. See Client::with. */
 struct Call {
-  /* The time to wait for the reply, or 0 to use the client's call_timeout. */
+  /* The time to wait for the reply, or 0 to use the client's call_timeout. With a negative
+   * timeout, the call fails with ZKC_OPERATION_TIMEOUT and is not sent. */
   std::chrono::milliseconds timeout{0};
   /* A callback that receives the result or error of an async_* call before the future becomes
    * ready. It runs on the same thread as watchers. It is not called if the call is rejected

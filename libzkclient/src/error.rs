@@ -12,6 +12,8 @@ pub type Result<T> = std::result::Result<T, Error>;
 pub mod local {
     use zk_wire::Code;
 
+    /// `ZINVALIDSTATE`, which means that the object cannot answer in its current state.
+    pub const INVALID_STATE: Code = Code(-9);
     /// `ZCLOSING`, which means that the handle is closed or is being closed.
     pub const CLOSING: Code = Code(-116);
     /// `ZAPIERROR`, which means that the call is not allowed in this thread or process. ZooKeeper's
@@ -95,6 +97,9 @@ pub enum Error {
         /// The value of the limit.
         max: usize,
     },
+    /// A cache does not know the answer, because it is loading or disconnected.
+    #[error("the cache is not current, so the answer is unknown; wait for it to load")]
+    CacheNotReady,
     /// The client library rejected an argument or setting.
     #[error("{name}: {why}")]
     BadArgument {
@@ -142,6 +147,7 @@ impl Error {
             Error::Timeout { .. } | Error::Cancelled { .. } => Code::OPERATION_TIMEOUT,
             Error::Closing => local::CLOSING,
             Error::Busy { .. } => Code::THROTTLED_OP,
+            Error::CacheNotReady => local::INVALID_STATE,
             Error::BadArgument { .. } => Code::BAD_ARGUMENTS,
             Error::InCallback | Error::Forked => local::API_ERROR,
             Error::Protocol(_) => Code::RUNTIME_INCONSISTENCY,

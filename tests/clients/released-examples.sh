@@ -42,7 +42,8 @@ git ls-tree -r --name-only "$release" docs/examples/{c,cpp,rust} > "$work/list" 
     fail "git does not have the release $release; fetch the whole history"
 git archive --prefix "$release/" "$release" include | tar --extract --directory "$work"
 # These examples need only a server address, and stop by themselves.
-mapfile -t files < <(grep -E '/(lock|queue|election|config|registry)\.' "$work/list")
+# The two Rust examples that use a cache need the changelog's upgrade step, because a read can now fail.
+mapfile -t files < <(grep -E '/((lock|queue|election)\.|(config|registry)\.c)' "$work/list")
 [ ${#files[@]} -gt 0 ] || fail "the release $release has no examples"
 for file in "${files[@]}"; do
     source=$work/$(basename "$file")

@@ -72,6 +72,7 @@ class Worker {
 };
 
 std::string describe_peers(const zkc::Cache &cache) {
+  if (cache.status().state != ZKC_CURRENT) return "leader and peers: unknown";
   const auto leader = cache.leader("/election");
   std::string text = "leader: " + (leader ? leader->name : "unknown") + ", peers:";
   if (const auto peers = cache.get("/peers")) {

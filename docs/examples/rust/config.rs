@@ -3,7 +3,6 @@
 //!     cargo run -p zkclient --example config -- localhost:2181
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use zkclient::recipes::{Cache, CacheEvent};
 use zkclient::{Client, Result};
@@ -15,13 +14,13 @@ pub fn run(servers: &str) -> Result<()> {
     client.create_all(COLOR)?;
     client.write(COLOR, "blue")?;
     let config = Cache::with_listener(&client, "/examples-config", |event| match event {
-        CacheEvent::Changed(path, _) => println!("changed: {path}"),
-        CacheEvent::Removed(path) => println!("gone: {path}"),
+        CacheEvent::Created { path, .. } => println!("created: {path}"),
+        CacheEvent::Changed { path, .. } => println!("changed: {path}"),
+        CacheEvent::Deleted { path, .. } => println!("gone: {path}"),
         CacheEvent::Ready => println!("the configuration is complete"),
     })?;
-    config.wait_ready(Duration::from_secs(30))?;
     // Reading the cache sends no request, so a program can do it whenever it needs the value.
-    if let Some(color) = config.get(COLOR).and_then(|cached| cached.data) {
+    if let Some(color) = config.get(COLOR)?.and_then(|cached| cached.data) {
         println!("the color is {}", String::from_utf8_lossy(&color));
     }
     client.close()

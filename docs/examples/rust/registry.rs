@@ -16,8 +16,8 @@ pub fn run(servers: &str, address: &str, serve: impl FnOnce()) -> Result<()> {
     let registration = Registration::open(&client, &format!("{REGISTRY}/{address}"), b"")?;
     registration.on_change(|state| println!("registration: {state:?}"))?;
     let instances = Cache::with_listener(&client, REGISTRY, |event| match event {
-        CacheEvent::Changed(path, _) if path != REGISTRY => println!("{path} is up"),
-        CacheEvent::Removed(path) if path != REGISTRY => println!("{path} is down"),
+        CacheEvent::Created { path, .. } if path != REGISTRY => println!("{path} is up"),
+        CacheEvent::Deleted { path, .. } if path != REGISTRY => println!("{path} is down"),
         _ => {}
     })?;
 

@@ -267,26 +267,17 @@ impl Client {
         });
     }
 
-    /// Removes all watches of the given type from a path, both locally and on the server.
+    /// Removes all of your watches of the given type from a path.
+    ///
+    /// Recipes keep their watches. While one of them watches the path, the server keeps your watch
+    /// too, and the client discards its events.
     ///
     /// # Errors
     ///
-    /// Fails with `NO_WATCHER` if the server has no such watch. The [common errors](Client#errors)
-    /// also apply.
+    /// Fails with `NO_WATCHER` if you have no such watch. The [common errors](Client#errors) also
+    /// apply.
     pub fn remove_watches(&self, path: &str, kind: WatcherType) -> Result<()> {
-        self.run(calls::remove_watches(path, kind))?;
-        self.forget_watches(path, kind)
-    }
-
-    /// Removes all local watchers of the given type from a path, without informing the server.
-    pub(crate) fn forget_watches(&self, path: &str, kind: WatcherType) -> Result<()> {
-        let server_path = self.server_path(path, false)?.into_owned();
-        self.handle().change(|_, session| {
-            for table in kind.tables() {
-                session.watches_mut().forget(*table, &server_path, None);
-            }
-        });
-        Ok(())
+        self.run(calls::remove_watches(path, kind))
     }
 
     /// Checks that the server has a watch of the given type for this session.

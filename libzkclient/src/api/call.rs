@@ -6,6 +6,7 @@ use zk_wire::Op;
 
 use crate::error::Result;
 use crate::session::WatchWish;
+use crate::session::watches::WatchKind;
 
 /// A function that encodes a request body.
 ///
@@ -32,6 +33,8 @@ pub struct Call<'a, R, E> {
     pub(crate) watch_kind: Option<WatchWish>,
     /// Whether the request asks for a watch.
     pub(crate) sets_watch: bool,
+    /// The kinds of watches that the request removes.
+    pub(crate) removed_watches: &'static [WatchKind],
 }
 
 impl<'a, R, E: Encode> Call<'a, R, E> {
@@ -46,6 +49,7 @@ impl<'a, R, E: Encode> Call<'a, R, E> {
             decode,
             watch_kind: None,
             sets_watch: false,
+            removed_watches: &[],
         }
     }
 }

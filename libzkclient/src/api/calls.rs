@@ -297,12 +297,10 @@ pub fn add_watch(path: &str, mode: AddWatchMode) -> Call<'_, (), impl Encode> {
     Call { watch_kind: Some(mode.watch_kind()), sets_watch: true, ..call }
 }
 
-/// Builds a `removeWatches` call, which removes watches on the server only.
-///
-/// Use [`Client::remove_watches`](crate::Client::remove_watches) to remove the local watchers
-/// as well.
+/// Builds a `removeWatches` call. See [`Client::remove_watches`](crate::Client::remove_watches).
 pub fn remove_watches(path: &str, kind: WatcherType) -> Call<'_, (), impl Encode> {
-    path_and_int_call(Op::REMOVE_WATCHES, path, kind as i32)
+    let call = path_and_int_call(Op::REMOVE_WATCHES, path, kind as i32);
+    Call { removed_watches: kind.tables(), ..call }
 }
 
 /// Builds a `checkWatches` call, which checks that the server has a watch of the given type.

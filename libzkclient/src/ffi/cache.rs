@@ -1,6 +1,6 @@
 //! The C functions for caches.
 
-use std::ffi::{c_char, c_void};
+use std::ffi::{CString, c_char, c_void};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,18 +13,41 @@ use super::result::zkc_result_t;
 use super::status::{
     StatusReport, ZKC_CURRENT, ZKC_FAILED, ZKC_STALE, return_status, zkc_status_fn, zkc_status_t,
 };
-use super::types::{ZKC_EVENT_CHANGED, ZKC_EVENT_DELETED, ZKC_EVENT_SESSION, zkc_drop_fn};
-use crate::api::recipes::{Cache, CacheEvent, CacheStatus};
+use super::types::{
+    ZKC_EVENT_CHANGED, ZKC_EVENT_CREATED, ZKC_EVENT_DELETED, ZKC_EVENT_SESSION, zkc_drop_fn,
+};
+use crate::api::recipes::{Cache, CacheEvent, CacheStatus, Cached};
 use crate::error::{Error, Result};
 
 /// An in-memory copy of a subtree, which any thread may read.
 pub struct zkc_cache_t(Cache);
 
 /// A callback for cache updates, which runs on the same thread as watchers. It receives
-/// `ZKC_EVENT_CHANGED` or `ZKC_EVENT_DELETED` with the znode's path, or `ZKC_EVENT_SESSION` with an
-/// empty path once the entire subtree has been loaded.
+/// `ZKC_EVENT_CHANGED` with the path of a new or changed znode, `ZKC_EVENT_DELETED` with that of a
+/// deleted znode, or `ZKC_EVENT_SESSION` with an empty path once the entire subtree has been
+/// loaded. To tell new znodes from changed ones, use `zkc_cache_subscribe`.
 pub type zkc_cache_fn =
     Option<unsafe extern "C" fn(kind: i32, path: *const c_char, user_data: *mut c_void)>;
+
+/// A change to a cache. The event and its fields are valid only until the callback returns.
+#[repr(C)]
+pub struct zkc_cache_event_t {
+    /// The size of this struct in the loaded library. Later versions may append fields.
+    pub size: usize,
+    /// `ZKC_EVENT_CREATED`, `ZKC_EVENT_CHANGED` or `ZKC_EVENT_DELETED`, or `ZKC_EVENT_SESSION` once
+    /// the entire subtree has been loaded. The znodes of the first load are reported as created.
+    pub kind: i32,
+    /// The znode's path, or an empty string for `ZKC_EVENT_SESSION`.
+    pub path: *const c_char,
+    /// The data and stat of a created or changed znode, and otherwise NULL.
+    pub node: *const zkc_result_t,
+    /// The previous data and stat of a changed or deleted znode, and otherwise NULL.
+    pub previous: *const zkc_result_t,
+}
+
+/// A callback for the events of `zkc_cache_subscribe`, which runs on the same thread as watchers.
+pub type zkc_cache_event_fn =
+    Option<unsafe extern "C" fn(event: *const zkc_cache_event_t, user_data: *mut c_void)>;
 
 /// Starts caching the subtree at `path`. `told` is an optional callback for updates. `drop` frees
 /// `user_data` when the cache is destroyed, or immediately if this call fails.
@@ -42,7 +65,7 @@ pub unsafe extern "C" fn zkc_cache_open(
         let data = UserData::new(user_data, drop);
         let code = return_object(client, out, |client| {
             let path = str_arg("path", path)?;
-            let listener = move |event: &CacheEvent| deliver_event(event, told, &data);
+            let listener = move |event: &CacheEvent| deliver_path(event, told, &data);
             Ok(Some(zkc_cache_t(Cache::with_listener(client, path, listener)?)))
         });
         name_failure(code, "addWatch", path)
@@ -63,13 +86,47 @@ pub unsafe extern "C" fn zkc_cache_start(
     drop: zkc_drop_fn,
     out: *mut *mut zkc_cache_t,
 ) -> i32 {
-    let event_data = Arc::new(UserData::new(user_data, drop));
+    let listener = move |event: &CacheEvent, data: &UserData| deliver_path(event, on_event, data);
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe { start(client, path, listener, on_status, UserData::new(user_data, drop), out) }
+}
+
+/// Starts caching a subtree like `zkc_cache_start`. Each event says whether its znode was created,
+/// changed or deleted, and has the new and the previous value.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_cache_subscribe(
+    client: *mut zkc_client_t,
+    path: *const c_char,
+    on_event: zkc_cache_event_fn,
+    on_status: zkc_status_fn,
+    user_data: *mut c_void,
+    drop: zkc_drop_fn,
+    out: *mut *mut zkc_cache_t,
+) -> i32 {
+    let listener = move |event: &CacheEvent, data: &UserData| deliver_event(event, on_event, data);
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe { start(client, path, listener, on_status, UserData::new(user_data, drop), out) }
+}
+
+/// Starts a cache without waiting for a server, and writes it to `out`.
+///
+/// # Safety
+/// Each pointer must be valid or NULL.
+unsafe fn start(
+    client: *mut zkc_client_t,
+    path: *const c_char,
+    on_event: impl Fn(&CacheEvent, &UserData) + Send + Sync + 'static,
+    on_status: zkc_status_fn,
+    data: UserData,
+    out: *mut *mut zkc_cache_t,
+) -> i32 {
+    let event_data = Arc::new(data);
     let status_data = event_data.clone();
-    let listener = move |event: &CacheEvent| deliver_event(event, on_event, &event_data);
+    let listener = move |event: &CacheEvent| on_event(event, &event_data);
     let status_listener = move |status: &CacheStatus, message: Option<String>| {
         report(status).explained(message).deliver(on_status, &status_data);
     };
-    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
     unsafe {
         return_object(client, out, |client| {
             let path = str_arg("path", path)?;
@@ -79,16 +136,44 @@ pub unsafe extern "C" fn zkc_cache_start(
     }
 }
 
-fn deliver_event(event: &CacheEvent, callback: zkc_cache_fn, data: &UserData) {
-    let Some(callback) = callback else { return };
-    let (kind, path) = match event {
-        CacheEvent::Changed(path, _) => (ZKC_EVENT_CHANGED, path.as_str()),
-        CacheEvent::Removed(path) => (ZKC_EVENT_DELETED, path.as_str()),
-        CacheEvent::Ready => (ZKC_EVENT_SESSION, ""),
+/// Returns the kind and path of an event, and the znode after and before it.
+fn event_fields(event: &CacheEvent) -> (i32, CString, [Option<&Cached>; 2]) {
+    let (kind, path, nodes) = match event {
+        CacheEvent::Created { path, node } => (ZKC_EVENT_CREATED, &**path, [Some(node), None]),
+        CacheEvent::Changed { path, node, previous } => {
+            (ZKC_EVENT_CHANGED, &**path, [Some(node), Some(previous)])
+        }
+        CacheEvent::Deleted { path, previous } => {
+            (ZKC_EVENT_DELETED, &**path, [None, Some(previous)])
+        }
+        CacheEvent::Ready => (ZKC_EVENT_SESSION, "", [None, None]),
     };
-    let path = std::ffi::CString::new(path).unwrap_or_default();
+    (kind, CString::new(path).unwrap_or_default(), nodes)
+}
+
+fn deliver_path(event: &CacheEvent, callback: zkc_cache_fn, data: &UserData) {
+    let Some(callback) = callback else { return };
+    let (kind, path, _) = event_fields(event);
+    let kind = if kind == ZKC_EVENT_CREATED { ZKC_EVENT_CHANGED } else { kind };
     // SAFETY: the application provided the callback, and `data` keeps its user data alive.
     unsafe { callback(kind, path.as_ptr(), data.get()) };
+}
+
+fn deliver_event(event: &CacheEvent, callback: zkc_cache_event_fn, data: &UserData) {
+    let Some(callback) = callback else { return };
+    let (kind, path, nodes) = event_fields(event);
+    let results = nodes.map(|node| node.map(node_result));
+    let [node, previous] = results
+        .each_ref()
+        .map(|result| result.as_ref().map_or(std::ptr::null(), std::ptr::from_ref));
+    let size = size_of::<zkc_cache_event_t>();
+    let event = zkc_cache_event_t { size, kind, path: path.as_ptr(), node, previous };
+    // SAFETY: the application provided the callback, and `data` keeps its user data alive.
+    unsafe { callback(&event, data.get()) };
+}
+
+fn node_result(node: &Cached) -> zkc_result_t {
+    zkc_result_t::with_data((node.data.as_deref().map(<[u8]>::to_vec), node.stat))
 }
 
 fn report(status: &CacheStatus) -> StatusReport {
@@ -139,7 +224,12 @@ pub unsafe extern "C" fn zkc_cache_status(
 }
 
 /// Reads a znode's data, stat and sorted child names from the cache, without contacting the server.
-/// Returns `ZKC_NO_NODE` if the znode is not in the cache.
+/// Returns `ZKC_NO_NODE` if the znode does not exist. On any failure, `out` receives NULL.
+///
+/// A new cache first waits up to `call_timeout_ms` for its subtree, except in a callback or with
+/// `ZKC_OPEN_LOOP`. Its callback for updates runs only after that. If the answer is unknown, the
+/// result is `ZKC_INVALID_STATE` while the cache is loading, the cache's own error if it has
+/// failed, `ZKC_NO_AUTH` for an unreadable znode, or `ZKC_BAD_ARGUMENTS` outside the subtree.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_get(
     cache: *const zkc_cache_t,
@@ -147,19 +237,24 @@ pub unsafe extern "C" fn zkc_cache_get(
     out: *mut *mut zkc_result_t,
 ) -> i32 {
     with_cache(cache, |cache| {
+        if !out.is_null() {
+            // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
+            unsafe { out.write(std::ptr::null_mut()) };
+        }
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        let path = unsafe { str_arg("path", path) }?;
-        let node = cache.get(path).ok_or(Error::Server(zk_wire::Code::NO_NODE))?;
-        let data = node.data.map(|data| data.to_vec());
-        let result = zkc_result_t::with_data((data, node.stat));
+        let found = cache.get_with_children(unsafe { str_arg("path", path) }?)?;
+        let (node, children) = found.ok_or(Error::Server(zk_wire::Code::NO_NODE))?;
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
-        Ok(unsafe { result.and_strings(cache.children(path)).return_to_c(out) })
+        Ok(unsafe { node_result(&node).and_strings(children).return_to_c(out) })
     })
 }
 
 /// Looks up the leader of the election at `path` like `zkc_leader`, but in a cache that contains
-/// that path. Call it from the cache's callback to follow the leader. Returns `ZKC_NOTHING` if no
-/// leader is known.
+/// that path. Call it from the cache's callback to follow the leader. It waits and fails like
+/// `zkc_cache_get`, and also fails if the cache has failed.
+///
+/// `ZKC_NOTHING` means that no leader is known: there is none, or the cache is loading or
+/// disconnected. To be sure that there is no leader, call `zkc_leader`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_cache_leader(
     cache: *const zkc_cache_t,
@@ -173,8 +268,11 @@ pub unsafe extern "C" fn zkc_cache_leader(
         // SAFETY: `out` is not NULL, and the C API requires every pointer argument to be valid.
         unsafe {
             out.write(std::ptr::null_mut());
-            let leader = cache.leader(str_arg("path", path)?);
-            let Some((name, term)) = leader else { return Ok(ZKC_NOTHING) };
+            let (name, term) = match cache.leader(str_arg("path", path)?) {
+                Ok(Some(leader)) => leader,
+                Ok(None) | Err(Error::CacheNotReady) => return Ok(ZKC_NOTHING),
+                Err(error) => return Err(error),
+            };
             Ok(zkc_result_t::with_bytes(name).and_number(term).return_to_c(out))
         }
     })

@@ -99,6 +99,12 @@ pub(super) unsafe fn init_sized<T: Copy>(target: *mut T, size: usize, value: T) 
     super::codes::ZKC_OK
 }
 
+/// Returns whether an unsigned timeout was computed from a deadline that has passed. The value -1
+/// means no limit instead.
+pub(super) fn has_passed(timeout_ms: u64) -> bool {
+    timeout_ms.cast_signed() < -1
+}
+
 /// Wraps a C callback in a [`Watcher`]. `state` supplies the session state for znode events.
 pub(super) fn wrap_watcher(
     callback: unsafe extern "C" fn(*const zkc_event_t, *mut c_void),
@@ -254,6 +260,7 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
     };
     let timeout_ms = match options.timeout_ms {
         0 => client.call_timeout_ms(),
+        ms if has_passed(ms) => return Err(Error::Timeout { waited_ms: 0, maybe_executed: false }),
         ms => ms,
     };
 

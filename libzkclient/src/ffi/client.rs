@@ -6,7 +6,7 @@ use std::sync::Arc;
 use zk_wire::connect::PASSWORD_BYTES;
 
 use super::boundary::{UserData, catch_panic, ffi_guard, read_sized, str_arg};
-use super::call::{init_sized, wrap_watcher};
+use super::call::{has_passed, init_sized, wrap_watcher};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_INVALID_STATE, ZKC_OK};
 use super::failure::{record_error, truncate};
 use super::objects::result_code;
@@ -39,6 +39,17 @@ unsafe fn open(
     let data = UserData::new(options.user_data, options.drop);
     if out.is_null() {
         return Err(Error::argument("out", "NULL is not allowed"));
+    }
+
+    for (name, timeout_ms) in [
+        ("options.call_timeout_ms", options.call_timeout_ms),
+        ("options.connect_timeout_ms", options.connect_timeout_ms),
+        ("options.give_up_after_ms", options.give_up_after_ms),
+    ] {
+        if has_passed(timeout_ms) {
+            let reason = format!("must be -1 or more, not {}", timeout_ms.cast_signed());
+            return Err(Error::argument(name, reason));
+        }
     }
 
     // The watcher needs the client's state but must be created first, so the client is filled in
@@ -186,6 +197,8 @@ pub extern "C" fn zkc_session_state_name(state: i32) -> *const c_char {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_wait_connected(client: *mut zkc_client_t, wait_ms: u64) -> i32 {
     with_entry(client, |ClientEntry { client, .. }| {
+        // The shortest wait still reports an established or ended session.
+        let wait_ms = if has_passed(wait_ms) { 1 } else { wait_ms };
         result_code(
             client.wait_connected(wait_ms).map_err(|error| client.with_timeout_reason(error)),
         )
@@ -387,5 +400,6 @@ pub unsafe extern "C" fn zkc_wait_ms(client: *mut zkc_client_t, wait_ms: *mut i6
 /// `ZKC_OK` even if there was nothing to do.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_process(client: *mut zkc_client_t, wait_ms: u64) -> i32 {
+    let wait_ms = if has_passed(wait_ms) { 0 } else { wait_ms };
     with_driver(client, |driver| result_code(driver.process(wait_ms)))
 }

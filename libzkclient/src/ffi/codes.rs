@@ -24,7 +24,8 @@ pub const ZKC_UNIMPLEMENTED: i32 = -6;
 pub const ZKC_OPERATION_TIMEOUT: i32 = -7;
 /// An argument is NULL, too long or otherwise invalid.
 pub const ZKC_BAD_ARGUMENTS: i32 = -8;
-/// The call needs a handle opened with `ZKC_OPEN_LOOP`, or another logger is already set.
+/// A cache has not loaded yet, the call needs a handle opened with `ZKC_OPEN_LOOP`, or another
+/// logger is already set.
 pub const ZKC_INVALID_STATE: i32 = -9;
 /// Too few servers in the new configuration are connected to form a quorum.
 pub const ZKC_NEW_CONFIG_NO_QUORUM: i32 = -13;

@@ -95,7 +95,7 @@ pub unsafe extern "C" fn zkc_lock(
     unsafe { acquire(client, path, LockKind::Exclusive, std::ptr::null(), 0, wait_ms, out) }
 }
 
-/// Acquires a read-write lock for shared access, after any writers that requested it earlier.
+/// Acquires a read-write lock for shared access, after all earlier contenders that are not readers.
 /// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_read_lock(
@@ -284,7 +284,27 @@ pub unsafe extern "C" fn zkc_queue_put(
     unsafe { name_failure(code, "add to the queue", path) }
 }
 
-/// Removes the first item from a queue and returns it as the result's data (at-most-once delivery).
+/// Writes the number of items in a queue to `length`. Claimed items are included.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zkc_queue_length(
+    client: *mut zkc_client_t,
+    path: *const c_char,
+    length: *mut usize,
+) -> i32 {
+    let code = run_blocking(client, |client| {
+        if length.is_null() {
+            return Err(Error::argument("length", "NULL is not allowed"));
+        }
+        // SAFETY: `length` is not NULL, and the C API requires every pointer argument to be valid.
+        unsafe { length.write(Queue::new(client, str_arg("path", path)?).len()?) };
+        Ok(ZKC_OK)
+    });
+    // SAFETY: the C API requires every pointer argument to be valid or NULL.
+    unsafe { name_failure(code, "count the items of the queue", path) }
+}
+
+/// Removes the first unclaimed item from a queue and returns it as the result's data. Each item is
+/// delivered at most once.
 /// Returns `ZKC_NOTHING` on timeout. A `wait_ms` of -1 waits forever, and 0 does not wait.
 /// To avoid losing an item, the request that removes it is limited by `call_timeout_ms` instead.
 #[unsafe(no_mangle)]

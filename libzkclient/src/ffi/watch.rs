@@ -71,9 +71,11 @@ fn parse_watcher_type(kind: i32) -> Result<WatcherType> {
     })
 }
 
-/// Removes all watches of the given kind (`ZKC_WATCHES_*`) on `path`, from both the client and the
-/// server. Their user data is freed without calling the watchers. Returns `ZKC_NO_WATCHER` if there
-/// is no such watch.
+/// Removes all of your watches of the given kind (`ZKC_WATCHES_*`) on `path`. Their user data is
+/// freed without calling the watchers. Returns `ZKC_NO_WATCHER` if you have no such watch.
+///
+/// Recipes keep their watches. While one of them watches the path, the server keeps your watch too,
+/// and the client discards its events.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_remove_watches(
     client: *mut zkc_client_t,
@@ -88,14 +90,7 @@ pub unsafe extern "C" fn zkc_remove_watches(
             client,
             call,
             out,
-            |entry, _| {
-                let path = str_arg("path", path)?;
-                let kind = parse_watcher_type(kind)?;
-                // Remove the watches locally first, so that no event is delivered while the request
-                // is in flight.
-                entry.client.forget_watches(path, kind)?;
-                Ok(calls::remove_watches(path, kind))
-            },
+            |_, _| Ok(calls::remove_watches(str_arg("path", path)?, parse_watcher_type(kind)?)),
             zkc_result_t::empty,
         )
     }

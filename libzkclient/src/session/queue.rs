@@ -4,11 +4,12 @@
 
 use std::hash::Hash;
 
-use zk_wire::Op;
 use zk_wire::frame;
 use zk_wire::header::{RequestHeader, xid};
+use zk_wire::{Code, Op};
 
 use super::deadlines::DeadlineSet;
+use super::watches::WatchKind;
 use super::{RequestOptions, Session, SessionOutcome, Ticket, WatchWish};
 use crate::error::Error;
 
@@ -146,6 +147,24 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         let requests = self.pending.iter().chain(&self.waiting);
         let mut watches = requests.filter_map(|pending| pending.watch.as_deref());
         watches.any(|(other, other_path, _)| *other == wish && other_path == path)
+    }
+
+    /// Removes the watchers that `keep` rejects from a watch, and from the unanswered requests that
+    /// would set it.
+    pub(crate) fn retain_watchers(
+        &mut self,
+        kind: WatchKind,
+        path: &str,
+        mut keep: impl FnMut(&W) -> bool,
+    ) {
+        self.watches.retain(kind, path, &mut keep);
+        for pending in self.pending.iter_mut().chain(&mut self.waiting) {
+            pending.watch.take_if(|watch| {
+                let (wish, other_path, watcher) = &**watch;
+                let is_same_kind = Self::watch_kind_for(*wish, Code::OK) == Some(kind);
+                is_same_kind && other_path == path && !keep(watcher)
+            });
+        }
     }
 
     fn check_limits(&self) -> Result<(), Error> {

@@ -26,7 +26,7 @@ pub enum WatchKind {
     Recursive,
 }
 
-const KINDS: [WatchKind; 5] = [
+pub(crate) const KINDS: [WatchKind; 5] = [
     WatchKind::Data,
     WatchKind::Exist,
     WatchKind::Children,
@@ -110,10 +110,20 @@ impl<W: Clone + Eq + Hash> WatchRegistry<W> {
     /// Removes `watcher` from a watch, or all its watchers for `None`. Returns whether any were
     /// removed.
     pub fn forget(&mut self, kind: WatchKind, path: &str, watcher: Option<&W>) -> bool {
+        self.retain(kind, path, |other| watcher.is_some_and(|watcher| watcher != other))
+    }
+
+    /// Removes the watchers that `keep` rejects from a watch. Returns whether any were removed.
+    pub(super) fn retain(
+        &mut self,
+        kind: WatchKind,
+        path: &str,
+        keep: impl FnMut(&W) -> bool,
+    ) -> bool {
         let table = &mut self.tables[kind as usize];
         let Some(list) = table.get_mut(path) else { return false };
         let before = list.len();
-        list.retain(|other| watcher.is_some_and(|watcher| watcher != other));
+        list.retain(keep);
         let was_removed = before != list.len();
         if list.is_empty() {
             table.remove(path);

@@ -421,6 +421,37 @@ static void losing(zkc::Client &other, const std::string &path, std::optional<zk
   CHECK(state.use_count() == 1);
 }
 
+static void a_lock_keeps_its_client_open(const std::string &server, zkc::Client &other) {
+  auto held = zkc::Client(server).lock("/kept");
+  CHECK(held->state() == ZKC_HELD && !other.lock("/kept", zkc::no_wait));
+  held = zkc::Client(server).lock("/kept-next");
+  CHECK(other.lock("/kept", zkc::no_wait) && !other.lock("/kept-next", zkc::no_wait));
+  auto barrier = zkc::Client(server).double_barrier("/kept-barrier", 1);
+  CHECK(barrier->leave());
+
+  // Nothing could drive this client any longer.
+  zkc::Options options;
+  options.servers = server;
+  options.flags = ZKC_OPEN_LOOP;
+  const auto contender = zkc::Client(options).contender("/kept");
+  CHECK(contender.state() == ZKC_LOST);
+}
+
+static void a_passed_deadline_fails_at_once(zkc::Client &client, const std::string &nobody) {
+  for (const auto passed : {-1ms, -5000ms}) {
+    all_fail({[&] { client.with({passed}).create("/late"); },
+              [&] { client.with({passed}).async_create("/late").get(); }},
+             ZKC_OPERATION_TIMEOUT, "not sent");
+    zkc::Options options;
+    options.servers = nobody;
+    CHECK(failure([&] { zkc::Client::open(options).wait_connected(passed); }).code() ==
+          ZKC_OPERATION_TIMEOUT);
+    options.call_timeout = passed - 1ms;
+    CHECK(failure([&] { zkc::Client refused(options); }).code() == ZKC_BAD_ARGUMENTS);
+  }
+  CHECK(!client.exists("/late"));
+}
+
 static int dropped = 0;
 
 // A C program that passes NULL for the handle's address still gets its data dropped.
@@ -445,6 +476,8 @@ int main(int argc, char **argv) {
   CHECK(client.async_get("/there").get().data == "x");
   CHECK(failure([&] { client.async_get("/not-there").get(); }).code() == ZKC_NO_NODE);
   holding(client, other);
+  a_lock_keeps_its_client_open(server, other);
+  a_passed_deadline_fails_at_once(client, nobody);
   losing(other, "/lost-lock", client.lock("/lost-lock"));
   losing(other, "/lost-permit", client.semaphore("/lost-permit", 2));
   losing(other, "/lost-election", client.elect("/lost-election", "me"));

@@ -39,6 +39,7 @@ fn discarding_a_result_warns_only_if_that_undoes_the_call() {
         "client.queue_claim(path)",
         "client.cache(path)",
         "client.start_cache(path)",
+        "client.subscribe_cache(path, {})",
         "client.contender(path)",
         "client.registration(path)",
         "zkc::Client::open({})",

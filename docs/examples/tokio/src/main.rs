@@ -95,11 +95,15 @@ async fn worker_failure(worker: &mut Option<Worker>) -> String {
 }
 
 fn describe_peers(cache: &Cache) -> String {
-    let leader = match cache.leader("/election") {
-        Some((name, _term)) => String::from_utf8_lossy(&name).into_owned(),
-        None => "unknown".to_owned(),
-    };
-    format!("leader: {leader}, peers: {}", cache.children("/peers").join(" "))
+    // Reading a cache that has not loaded yet would block the runtime's thread.
+    if cache.is_current()
+        && let Ok(leader) = cache.leader("/election")
+        && let Ok(peers) = cache.children("/peers")
+    {
+        let name = leader.as_ref().map_or(&b"none"[..], |(name, _term)| name);
+        return format!("leader: {}, peers: {}", String::from_utf8_lossy(name), peers.join(" "));
+    }
+    "leader and peers: unknown".to_owned()
 }
 
 /// Runs until a signal arrives or something fails. The caller must then stop the worker.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use super::delivery::{ClientKind, ReplyHandler, ReplyWaiter};
+use super::settings::WatcherRole;
 use super::{Client, Watcher};
 use crate::coordination::{RecipeCommand, RecipeEngine, RecipeId, RecipeStatus};
 use crate::error::Result;
@@ -52,7 +53,7 @@ pub(super) struct PublishedStatus {
 impl Coordinator {
     pub(super) fn new(client: &Client) -> Coordinator {
         let reply_marker = Arc::new(ReplyWaiter::default());
-        let event_marker = Watcher::new(|_| ());
+        let event_marker = Watcher::with_role(WatcherRole::Recipe, |_| ());
         let marker = reply_marker.clone();
         let engine = RecipeEngine::new(
             move || ReplyHandler::Wait(marker.clone()),

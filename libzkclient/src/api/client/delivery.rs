@@ -10,7 +10,7 @@ use std::time::Instant;
 use zk_wire::{Code, Zxid};
 
 use super::Coordinator;
-use super::settings::Watcher;
+use super::settings::{Watcher, WatcherRole};
 use crate::api::call::strip;
 use crate::error::{Error, Result};
 use crate::runtime::dispatch::{self, CallbackLane};
@@ -64,7 +64,7 @@ impl ReplyWaiter {
 }
 
 /// Waits on a condition variable. Returns `None` if the deadline has already passed.
-pub(super) fn wait<'a, T>(
+pub(crate) fn wait<'a, T>(
     condition: &Condvar,
     guard: MutexGuard<'a, T>,
     deadline: Option<Instant>,
@@ -149,6 +149,24 @@ impl ClientKind {
         }
     }
 
+    /// Calls the watchers that do not run as callbacks, and removes them from `outcome`.
+    fn run_immediate_watchers(&self, outcome: &mut SessionOutcome<ReplyHandler, Watcher>) {
+        let is_immediate = |watcher: &Watcher| watcher.1 == WatcherRole::Immediate;
+        let (watchers, event) = match outcome {
+            SessionOutcome::State { watchers, state } => (watchers, WatchEvent::Session(*state)),
+            SessionOutcome::Event { watchers, kind, path, zxid, .. }
+                if watchers.iter().any(is_immediate) =>
+            {
+                let path = strip(&self.chroot, path.clone());
+                (watchers, WatchEvent::Node { kind: *kind, path, zxid: *zxid })
+            }
+            _ => return,
+        };
+        for watcher in watchers.extract_if(.., |watcher| is_immediate(watcher)) {
+            (watcher.0)(&event);
+        }
+    }
+
     fn notify_observers(&self, state: State) {
         // An observer may remove itself, so the lock is not held while it runs.
         let observers: Vec<Watcher> = locked(&self.observers).iter().cloned().collect();
@@ -195,8 +213,10 @@ impl ApiFrontend for ClientKind {
 
         let mut batch = Vec::new();
         let mut has_replies = false;
-        for outcome in outcomes.drain(..) {
+        for mut outcome in outcomes.drain(..) {
+            self.run_immediate_watchers(&mut outcome);
             match outcome {
+                SessionOutcome::Event { ref watchers, .. } if watchers.is_empty() => {}
                 // Blocked callers are woken directly, without going through the lane.
                 SessionOutcome::Reply { done: ReplyHandler::Wait(_), .. }
                 | SessionOutcome::Failed { done: ReplyHandler::Wait(_), .. } => {

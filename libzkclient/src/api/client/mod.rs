@@ -10,10 +10,12 @@ mod open;
 mod explain;
 mod auth;
 mod background;
+mod watch_removal;
 mod close;
 mod coordinator;
 mod recipe_handle;
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,10 +37,12 @@ use crate::session::hosts::ConnectString;
 use crate::session::{Counters, Identity, QueueLimitPolicy, RequestOptions, Stats, Ticket};
 use crate::state::State;
 use coordinator::Coordinator;
+use delivery::OwnedReply;
+pub(crate) use delivery::wait;
 pub use delivery::{ClientKind, ReplyHandler, ReplyWaiter};
-use delivery::{OwnedReply, wait};
 pub use open::ClientBuilder;
 pub(crate) use recipe_handle::RecipeHandle;
+pub(crate) use settings::WatcherRole;
 pub use settings::{Settings, Watcher};
 
 /// The maximum time to wait for the server to confirm a close, in milliseconds.
@@ -74,6 +78,8 @@ struct ClientShared {
     call_timeout_ms: AtomicU64,
     default_acl: Vec<Acl>,
     process: ProcessIdentity,
+    /// The indexes of long queues. Their type belongs to the recipes, which are a higher layer.
+    queue_indexes: OnceLock<Box<dyn Any + Send + Sync>>,
 }
 
 /// A weak reference to a client, which does not keep the session open.
@@ -277,6 +283,15 @@ impl Client {
         let chroot = self.chroot();
         let encode = call.encode;
         let body = |out: &mut Vec<u8>| encode(out, &path, chroot);
+        if !call.removed_watches.is_empty() {
+            // Both steps run under one lock, so a recipe cannot add a watch between them.
+            return self.handle().change(|now_ms, session| {
+                session.usable()?;
+                let op = watch_removal::remove_locally(session, &path, call.removed_watches)?;
+                let submitted = session.submit_with(now_ms, op, body, options, limits, done);
+                submitted.map_err(|(error, _)| error)
+            });
+        }
         self.handle().submit_with(call.op, body, options, limits, done).map_err(|(error, _)| error)
     }
 
@@ -467,6 +482,12 @@ impl Client {
         self.shared.handle.kind.recreates
     }
 
+    /// Returns the state that all queues of this client share.
+    pub(crate) fn queue_indexes<T: Any + Default + Send + Sync>(&self) -> &T {
+        let indexes = self.shared.queue_indexes.get_or_init(|| Box::new(T::default()));
+        indexes.downcast_ref().expect("all callers use the same type")
+    }
+
     /// Returns the underlying handle, which gives access to the local watch tables.
     pub(crate) fn handle(&self) -> &Arc<Handle<ClientKind>> {
         &self.shared.handle
@@ -479,7 +500,7 @@ impl std::fmt::Debug for Client {
     }
 }
 
-fn deadline(wait_ms: u64) -> Option<Instant> {
+pub(crate) fn deadline(wait_ms: u64) -> Option<Instant> {
     (wait_ms > 0).then(|| Instant::now() + Duration::from_millis(wait_ms))
 }
 

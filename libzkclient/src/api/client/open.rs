@@ -184,6 +184,7 @@ impl ClientBuilder {
             call_timeout_ms: AtomicU64::new(settings.call_timeout_ms),
             default_acl,
             process: ProcessIdentity::current(),
+            queue_indexes: OnceLock::new(),
         };
         Ok(Client { shared: Arc::new(shared) })
     }

@@ -85,12 +85,31 @@ impl Default for Settings {
 /// # Ok::<(), zkclient::Error>(())
 /// ```
 #[derive(Clone)]
-pub struct Watcher(pub(super) Arc<dyn Fn(&WatchEvent) + Send + Sync>);
+pub struct Watcher(pub(super) Arc<dyn Fn(&WatchEvent) + Send + Sync>, pub(super) WatcherRole);
+
+/// Who owns a watcher, and where it runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WatcherRole {
+    /// The application owns the watcher, and may remove it by its path.
+    Application,
+    /// A recipe owns the watcher, which runs as a callback.
+    Recipe,
+    /// A recipe owns the watcher, which runs on the reactor's thread. It has therefore seen every
+    /// earlier event by the time that a blocking call returns.
+    Immediate,
+}
 
 impl Watcher {
     /// Creates a watcher that runs `callback` on the library's callback thread.
     pub fn new(callback: impl Fn(&WatchEvent) + Send + Sync + 'static) -> Watcher {
-        Watcher(Arc::new(callback))
+        Watcher::with_role(WatcherRole::Application, callback)
+    }
+
+    pub(crate) fn with_role(
+        role: WatcherRole,
+        callback: impl Fn(&WatchEvent) + Send + Sync + 'static,
+    ) -> Watcher {
+        Watcher(Arc::new(callback), role)
     }
 
     fn address(&self) -> usize {

@@ -5,14 +5,13 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use zk_wire::watch::event;
-
 use super::cache_state::{
-    CacheEvent, CacheNotification, CacheRead, CacheState, CacheStatus, Cached, ReadPurpose,
+    CacheEvent, CacheNotification, CacheRead, CacheState, CacheStatus, ReadPurpose,
 };
+use super::cache_tree::Cached;
 use super::waiting::RetryDeadline;
 use crate::api::calls::{self, AddWatchMode};
-use crate::api::client::{Client, Watcher};
+use crate::api::client::{Client, Watcher, WatcherRole, deadline, wait};
 use crate::error::{Error, Result};
 use crate::runtime::listener::ListenerSlot;
 use crate::runtime::states::States;
@@ -32,19 +31,29 @@ const WATCH_MODE: AddWatchMode = AddWatchMode::PersistentRecursive;
 /// recreated, the cache keeps its last contents. Subtrees that the client may not read are omitted,
 /// but an unreadable root makes the cache fail with `NO_AUTH`.
 ///
+/// # Unknown answers
+///
+/// A cache never reports a znode as absent because it has not read it. A read waits up to the call
+/// timeout for the first load, and fails with:
+///
+/// - [`Error::CacheNotReady`] if that time runs out, or if it cannot wait because it runs in a
+///   callback or on a [`Driver`](crate::Driver). The listener for changes runs only after the load.
+/// - The error of [`CacheStatus::Failed`] if the cache has failed, and does not have the znode.
+/// - [`Error::BadArgument`] if the path is outside the cached subtree.
+/// - `NO_AUTH` if the load was not allowed to read the znode.
+///
+/// # Lifetime
+///
 /// Dropping the cache removes the watch, and its listeners are never called again. Outside a
 /// callback, the drop waits for a running listener, so do not hold a mutex that a listener needs.
 ///
 /// ```
 /// # let (_doc, client) = include!(concat!(env!("CARGO_MANIFEST_DIR"), "/doctest.rs"));
-/// use std::time::Duration;
-///
 /// client.create_all("/config/color")?;
 /// client.write("/config/color", "blue")?;
 /// let config = zkclient::recipes::Cache::new(&client, "/config")?;
-/// assert!(config.wait_ready(Duration::from_secs(30))?);
-/// assert_eq!(config.children("/config"), ["color"]);
-/// assert_eq!(*config.get("/config/color").unwrap().data.unwrap(), *b"blue");
+/// assert_eq!(config.children("/config")?, ["color"]);
+/// assert_eq!(*config.get("/config/color")?.unwrap().data.unwrap(), *b"blue");
 /// # Ok::<(), zkclient::Error>(())
 /// ```
 #[must_use = "the cache is closed when this value is dropped"]
@@ -152,7 +161,7 @@ impl Cache {
                 return Ok(false);
             }
             self.shared.client.check_may_block()?;
-            let waited = self.shared.status_changed.wait_timeout(state, remaining);
+            let waited = self.shared.progressed.wait_timeout(state, remaining);
             state = waited.expect("the cache lock should not be poisoned").0;
         }
     }
@@ -201,41 +210,101 @@ impl Cache {
         self.status() == CacheStatus::Current
     }
 
-    /// Returns the cached znode at `path`, if there is one.
-    pub fn get(&self, path: &str) -> Option<Cached> {
-        self.shared.lock_state().get(path).cloned()
-    }
-
-    /// Returns the sorted names of a znode's cached children.
-    pub fn children(&self, path: &str) -> Vec<String> {
-        self.shared.lock_state().children(path)
-    }
-
-    /// Returns the name and term of the leader of an election in the cached subtree.
+    /// Returns the cached znode at `path`, or `None` if it does not exist.
     ///
-    /// Returns `None` if there is no leader, or if the cache is not current. To follow the leader,
-    /// call this whenever either listener runs. The client must be allowed to read the znodes of
-    /// all candidates, because the server does not report changes to other znodes.
-    pub fn leader(&self, election_path: &str) -> Option<(Vec<u8>, i64)> {
-        self.shared.client.check_same_process().ok()?;
-        let state = self.shared.lock_state();
+    /// # Errors
+    ///
+    /// Fails if the [answer is unknown](Cache#unknown-answers).
+    pub fn get(&self, path: &str) -> Result<Option<Cached>> {
+        Ok(self.loaded_state(path)?.nodes_at(path)?.get(path).cloned())
+    }
+
+    /// Returns the sorted names of a znode's cached children. A missing znode has none.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the [answer is unknown](Cache#unknown-answers).
+    pub fn children(&self, path: &str) -> Result<Vec<String>> {
+        Ok(self.loaded_state(path)?.nodes_at(path)?.children(path))
+    }
+
+    /// Returns a znode and the sorted names of its children, as of the same moment.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the [answer is unknown](Cache#unknown-answers).
+    pub fn get_with_children(&self, path: &str) -> Result<Option<(Cached, Vec<String>)>> {
+        let state = self.loaded_state(path)?;
+        let nodes = state.nodes_at(path)?;
+        Ok(nodes.get(path).map(|node| (node.clone(), nodes.children(path))))
+    }
+
+    /// Returns the name and term of the leader of an election in the cached subtree, or `None` if
+    /// there is no candidate.
+    ///
+    /// To follow the leader, call this whenever either listener runs. The client must be allowed to
+    /// read the znodes of all candidates, because the server does not report changes to other
+    /// znodes.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the [answer is unknown](Cache#unknown-answers). Unlike the other reads, this also
+    /// fails while the cache is not current, or has yet to read the leader's znode.
+    pub fn leader(&self, election_path: &str) -> Result<Option<(Vec<u8>, i64)>> {
+        self.shared.client.check_same_process()?;
+        let state = self.loaded_state(election_path)?;
         let leader = state.first_contender(election_path)?;
-        Some((leader.data.as_deref().unwrap_or_default().to_vec(), leader.stat.czxid))
+        Ok(leader.map(|node| (node.data.as_deref().unwrap_or_default().to_vec(), node.stat.czxid)))
     }
 
     /// Returns the sorted paths of all cached znodes.
-    pub fn paths(&self) -> Vec<String> {
-        self.shared.lock_state().paths().cloned().collect()
+    ///
+    /// # Errors
+    ///
+    /// Fails if the [answer is unknown](Cache#unknown-answers).
+    pub fn paths(&self) -> Result<Vec<String>> {
+        let root = &self.shared.root;
+        Ok(self.loaded_state(root)?.nodes_at(root)?.iter().map(|(path, _)| path.clone()).collect())
     }
 
     /// Returns the number of cached znodes.
-    pub fn len(&self) -> usize {
-        self.shared.lock_state().paths().len()
+    ///
+    /// # Errors
+    ///
+    /// Fails if the [answer is unknown](Cache#unknown-answers).
+    pub fn len(&self) -> Result<usize> {
+        let root = &self.shared.root;
+        Ok(self.loaded_state(root)?.nodes_at(root)?.iter().len())
     }
 
     /// Returns whether the cache contains no znodes.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
+    ///
+    /// # Errors
+    ///
+    /// Fails if the [answer is unknown](Cache#unknown-answers).
+    pub fn is_empty(&self) -> Result<bool> {
+        Ok(self.len()? == 0)
+    }
+
+    /// Checks that the cache covers `path`, and waits for the first load if the caller may block.
+    fn loaded_state(&self, path: &str) -> Result<MutexGuard<'_, CacheState>> {
+        let CacheShared { client, root, progressed, .. } = &*self.shared;
+        client.server_path(path, false)?;
+        let rest = path.strip_prefix(root.trim_end_matches('/'));
+        if !rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
+            return Err(Error::argument(
+                "path",
+                format!("{path:?} is outside the cache of {root}"),
+            ));
+        }
+        let mut state = self.shared.lock_state();
+        if state.awaits_first_load() && client.check_may_block().is_ok() {
+            let until = deadline(client.call_timeout_ms());
+            while state.awaits_first_load() {
+                state = wait(progressed, state, until).ok_or(Error::CacheNotReady)?;
+            }
+        }
+        Ok(state)
     }
 }
 
@@ -268,7 +337,8 @@ struct CacheShared {
     observer: Watcher,
     /// This mutex is never locked while a listener runs or a request is submitted.
     state: Mutex<CacheState>,
-    status_changed: Condvar,
+    /// Signals the end of a load or a new status.
+    progressed: Condvar,
     listener: ListenerSlot<CacheNotification>,
 }
 
@@ -291,7 +361,7 @@ impl CacheShared {
             watcher: weak_watcher(weak.clone(), CacheShared::on_znode_event),
             observer: weak_watcher(weak.clone(), CacheShared::on_session_event),
             state: Mutex::new(CacheState::new(root)),
-            status_changed: Condvar::new(),
+            progressed: Condvar::new(),
             listener: ListenerSlot::new(Some(Arc::new(notify))),
         }))
     }
@@ -309,7 +379,7 @@ impl CacheShared {
 
     fn on_znode_event(self: &Arc<CacheShared>, change: &WatchEvent) {
         if let WatchEvent::Node { kind, path, .. } = change {
-            self.update(|state| state.on_znode_event(path, *kind == event::DELETED));
+            self.update(|state| state.on_znode_event(path, *kind));
         }
     }
 
@@ -363,9 +433,9 @@ impl CacheShared {
             if notifications.is_empty() {
                 return;
             }
+            self.progressed.notify_all();
             for notification in &notifications {
                 if matches!(notification, CacheNotification::Status(..)) {
-                    self.status_changed.notify_all();
                     self.wake_tasks();
                 }
                 self.listener.notify(notification);
@@ -379,6 +449,9 @@ impl CacheShared {
         if read.purpose == ReadPurpose::LoadChildren {
             let then = self.reply_callback(read, CacheState::on_children);
             self.client.start_background(calls::children(&path, false), None, then);
+        } else if read.purpose == ReadPurpose::RefreshStat {
+            let then = self.reply_callback(read, CacheState::on_stat);
+            self.client.start_background(calls::exists(&path, false), None, then);
         } else {
             let then = self.reply_callback(read, CacheState::on_data);
             // A compatible server may list a name that this library refuses to send.
@@ -405,7 +478,7 @@ impl CacheShared {
 
 /// Returns a watcher that calls `on_event` for as long as the cache exists.
 fn weak_watcher(weak: Weak<CacheShared>, on_event: fn(&Arc<CacheShared>, &WatchEvent)) -> Watcher {
-    Watcher::new(move |event| {
+    Watcher::with_role(WatcherRole::Recipe, move |event| {
         if let Some(shared) = weak.upgrade() {
             on_event(&shared, event);
         }

@@ -4,11 +4,13 @@
 //! order of arrival, so that the last message about a znode is always the newest. A *load* is a
 //! read of the whole subtree, which is needed once on each connection.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
 
+use zk_wire::watch::event;
 use zk_wire::{Code, Stat};
 
+use super::cache_tree::{CacheTree, Cached, child_names, child_path, parent_path};
 use super::waiting::is_request_lost;
 use crate::api::calls::Data;
 use crate::coordination::lock_queue::sorted_contenders;
@@ -18,22 +20,34 @@ use crate::runtime::states::{AwaitedState, StateSubscribers, States};
 /// The maximum number of reads that one cache has in flight. Further reads wait in its queue.
 const READS_IN_FLIGHT_MAX: usize = 2048;
 
-/// A cached copy of a znode.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cached {
-    /// The znode's data, or `None` for null data.
-    pub data: Option<Arc<[u8]>>,
-    /// The znode's stat as of its last data change. The child counts may be out of date.
-    pub stat: Stat,
-}
-
 /// A change to the contents of a cache.
+///
+/// The znodes of the first load are reported as created once all of them can be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CacheEvent {
-    /// A znode was created, or its data changed.
-    Changed(String, Cached),
-    /// A znode was deleted.
-    Removed(String),
+    /// A znode was created.
+    Created {
+        /// The znode's path.
+        path: String,
+        /// The new znode.
+        node: Cached,
+    },
+    /// A znode's data was set.
+    Changed {
+        /// The znode's path.
+        path: String,
+        /// The znode after the change.
+        node: Cached,
+        /// The cached znode before the change.
+        previous: Cached,
+    },
+    /// A znode was deleted. If another has replaced it, `Created` follows.
+    Deleted {
+        /// The znode's path.
+        path: String,
+        /// The cached znode before the deletion.
+        previous: Cached,
+    },
     /// The whole subtree was read, for the first time or after a lost connection.
     Ready,
 }
@@ -75,6 +89,14 @@ pub(super) enum ReadPurpose {
     LoadChildren,
     /// The server has reported that the znode was created or changed.
     Refresh,
+    /// A child of the znode was created or deleted, which has changed the znode's stat.
+    RefreshStat,
+}
+
+impl ReadPurpose {
+    fn is_load(self) -> bool {
+        matches!(self, ReadPurpose::LoadData | ReadPurpose::LoadChildren)
+    }
 }
 
 /// A read that is queued or in flight.
@@ -92,9 +114,17 @@ enum CachePhase {
     /// The watch is set, and the next connection or watch event starts a load.
     Interrupted,
     Loading,
+    /// The load is complete, and the listener is receiving its changes.
+    Loaded,
     Following,
     /// The cache will never be updated again.
     Ended,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum UnreadReason {
+    Pending,
+    Denied,
 }
 
 /// The contents of a cache and the progress of its reads.
@@ -104,15 +134,19 @@ pub(super) struct CacheState {
     status: CacheStatus,
     /// The operation, the path and the error, while the status is a failure.
     failure_message: Option<String>,
-    /// The cached znodes by path, each with the generation in which it was last seen.
-    nodes: BTreeMap<String, (Cached, u64)>,
+    nodes: CacheTree,
+    /// Whether a load has finished. Until then, `nodes` is incomplete and must not be shown.
+    has_loaded: bool,
     /// Znodes that exist but may be missing from `nodes`, because their read is pending or denied.
-    unread: BTreeSet<String>,
+    /// Each has the generation in which it was last seen.
+    unread: BTreeMap<String, (UnreadReason, u64)>,
     /// Increases whenever reads are abandoned. Replies from earlier generations are ignored.
     generation: u64,
     queue: VecDeque<CacheRead>,
     /// The paths whose refresh is in `queue` and still needed. One read covers many changes.
     outdated: HashSet<String>,
+    /// The paths whose stat is being read. The reply covers all events that arrive before it.
+    outdated_stats: HashSet<String>,
     /// The number of unanswered reads, including abandoned reads.
     reads_in_flight: usize,
     /// The number of queued or unanswered reads that belong to the current load.
@@ -128,11 +162,13 @@ impl CacheState {
             phase: CachePhase::Unwatched,
             status: CacheStatus::Stale,
             failure_message: None,
-            nodes: BTreeMap::new(),
-            unread: BTreeSet::new(),
+            nodes: CacheTree::default(),
+            has_loaded: false,
+            unread: BTreeMap::new(),
             generation: 0,
             queue: VecDeque::new(),
             outdated: HashSet::new(),
+            outdated_stats: HashSet::new(),
             reads_in_flight: 0,
             load_reads: 0,
             notifications: Vec::new(),
@@ -156,28 +192,42 @@ impl CacheState {
         self.phase == CachePhase::Ended
     }
 
-    pub(super) fn get(&self, path: &str) -> Option<&Cached> {
-        self.nodes.get(path).map(|(cached, _)| cached)
+    /// Returns whether the first load has neither finished nor failed.
+    pub(super) fn awaits_first_load(&self) -> bool {
+        !self.has_loaded && self.status == CacheStatus::Stale
     }
 
-    pub(super) fn paths(&self) -> impl ExactSizeIterator<Item = &String> {
-        self.nodes.keys()
-    }
-
-    pub(super) fn children(&self, path: &str) -> Vec<String> {
-        let prefix = child_path(path, "");
-        child_names(&prefix, self.nodes.range(prefix.clone()..).map(|(path, _)| path))
-    }
-
-    /// Returns the znode of the first contender below `path`, unless it is uncertain or unread.
-    pub(super) fn first_contender(&self, path: &str) -> Option<&Cached> {
-        if self.status != CacheStatus::Current {
-            return None;
+    /// Returns the znodes, unless it is unknown whether `path` is among them.
+    pub(super) fn nodes_at(&self, path: &str) -> Result<&CacheTree> {
+        let has_failed = matches!(self.status, CacheStatus::Failed(_));
+        if !self.has_loaded || has_failed && self.nodes.get(path).is_none() {
+            return Err(self.reason_for_unknown());
         }
-        let prefix = child_path(path, "");
-        let mut names = self.children(path);
-        names.extend(child_names(&prefix, self.unread.range(prefix.clone()..)));
-        self.get(&child_path(path, sorted_contenders(names).first()?))
+        let is_denied = |path| matches!(self.unread.get(path), Some((UnreadReason::Denied, _)));
+        // A readable znode can be created below an unreadable one, and is then cached.
+        let is_hidden = is_denied(path)
+            || self.nodes.get(path).is_none()
+                && std::iter::successors(Some(path), |path| parent_path(path)).any(is_denied);
+        if is_hidden { Err(Error::Server(Code::NO_AUTH)) } else { Ok(&self.nodes) }
+    }
+
+    /// Returns the znode of the first contender below `path`. Fails unless it is certain.
+    pub(super) fn first_contender(&self, path: &str) -> Result<Option<&Cached>> {
+        if self.status != CacheStatus::Current && self.phase != CachePhase::Loaded {
+            return Err(self.reason_for_unknown());
+        }
+        let mut names = self.nodes_at(path)?.children(path);
+        names.extend(child_names(&self.unread, path));
+        let Some(first) = sorted_contenders(names).into_iter().next() else { return Ok(None) };
+        let first = child_path(path, &first);
+        self.nodes_at(&first)?.get(&first).ok_or(Error::CacheNotReady).map(Some)
+    }
+
+    fn reason_for_unknown(&self) -> Error {
+        match &self.status {
+            CacheStatus::Failed(error) => error.clone(),
+            _ => Error::CacheNotReady,
+        }
     }
 
     /// Returns whether the watch is still needed. If so, the caller must request it.
@@ -233,12 +283,22 @@ impl CacheState {
         self.fail(&format!("watch {}", self.root), error);
     }
 
-    pub(super) fn on_znode_event(&mut self, path: &str, is_deleted: bool) {
+    pub(super) fn on_znode_event(&mut self, path: &str, kind: i32) {
         match self.phase {
-            CachePhase::Loading | CachePhase::Following if is_deleted => self.remove(path),
-            CachePhase::Loading | CachePhase::Following => {
-                self.unread.insert(path.to_owned());
-                self.enqueue(path.to_owned(), ReadPurpose::Refresh);
+            CachePhase::Loading | CachePhase::Loaded | CachePhase::Following => {
+                if kind == event::DELETED {
+                    self.remove(path);
+                } else {
+                    self.unread.insert(path.to_owned(), (UnreadReason::Pending, self.generation));
+                    self.enqueue(path.to_owned(), ReadPurpose::Refresh);
+                }
+                if kind != event::DATA_CHANGED
+                    && let Some(parent) = parent_path(path)
+                    && self.nodes.get(parent).is_some()
+                    && self.outdated_stats.insert(parent.to_owned())
+                {
+                    self.enqueue(parent.to_owned(), ReadPurpose::RefreshStat);
+                }
             }
             CachePhase::Interrupted => self.start_load(),
             CachePhase::Unwatched | CachePhase::AddingWatch | CachePhase::Ended => {}
@@ -260,7 +320,14 @@ impl CacheState {
         }
     }
 
-    /// Returns the reads to send now. Each must be passed to `on_data` or `on_children` later.
+    pub(super) fn on_stat(&mut self, read: CacheRead, result: Result<Stat>) {
+        self.outdated_stats.remove(&read.path);
+        if let Some(stat) = self.accept_reply(&read, result) {
+            self.nodes.update_child_versions(&read.path, stat);
+        }
+    }
+
+    /// Returns the reads to send now. The result of each must be passed back later.
     pub(super) fn take_reads(&mut self) -> Vec<CacheRead> {
         let mut reads = Vec::new();
         while self.reads_in_flight < READS_IN_FLIGHT_MAX
@@ -278,40 +345,38 @@ impl CacheState {
     ///
     /// A load ends here, so the cache becomes current only after the listener has seen its changes.
     pub(super) fn take_notifications(&mut self) -> Vec<CacheNotification> {
-        let is_loaded = self.phase == CachePhase::Loading && self.load_reads == 0;
-        if is_loaded && self.notifications.is_empty() {
-            self.remove_unseen();
-            if self.notifications.is_empty() {
-                self.phase = CachePhase::Following;
-                self.queue.shrink_to_fit();
-                self.set_status(CacheStatus::Current);
-                self.notifications.push(CacheNotification::Event(CacheEvent::Ready));
-            }
+        if self.phase == CachePhase::Loading && self.load_reads == 0 {
+            self.finish_load();
+        }
+        if self.phase == CachePhase::Loaded && self.notifications.is_empty() {
+            self.phase = CachePhase::Following;
+            self.set_status(CacheStatus::Current);
+            self.report(CacheEvent::Ready);
         }
         std::mem::take(&mut self.notifications)
     }
 
     fn start_load(&mut self) {
         self.phase = CachePhase::Loading;
-        self.unread.clear();
         self.enqueue(self.root.clone(), ReadPurpose::LoadData);
     }
 
     /// Abandons all reads.
     fn interrupt(&mut self) {
-        if matches!(self.phase, CachePhase::Loading | CachePhase::Following) {
+        if matches!(self.phase, CachePhase::Loading | CachePhase::Loaded | CachePhase::Following) {
             self.phase = CachePhase::Interrupted;
             self.generation += 1;
             self.queue.clear();
             self.outdated.clear();
+            self.outdated_stats.clear();
             self.load_reads = 0;
         }
     }
 
     fn enqueue(&mut self, path: String, purpose: ReadPurpose) {
-        if purpose != ReadPurpose::Refresh {
+        if purpose.is_load() {
             self.load_reads += 1;
-        } else if !self.outdated.insert(path.clone()) {
+        } else if purpose == ReadPurpose::Refresh && !self.outdated.insert(path.clone()) {
             return;
         }
         self.queue.push_back(CacheRead { path, purpose, generation: self.generation });
@@ -323,58 +388,83 @@ impl CacheState {
         if read.generation != self.generation {
             return None;
         }
-        if read.purpose != ReadPurpose::Refresh {
+        if read.purpose.is_load() {
             self.load_reads -= 1;
         }
         match result {
             Ok(value) => return Some(value),
             Err(Error::Server(Code::NO_NODE)) => self.remove(&read.path),
             Err(Error::Server(Code::NO_AUTH)) if read.path != self.root => {
-                self.unread.insert(read.path.clone());
+                self.unread.insert(read.path.clone(), (UnreadReason::Denied, self.generation));
             }
             Err(Error::Server(Code::THROTTLED_OP)) => self.enqueue(read.path.clone(), read.purpose),
             Err(error) if is_request_lost(&error) => self.on_disconnected(),
             Err(error) => {
                 self.interrupt();
-                let is_listing = read.purpose == ReadPurpose::LoadChildren;
-                let operation = if is_listing { "getChildren" } else { "getData" };
+                let operation = match read.purpose {
+                    ReadPurpose::LoadData | ReadPurpose::Refresh => "getData",
+                    ReadPurpose::LoadChildren => "getChildren",
+                    ReadPurpose::RefreshStat => "exists",
+                };
                 self.fail(&format!("{operation} {}", read.path), error);
             }
         }
         None
     }
 
-    fn put(&mut self, path: String, cached: Cached) {
+    fn put(&mut self, path: String, node: Cached) {
         self.unread.remove(&path);
-        // A rebuilt ensemble can repeat zxids, so the data is compared as well.
-        let is_unchanged = self.get(&path).is_some_and(|previous| {
-            previous.stat.czxid == cached.stat.czxid
-                && previous.stat.mzxid == cached.stat.mzxid
-                && previous.data == cached.data
-        });
-        if !is_unchanged {
-            let event = CacheEvent::Changed(path.clone(), cached.clone());
-            self.notifications.push(CacheNotification::Event(event));
+        let previous = self.nodes.insert(&path, node, self.generation);
+        if !self.has_loaded {
+            return;
         }
-        self.nodes.insert(path, (cached, self.generation));
+        let node = self.nodes.get(&path).expect("the znode was just inserted").clone();
+        match previous {
+            None => self.report(CacheEvent::Created { path, node }),
+            Some(previous) if previous.stat.czxid != node.stat.czxid => {
+                self.report(CacheEvent::Deleted { path: path.clone(), previous });
+                self.report(CacheEvent::Created { path, node });
+            }
+            // A rebuilt ensemble can repeat zxids, so the data is compared as well.
+            Some(previous)
+                if previous.stat.mzxid == node.stat.mzxid && previous.data == node.data => {}
+            Some(previous) => self.report(CacheEvent::Changed { path, node, previous }),
+        }
     }
 
     fn remove(&mut self, path: &str) {
         self.unread.remove(path);
         self.outdated.remove(path);
-        if let Some((path, _)) = self.nodes.remove_entry(path) {
-            self.notifications.push(CacheNotification::Event(CacheEvent::Removed(path)));
+        if let Some(previous) = self.nodes.remove(path)
+            && self.has_loaded
+        {
+            self.report(CacheEvent::Deleted { path: path.to_owned(), previous });
         }
     }
 
-    /// Removes the znodes that the load did not find, children before their parents.
-    fn remove_unseen(&mut self) {
-        let unseen = self.nodes.iter().filter(|(_, (_, last_seen))| *last_seen != self.generation);
-        let paths: Vec<String> = unseen.rev().map(|(path, _)| path.clone()).collect();
-        for path in paths {
-            self.nodes.remove(&path);
-            self.notifications.push(CacheNotification::Event(CacheEvent::Removed(path)));
+    /// Removes the znodes that the load did not find. The first load also reports its znodes.
+    fn finish_load(&mut self) {
+        self.phase = CachePhase::Loaded;
+        self.queue.shrink_to_fit();
+        self.unread.retain(|_, (_, last_seen)| *last_seen == self.generation);
+        for path in self.nodes.unseen(self.generation) {
+            // Its entry in `unread` stays, because the znode may be unreadable or created again.
+            if let Some(previous) = self.nodes.remove(&path)
+                && self.has_loaded
+            {
+                self.report(CacheEvent::Deleted { path, previous });
+            }
         }
+        if !std::mem::replace(&mut self.has_loaded, true) {
+            for (path, node) in self.nodes.iter() {
+                let event = CacheEvent::Created { path: path.clone(), node: node.clone() };
+                self.notifications.push(CacheNotification::Event(event));
+            }
+        }
+    }
+
+    fn report(&mut self, event: CacheEvent) {
+        self.notifications.push(CacheNotification::Event(event));
     }
 
     fn fail(&mut self, step: &str, error: Error) {
@@ -394,19 +484,6 @@ impl CacheState {
     }
 }
 
-fn child_path(parent: &str, name: &str) -> String {
-    if parent == "/" { format!("/{name}") } else { format!("{parent}/{name}") }
-}
-
-/// Returns the names directly below `prefix`, given the sorted paths from `prefix` onward.
-fn child_names<'a>(prefix: &str, paths: impl Iterator<Item = &'a String>) -> Vec<String> {
-    paths
-        .map_while(|path| path.strip_prefix(prefix))
-        .filter(|name| !name.is_empty() && !name.contains('/'))
-        .map(str::to_owned)
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -419,7 +496,7 @@ mod tests {
         let mut notifications = state.take_notifications();
         notifications.extend(state.take_notifications());
         notifications.retain(|notification| {
-            matches!(notification, CacheNotification::Event(CacheEvent::Changed(..)))
+            matches!(notification, CacheNotification::Event(event) if *event != CacheEvent::Ready)
         });
         notifications.len()
     }
@@ -439,14 +516,14 @@ mod tests {
         assert_eq!(answer_reads(&mut state, b"old"), 0);
         state.on_connected();
         assert_eq!(answer_reads(&mut state, b"new"), 1);
-        assert_eq!(state.get("/a").unwrap().data.as_deref(), Some(&b"new"[..]));
+        assert_eq!(state.nodes.get("/a").unwrap().data.as_deref(), Some(&b"new"[..]));
     }
 
     #[test]
     fn a_burst_of_events_is_merged_and_read_in_portions() {
         let mut state = loaded_cache();
         for number in (0..=READS_IN_FLIGHT_MAX).cycle().take(3 * READS_IN_FLIGHT_MAX) {
-            state.on_znode_event(&format!("/a/{number}"), false);
+            state.on_znode_event(&format!("/a/{number}"), event::DATA_CHANGED);
         }
         assert_eq!(answer_reads(&mut state, b""), READS_IN_FLIGHT_MAX);
         assert_eq!(state.take_reads().len(), 1);

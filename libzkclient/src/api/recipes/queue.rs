@@ -14,6 +14,8 @@ use std::time::Duration;
 
 use zk_wire::Code;
 
+use super::queue_index::QueueIndex;
+use super::queue_listing::{CLAIMS, QueueListing, UnclaimedItem};
 use super::waiting::{RetryDeadline, WatchWaiter, delete_later, ensure_znode, is_unanswered};
 use crate::api::calls::{self, Mode};
 use crate::api::client::Client;
@@ -26,7 +28,7 @@ use crate::runtime::clock::random_id;
 /// A queue of small items, kept in persistent znodes, which outlive all sessions.
 ///
 /// Items of equal priority are delivered in order of arrival. There are two ways to consume items,
-/// which must not be mixed on the same queue.
+/// and both skip an item that is claimed. Their average cost does not depend on the queue's length.
 ///
 /// `take` removes an item before returning it, so delivery is at most once. The item is lost if the
 /// consumer dies before processing it, or if the connection is lost before the reply. In the second
@@ -57,9 +59,6 @@ pub struct Queue {
 
 /// The largest priority value. Items with lower values are delivered first.
 pub const PRIORITY_MAX: u16 = 999;
-
-/// The child of the queue that holds the claims.
-const CLAIMS: &str = "claims";
 
 impl Queue {
     /// Returns a handle for the queue at `path`. The znode is created on demand.
@@ -105,21 +104,20 @@ impl Queue {
         ensure_znode(&self.client, path, Mode::Persistent, deadline)
     }
 
-    fn entries(names: Vec<String>) -> Vec<String> {
-        let mut entries: Vec<_> =
-            names.into_iter().filter(|name| name.starts_with("entry-")).collect();
-        entries.sort();
-        entries
-    }
-
     /// Returns the number of items, including claimed items.
     ///
     /// # Errors
     ///
     /// Fails with one of the [common errors](Client#errors).
     pub fn len(&self) -> Result<usize> {
-        let names = none_if_missing(self.client.children(&self.dir, false))?;
-        Ok(Queue::entries(names.unwrap_or_default()).len())
+        let deadline = RetryDeadline::default_for_step();
+        let index = QueueIndex::current(&self.client, &self.dir, deadline)?;
+        if let Some(length) = index.and_then(|index| index.read(QueueListing::len)) {
+            return Ok(length);
+        }
+        let names =
+            none_if_missing(deadline.run(&self.client, || calls::children(&self.dir, false)))?;
+        Ok(QueueListing::new(names.unwrap_or_default(), None).len())
     }
 
     /// Returns whether the queue contains no items.
@@ -131,7 +129,7 @@ impl Queue {
         Ok(self.len()? == 0)
     }
 
-    /// Removes and returns the first item, waiting up to `wait` for one to arrive.
+    /// Removes and returns the first unclaimed item, waiting up to `wait` for one to arrive.
     ///
     /// Returns `None` on timeout. Delivery is at most once, as described for [`Queue`]. To avoid
     /// losing an item, the request that removes it is limited by the call timeout, not by `wait`.
@@ -143,15 +141,20 @@ impl Queue {
     pub fn take(&self, wait: Option<Duration>) -> Result<Option<Vec<u8>>> {
         let deadline = RetryDeadline::new(wait);
         let mut may_have_lost_item = false;
-        let taken = self.first_available(deadline, |path, _| {
+        let taken = self.first_available(deadline, |item| {
+            let path = format!("{}/{}", self.dir, item.name);
             loop {
-                let (data, stat) = match deadline.run(&self.client, || calls::get(path, false)) {
+                let (data, stat) = match deadline.run(&self.client, || calls::get(&path, false)) {
                     Err(Error::Server(Code::NO_NODE)) => return Ok(None),
                     result => result?,
                 };
-                match self.client.delete(path, stat.version) {
-                    Ok(()) => return Ok(Some(data.unwrap_or_default())),
-                    Err(Error::Server(Code::NO_NODE | Code::BAD_VERSION)) => return Ok(None),
+                match self.delete_unless_claimed(item, &path, stat.version) {
+                    Ok(is_deleted) => return Ok(is_deleted.then(|| data.unwrap_or_default())),
+                    Err(Error::Server(Code::NO_NODE)) => return Ok(None),
+                    Err(Error::Server(Code::BAD_VERSION)) if deadline.is_overdue() => {
+                        return Ok(None);
+                    }
+                    Err(Error::Server(Code::BAD_VERSION)) => {}
                     Err(error) => {
                         may_have_lost_item = error.maybe_executed();
                         if may_have_lost_item || !is_unanswered(&error) || deadline.has_passed() {
@@ -162,6 +165,39 @@ impl Queue {
             }
         });
         if may_have_lost_item { taken } else { deadline.or_timed_out(taken, None) }
+    }
+
+    /// Deletes an item, or returns false if it is claimed.
+    ///
+    /// A transaction can check that a znode is absent only by creating and deleting it. That znode
+    /// is the claim, or the parent of all claims if no worker has created it yet.
+    fn delete_unless_claimed(
+        &self,
+        item: &UnclaimedItem,
+        path: &str,
+        version: i32,
+    ) -> Result<bool> {
+        let claims_dir = format!("{}/{CLAIMS}", self.dir);
+        let claim = format!("{claims_dir}/{}", item.name);
+        let mut has_claims_znode = item.has_claims_znode;
+        loop {
+            let absent = if has_claims_znode { &claim } else { &claims_dir };
+            let acl = self.client.default_acl();
+            let writes = [
+                Write::Delete(path, version),
+                Write::Create { path: absent, data: None, acl, mode: Mode::Persistent },
+                Write::Delete(absent, -1),
+            ];
+            let Err(failure) = self.client.commit(&writes) else { return Ok(true) };
+            match (failure.index, failure.error.code()) {
+                (None | Some(0), _) => return Err(failure.error),
+                (_, Code::NODE_EXISTS) if has_claims_znode => return Ok(false),
+                (_, Code::NODE_EXISTS) => has_claims_znode = true,
+                (_, Code::NO_NODE) if has_claims_znode => has_claims_znode = false,
+                // An ACL or a quota forbids the check, so the consumer must rely on its listing.
+                _ => return self.client.delete(path, version).map(|()| true),
+            }
+        }
     }
 
     /// Claims the first unclaimed item, waiting up to `wait` for one to arrive.
@@ -175,29 +211,22 @@ impl Queue {
     pub fn claim(&self, wait: Option<Duration>) -> Result<Option<Claimed>> {
         let claim_id = format_id(random_id());
         let deadline = RetryDeadline::new(wait);
-        let claimed = self.first_available(deadline, |path, claims| {
-            self.try_claim(path, &claim_id, claims, deadline)
-        });
+        let claimed =
+            self.first_available(deadline, |item| self.try_claim(item, &claim_id, deadline));
         deadline.or_timed_out(claimed, None)
     }
 
     fn try_claim(
         &self,
-        path: &str,
+        item: &UnclaimedItem,
         claim_id: &str,
-        claims: &[String],
         deadline: RetryDeadline,
     ) -> Result<Option<Claimed>> {
-        let name = zk_wire::path::name(path);
+        let name = &item.name;
+        let path = &format!("{}/{name}", self.dir);
         let claims_dir = format!("{}/{CLAIMS}", self.dir);
-        let candidates = &claims[claims.partition_point(|other| other.as_str() < name)..];
-        if candidates.first().is_some_and(|other| other == name) {
-            return Ok(None);
-        }
-
-        // A proof outlives its claim only if the claim was deleted manually.
-        let stale = candidates.iter().take_while(|other| other.starts_with(name));
-        let stale: Vec<String> = stale.map(|other| format!("{claims_dir}/{other}")).collect();
+        let stale = item.stale_proofs.iter().map(|proof| format!("{claims_dir}/{proof}"));
+        let stale: Vec<String> = stale.collect();
         let claim = format!("{claims_dir}/{name}");
         let proof = format!("{claims_dir}/{name}-by-{claim_id}");
         let acl = self.client.default_acl();
@@ -236,7 +265,7 @@ impl Queue {
                 return Ok(None);
             };
             self.ensure_znode(&claims_dir, deadline)?;
-            return self.try_claim(path, claim_id, claims, deadline);
+            return self.try_claim(item, claim_id, deadline);
         }
 
         claimed.token = proof_stat?.czxid;
@@ -245,48 +274,60 @@ impl Queue {
         Ok(Some(claimed))
     }
 
-    /// Calls `attempt` on each item in order until it returns a value, waiting for changes if
-    /// necessary.
-    ///
-    /// `attempt` receives the item's path and the sorted children of the claims znode.
+    /// Calls `attempt` on each unclaimed item in order until it returns a value, waiting for changes
+    /// if necessary.
     fn first_available<T>(
         &self,
         deadline: RetryDeadline,
-        mut attempt: impl FnMut(&str, &[String]) -> Result<Option<T>>,
+        mut attempt: impl FnMut(&UnclaimedItem) -> Result<Option<T>>,
     ) -> Result<Option<T>> {
-        loop {
-            let mut waiter = WatchWaiter::new(&self.client, deadline);
-            // Set the watches before trying the items, so that no change is missed. Claims are
-            // watched too, because releasing a claim makes its item available.
-            let claims = none_if_missing(waiter.children(&format!("{}/{CLAIMS}", self.dir)))?;
-            let names = match waiter.children(&self.dir) {
-                Err(Error::Server(Code::NO_NODE)) => {
-                    self.ensure_znode(&self.dir, deadline)?;
-                    continue;
+        let mut try_in_order = |next_unclaimed: &dyn Fn(&str) -> Option<UnclaimedItem>| {
+            let mut previous = String::new();
+            while let Some(item) = next_unclaimed(&previous) {
+                let result = attempt(&item)?;
+                // Faster consumers could win every remaining item.
+                if result.is_some() || deadline.is_overdue() {
+                    return Ok(result);
                 }
-                names => names?,
-            };
-            if claims.is_none() && names.iter().any(|name| name == CLAIMS) {
-                // The claims znode was created between the two reads, so it is not watched yet.
-                continue;
+                previous = item.name;
             }
+            Ok::<_, Error>(None)
+        };
 
-            let mut claims = claims.unwrap_or_default();
-            claims.sort();
-            for name in Queue::entries(names) {
-                if let Some(item) = attempt(&format!("{}/{name}", self.dir), &claims)? {
-                    return Ok(Some(item));
-                }
-                // Faster consumers could win every remaining item. Skipping a claimed one is free.
-                let was_contested = claims.binary_search(&name).is_err();
-                if was_contested && deadline.is_overdue() {
-                    return Ok(None);
-                }
-            }
-            if !waiter.wait() {
-                return Ok(None);
+        if let Some(index) = QueueIndex::current(&self.client, &self.dir, deadline)? {
+            let result = try_in_order(&|previous| index.read(|it| it.next_unclaimed(previous))?)?;
+            if result.is_some() || deadline.is_overdue() {
+                return Ok(result);
             }
         }
+        loop {
+            let mut waiter = WatchWaiter::new(&self.client, deadline);
+            let listing = self.list_and_watch(&mut waiter, deadline)?;
+            let result = try_in_order(&|previous| listing.next_unclaimed(previous))?;
+            if result.is_some() || !waiter.wait() {
+                return Ok(result);
+            }
+        }
+    }
+
+    /// Lists and watches the items. The claims are watched too, because releasing a claim makes its
+    /// item available.
+    fn list_and_watch(
+        &self,
+        waiter: &mut WatchWaiter<'_>,
+        deadline: RetryDeadline,
+    ) -> Result<QueueListing> {
+        let names = loop {
+            match none_if_missing(waiter.children(&self.dir))? {
+                Some(names) => break names,
+                None => self.ensure_znode(&self.dir, deadline)?,
+            }
+        };
+        let mut claims = None;
+        if names.iter().any(|name| name == CLAIMS) {
+            claims = none_if_missing(waiter.children(&format!("{}/{CLAIMS}", self.dir)))?;
+        }
+        Ok(QueueListing::new(names, claims))
     }
 }
 

@@ -8,7 +8,7 @@ use zk_wire::{Code, Stat};
 use crate::api::blocking::remove_server_watch;
 use crate::api::call::{Call, Encode};
 use crate::api::calls::{self, Mode, WatcherType};
-use crate::api::client::{Client, ReplyHandler, Watcher};
+use crate::api::client::{Client, ReplyHandler, Watcher, WatcherRole};
 use crate::api::multi::{Write, multi};
 use crate::api::parents::create_path;
 use crate::coordination::is_watched;
@@ -127,6 +127,18 @@ impl RetryDeadline {
         self.retry_with_timeout(client, |timeout_ms| client.run_with(call(), None, timeout_ms))
     }
 
+    /// Runs a call like [`RetryDeadline::run`], and sets its watch for `watcher`.
+    pub(super) fn run_watching<'a, R, E: Encode>(
+        self,
+        client: &Client,
+        watcher: &Watcher,
+        call: impl Fn() -> Call<'a, R, E>,
+    ) -> Result<R> {
+        self.retry_with_timeout(client, |timeout_ms| {
+            client.run_with(call(), Some(watcher.clone()), timeout_ms)
+        })
+    }
+
     /// Returns `timed_out` if the wait ended during a request, and otherwise `result`.
     pub(super) fn or_timed_out<T>(self, result: Result<T>, timed_out: T) -> Result<T> {
         match (self, result) {
@@ -184,7 +196,7 @@ impl<'a> WatchWaiter<'a> {
     pub(super) fn new(client: &'a Client, deadline: RetryDeadline) -> WatchWaiter<'a> {
         let (sender, events) = channel();
         // The receiver is gone once the wait is over.
-        let watcher = Watcher::new(move |_| _ = sender.send(()));
+        let watcher = Watcher::with_role(WatcherRole::Recipe, move |_| _ = sender.send(()));
         client.observe(watcher.clone());
         WatchWaiter { client, deadline, watcher, events, paths: Vec::new() }
     }
@@ -216,9 +228,7 @@ impl<'a> WatchWaiter<'a> {
         call: impl Fn() -> Call<'p, R, E>,
     ) -> Result<R> {
         self.paths.push(path.to_owned());
-        self.deadline.retry_with_timeout(self.client, |timeout_ms| {
-            self.client.run_with(call(), Some(self.watcher.clone()), timeout_ms)
-        })
+        self.deadline.run_watching(self.client, &self.watcher, call)
     }
 
     /// Waits for a watch event or a session state change. Returns false on timeout.

@@ -184,7 +184,9 @@ int main(int argc, char **argv) {
   OK(zkc_cache_get(cache, "/c", &result));
   CHECK(zkc_result_count(result) == 3);
   zkc_result_free(result);
-  CODE(ZKC_NO_NODE, zkc_cache_get(cache, "/none", &result));
+  CODE(ZKC_NO_NODE, zkc_cache_get(cache, "/c/none", &result));
+  CODE(ZKC_BAD_ARGUMENTS, zkc_cache_get(cache, "/outside", &result));
+  CODE(ZKC_BAD_ARGUMENTS, zkc_queue_length(client, "/q", NULL));
   zkc_cache_free(cache);
 
   OK(zkc_close(client));

@@ -10,7 +10,7 @@ use zk_tests::wait::{self, DEADLINE};
 use zkclient::calls::{self, WatcherType};
 use zkclient::multi::Write;
 use zkclient::recipes::{Cache, CacheStatus};
-use zkclient::{Acl, Client, Code, Driver, Error, Mode, Settings, perms};
+use zkclient::{Acl, Client, Code, Driver, Error, Mode, Settings, Watcher, perms};
 
 fn settings(server: &TestServer) -> Settings {
     Settings::new(&server.address().to_string())
@@ -39,7 +39,7 @@ fn drive_until(driver: &mut Driver, mut condition: impl FnMut() -> bool) {
 }
 
 #[test]
-fn a_drop_waits_for_the_listener_and_stops_the_load() {
+fn a_drop_waits_for_the_listener_and_stops_its_calls() {
     let server = fixture::server();
     let client = settings(&server).connect().unwrap();
     add_children(&client, 3000);
@@ -54,8 +54,49 @@ fn a_drop_waits_for_the_listener_and_stops_the_load() {
     drop(cache);
     assert_eq!(calls.try_iter().last(), Some("returned"));
     assert_eq!(calls.try_recv(), Err(TryRecvError::Disconnected));
-    wait::until("the reads are answered", || client.outstanding() == 0);
-    assert!(client.counters().requests < 3000);
+}
+
+#[test]
+fn a_drop_stops_the_load() {
+    let server = fixture::server();
+    add_children(&settings(&server).connect().unwrap(), 10_000);
+    let mut driver = Driver::open(settings(&server)).unwrap();
+    let client = driver.client().clone();
+    let (cache, _) = open(&client, "/c");
+    drive_until(&mut driver, || client.counters().requests > 100);
+    let requests = client.counters().requests;
+    drop(cache);
+    drive_until(&mut driver, || client.outstanding() == 0);
+    assert_eq!(client.counters().requests, requests + 1, "only the watch is removed");
+}
+
+#[test]
+fn the_stat_of_a_parent_follows_its_children() {
+    let server = fixture::server();
+    let client = settings(&server).connect().unwrap();
+    add_children(&client, 2);
+    let (cache, _) = open(&client, "/c");
+    assert_eq!(cache.len(), Ok(3));
+    add_children(&client, 3);
+    client.remove("/c/n-lock-0000000000").unwrap();
+    let stat = client.exists("/c", false).unwrap();
+    wait::until("the stats are equal", || cache.get("/c").unwrap().unwrap().stat == stat);
+}
+
+#[test]
+fn removing_watches_stops_those_of_the_application_only() {
+    let server = fixture::server();
+    let client = settings(&server).connect().unwrap();
+    let (cache, _) = open(&client, "/c");
+    let (sender, events) = channel();
+    let watcher = Watcher::new(move |event| drop(sender.send(event.clone())));
+    client.run_watching(calls::exists("/c", true), Some(watcher)).unwrap_err();
+    let remove = || client.run(calls::remove_watches("/c", WatcherType::Any));
+    assert_eq!(remove(), Ok(()));
+    assert_eq!(remove(), Err(Error::Server(Code::NO_WATCHER)));
+    client.create_all("/c").unwrap();
+    wait::until("the cache sees the znode", || cache.len() == Ok(1));
+    assert_eq!(events.try_recv(), Err(TryRecvError::Disconnected));
 }
 
 #[test]
@@ -68,7 +109,7 @@ fn a_small_request_limit_stops_neither_a_load_nor_a_burst() {
     for count in [1001, 2001] {
         wait::until("the cache is complete", || {
             client.sync("/").expect("the application can still send requests");
-            cache.is_current() && cache.len() == count
+            cache.is_current() && cache.len().unwrap() == count
         });
         add_children(&writer, 1000);
     }
@@ -84,17 +125,20 @@ fn the_status_follows_permissions_and_the_session() {
     let next_status = || statuses.recv_timeout(DEADLINE).unwrap();
     assert_eq!(cache.wait_ready(Duration::MAX), Err(Error::Server(Code::NO_AUTH)));
     assert_eq!(next_status(), CacheStatus::Failed(Error::Server(Code::NO_AUTH)));
+    assert_eq!(cache.children("/c"), Err(Error::Server(Code::NO_AUTH)));
 
     client.set_acl("/c", &Acl::open(), -1).unwrap();
     client.write("/c", "readable").unwrap();
     assert_eq!(next_status(), CacheStatus::Current);
-    assert_eq!(cache.paths(), ["/c"]);
+    assert_eq!(cache.paths().unwrap(), ["/c"]);
     server.kill();
     assert_eq!(next_status(), CacheStatus::Stale);
     server.restart();
     assert_eq!(next_status(), CacheStatus::Current);
     client.close().unwrap();
     assert_eq!(next_status(), CacheStatus::Failed(Error::Closing));
+    assert!(cache.get("/c").unwrap().is_some());
+    assert_eq!(cache.get("/c/unknown"), Err(Error::Closing));
     assert_eq!(Cache::open(&client, "/c", |_| (), |_| ()).err(), Some(Error::Closing));
 }
 
@@ -110,16 +154,20 @@ fn a_cache_on_a_driver_names_the_leader_only_when_it_is_certain() {
     let mut driver = Driver::open(settings(&server)).unwrap();
     let cache = Cache::new(driver.client(), "/c").unwrap();
     assert_eq!(cache.wait_ready(Duration::ZERO), Ok(false));
+    assert_eq!(cache.get("/c"), Err(Error::CacheNotReady));
+    assert_eq!(cache.leader("/c"), Err(Error::CacheNotReady));
     assert_eq!(cache.wait_ready(DEADLINE), Err(Error::InCallback));
-    drive_until(&mut driver, || cache.leader("/c").is_some());
+    drive_until(&mut driver, || cache.leader("/c").is_ok());
     assert_eq!(cache.wait_ready(DEADLINE), Ok(true));
     let first = "/c/n-lock-0000000000";
     let term = writer.exists(first, false).unwrap().czxid;
-    assert_eq!(cache.leader("/c"), Some((b"name".to_vec(), term)));
+    assert_eq!(cache.leader("/c"), Ok(Some((b"name".to_vec(), term))));
 
     writer.remove(first).unwrap();
-    drive_until(&mut driver, || cache.get(first).is_none());
-    assert_eq!(cache.leader("/c"), None);
+    drive_until(&mut driver, || cache.get(first).unwrap().is_none());
+    let denied = Error::Server(Code::NO_AUTH);
+    assert_eq!(cache.leader("/c"), Err(denied.clone()));
+    assert_eq!(cache.get("/c/a-lock-0000000001/below"), Err(denied));
 }
 
 #[test]
@@ -152,7 +200,7 @@ fn a_cache_survives_a_loss_or_an_expiry_at_every_message() {
             let (cache, _) = open(&Client::open(settings).unwrap(), path);
             assert_eq!(cache.wait_ready(DEADLINE), Ok(true), "{path}");
             writer.create_all(&format!("{path}/b")).unwrap();
-            wait::until(path, || cache.children(path) == ["a", "b"]);
+            wait::until(path, || cache.children(path).unwrap() == ["a", "b"]);
             proxy.count()
         });
     }

@@ -138,8 +138,8 @@ fn a_cache_comes_to_show_the_tree() {
         assert_eq!(cache.wait_ready(DEADLINE), Ok(true), "{path}");
         other.delete(&a, -1).unwrap();
         other.set(&b, Some(b"new"), -1).unwrap();
-        let is_new = || cache.get(&b).is_some_and(|it| it.stat.version == 1);
-        wait::until(path, || is_new() && cache.children(path) == ["b"]);
+        let is_new = || cache.get(&b).unwrap().is_some_and(|it| it.stat.version == 1);
+        wait::until(path, || is_new() && cache.children(path).unwrap() == ["b"]);
     });
 }
 

@@ -7,6 +7,7 @@ mod examples;
 mod futures;
 mod lost_messages;
 mod options;
+mod queues;
 mod reasons;
 mod recipes;
 mod secure;

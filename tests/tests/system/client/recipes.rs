@@ -412,30 +412,33 @@ fn a_cache_follows_its_subtree() {
     })
     .unwrap();
     assert!(cache.wait_ready(DEADLINE).unwrap());
-    assert_eq!(cache.paths(), ["/app/c", "/app/c/a"]);
+    assert_eq!(cache.paths().unwrap(), ["/app/c", "/app/c/a"]);
     writer.set("/app/c/a", Some(b"2"), -1).unwrap();
     writer.create("/app/c/b", b"", Mode::Persistent).unwrap();
     writer.create("/app/c/b/deep", b"x", Mode::Persistent).unwrap();
-    let data = |path: &str| cache.get(path).and_then(|cached| cached.data).map(|d| d.to_vec());
+    let data =
+        |path: &str| cache.get(path).unwrap().and_then(|cached| cached.data).map(|d| d.to_vec());
     wait::until("changes arrive", || {
         data("/app/c/b/deep").is_some() && data("/app/c/a") == Some(b"2".into())
     });
-    assert_eq!(cache.children("/app/c"), ["a", "b"]);
+    assert_eq!(cache.children("/app/c").unwrap(), ["a", "b"]);
     server.process.kill();
     wait::until("the loss is noticed", || !cache.is_current());
     server.process.restart();
     // Either client may reconnect first, so the change may come before the cache is back.
     wait::until("the writer is back", || writer.delete("/app/c/a", -1).is_ok());
     assert!(cache.wait_ready(DEADLINE).unwrap());
-    wait::until("what went is gone", || cache.get("/app/c/a").is_none());
-    assert_eq!(cache.paths(), ["/app/c", "/app/c/b", "/app/c/b/deep"]);
+    wait::until("what went is gone", || cache.get("/app/c/a").unwrap().is_none());
+    assert_eq!(cache.paths().unwrap(), ["/app/c", "/app/c/b", "/app/c/b/deep"]);
     // The listener is called after the change itself, which may come before or after the second
     // reading.
     let mut events = Vec::new();
     wait::until("both readings and the removal are told", || {
         events.extend(told.try_iter());
         events.iter().filter(|event| **event == CacheEvent::Ready).count() >= 2
-            && events.contains(&CacheEvent::Removed("/app/c/a".to_owned()))
+            && events
+                .iter()
+                .any(|it| matches!(it, CacheEvent::Deleted { path, .. } if path == "/app/c/a"))
     });
     drop(cache);
     let watch = zkclient::calls::WatcherType::PersistentRecursive;
@@ -456,7 +459,7 @@ fn a_cache_is_ready_again_on_a_new_session() {
     server.expire(&client);
     client.create("/app/c", b"new", Mode::Persistent).unwrap();
     wait::until("it follows the new session", || {
-        cache.get("/app/c").is_some() && cache.is_current()
+        cache.get("/app/c").unwrap().is_some() && cache.is_current()
     });
     assert_eq!(cache.wait_ready(DEADLINE), Ok(true));
 }
