@@ -29,6 +29,7 @@ pub mod fixture;
 pub mod keeper;
 pub mod crowd;
 pub mod lossy;
+pub mod gate;
 pub mod diff;
 pub mod drive;
 pub mod history;

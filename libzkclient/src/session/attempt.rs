@@ -4,14 +4,29 @@
 //! gets a share of it. A slow server or link must still succeed, so the limit applies to silence
 //! rather than to the whole attempt, and it grows after timeouts. No attempt takes more than two
 //! thirds of the session timeout, unless `connect_timeout_ms` replaces these rules.
+//!
+//! With several addresses, the client moves on much sooner than that. While it has no session yet,
+//! an abandoned handshake stays open, and the first server to answer is used. Handshakes that resume
+//! a session cannot overlap, because each would take the session from the other server.
 
 use std::hash::Hash;
+use std::net::SocketAddr;
 
 use super::Session;
 use crate::state::State;
 
 /// The smallest share of the session timeout that an address gets.
 const ATTEMPT_MS_MIN: u64 = 1000;
+
+/// The silence after which the client first tries another address. It allows for one lost SYN.
+const MOVE_ON_MS: u64 = 1800;
+
+/// A handshake that has timed out, but whose answer can still establish a new session.
+#[derive(Clone, Copy)]
+pub(crate) struct LateHandshake {
+    pub(crate) address: SocketAddr,
+    started_ms: u64,
+}
 
 /// What earlier attempts have shown about the time that a connection needs.
 #[derive(Default)]
@@ -23,15 +38,8 @@ pub(super) struct AttemptHistory {
     /// The number of failed attempts in the current round, which tries each address once.
     round_failures: usize,
     round_has_timeout: bool,
-}
-
-impl AttemptHistory {
-    fn end_round(&mut self) {
-        self.round_failures = 0;
-        if std::mem::take(&mut self.round_has_timeout) {
-            self.doublings = self.doublings.saturating_add(1);
-        }
-    }
+    /// How long the current attempt had waited before it was resumed as a late handshake.
+    late_ms: u64,
 }
 
 impl<T, W: Clone + Eq + Hash> Session<T, W> {
@@ -57,11 +65,52 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         // All servers may have become slow, so the first doubling cannot wait for the round to end.
         // Doubling after every timeout would let a silent minority use up the session timeout.
         let doublings = self.attempts.doublings.max(u32::from(self.attempts.round_has_timeout));
-        initial_ms.saturating_mul(2u64.saturating_pow(doublings))
+        let limit_ms = initial_ms.saturating_mul(2u64.saturating_pow(doublings));
+        let must_be_patient = self.has_global_id && self.attempts.round_has_timeout;
+        if must_be_patient || self.hosts.addresses().len() < 2 {
+            return limit_ms;
+        }
+        let growth = 2u64.saturating_pow(self.attempts.doublings);
+        limit_ms.min(MOVE_ON_MS.max(needed_ms).saturating_mul(growth))
+    }
+
+    /// Returns whether the client needs a new session, and no server has granted one yet.
+    pub(crate) fn awaits_new_session(&self) -> bool {
+        let is_answered = self.state == State::Associating && self.authenticating.is_some();
+        !self.has_global_id && !is_answered && !self.state.is_connected() && !self.state.is_final()
+    }
+
+    /// Returns the handshake that `on_timer` is about to abandon, if its connection should stay open.
+    pub(crate) fn late_handshake(&self, now_ms: u64) -> Option<LateHandshake> {
+        let is_late = self.state == State::Associating && now_ms >= self.attempt_deadline_ms();
+        let may_overlap = self.awaits_new_session() && self.config.connect_timeout_ms == 0;
+        let address =
+            self.address.filter(|_| is_late && may_overlap && self.output().is_empty())?;
+        Some(LateHandshake { address, started_ms: self.attempt_started_ms })
+    }
+
+    /// Replaces the current attempt with a late handshake whose server has begun to answer. Returns
+    /// false if the answer is no longer needed.
+    pub(crate) fn on_late_answer(&mut self, now_ms: u64, late: LateHandshake) -> bool {
+        if !self.awaits_new_session() || !self.hosts.addresses().contains(&late.address) {
+            return false;
+        }
+        self.clear_connection();
+        self.state = State::Associating;
+        self.authenticating = None;
+        self.address = Some(late.address);
+        self.retry_address = None;
+        self.retry_ms = u64::MAX;
+        // The rest of the answer and SASL get a full attempt.
+        self.attempt_started_ms = now_ms;
+        self.attempts.late_ms = now_ms.saturating_sub(late.started_ms);
+        self.last_received_ms = now_ms;
+        self.last_sent_ms = now_ms;
+        true
     }
 
     pub(super) fn on_attempt_answered(&mut self, now_ms: u64) {
-        let handshake_ms = now_ms.saturating_sub(self.attempt_started_ms);
+        let handshake_ms = now_ms.saturating_sub(self.attempt_started_ms) + self.attempts.late_ms;
         self.attempts = AttemptHistory { handshake_ms, ..AttemptHistory::default() };
     }
 
@@ -71,12 +120,14 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
     }
 
     pub(super) fn on_attempt_failed(&mut self) {
-        self.attempts.round_failures += 1;
-        // Creating a session is a write, which may be slow on all servers. No session can expire
-        // yet, and a whole round of short attempts would use up the caller's timeout.
-        let was_creating_session = self.state == State::Associating && !self.has_global_id;
-        if was_creating_session || self.attempts.round_failures >= self.hosts.addresses().len() {
-            self.attempts.end_round();
+        let attempts = &mut self.attempts;
+        attempts.late_ms = 0;
+        attempts.round_failures += 1;
+        if attempts.round_failures >= self.hosts.addresses().len() {
+            attempts.round_failures = 0;
+            if std::mem::take(&mut attempts.round_has_timeout) {
+                attempts.doublings = attempts.doublings.saturating_add(1);
+            }
         }
     }
 }

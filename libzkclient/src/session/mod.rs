@@ -36,6 +36,7 @@ use crate::session::hosts::HostList;
 use crate::session::watches::{WatchKind, WatchRegistry};
 use crate::state::State;
 use attempt::AttemptHistory;
+pub(crate) use attempt::LateHandshake;
 use deadlines::DeadlineSet;
 use failure::ConnectFailures;
 pub use failure::{ConnectFailure, REQUEST_BYTES_DEFAULT};

@@ -100,6 +100,40 @@ impl<K: ApiFrontend> HandleState<K> {
         }
     }
 
+    /// Keeps the connection open if its handshake is about to time out, but may still be answered.
+    pub(super) fn keep_late_handshake(&mut self, now_ms: u64) {
+        if let Some(late) = self.session.late_handshake(now_ms)
+            && self.partial_frame.is_empty()
+            && self.late_handshakes.iter().all(|(other, _)| other.address != late.address)
+            && let Some(transport) = self.transport.take()
+        {
+            self.late_handshakes.push((late, transport));
+        }
+    }
+
+    /// Switches to a late handshake whose answer has begun to arrive. Returns whether there is one.
+    pub(super) fn resume_answered_handshake(&mut self, turn: &TaskContext<'_>) -> bool {
+        let mut is_resumed = false;
+        for (late, mut transport) in std::mem::take(&mut self.late_handshakes) {
+            let mut first_byte = [0];
+            match transport.read(&mut first_byte) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    self.late_handshakes.push((late, transport));
+                }
+                Ok(1) if !is_resumed && self.session.on_late_answer(turn.now_ms, late) => {
+                    self.hang_up(turn);
+                    self.host = self.host_of(late.address);
+                    self.connection_id += 1;
+                    self.transport = Some(transport);
+                    self.partial_frame = first_byte.to_vec();
+                    is_resumed = true;
+                }
+                _ => transport.hang_up(turn.registry),
+            }
+        }
+        is_resumed
+    }
+
     pub(super) fn begin_probe(&mut self, turn: &TaskContext<'_>, address: SocketAddr) {
         if let Some(probe) = self.probe.take() {
             probe.transport.hang_up(turn.registry);

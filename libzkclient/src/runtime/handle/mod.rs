@@ -24,7 +24,8 @@ use crate::runtime::security::{ClientSecurity, SaslExchange};
 use crate::runtime::sync::{Mutex, MutexGuard};
 use crate::runtime::transport::Transport;
 use crate::session::{
-    IoAction, QueueLimitPolicy, RequestOptions, Session, SessionConfig, SessionOutcome, Ticket,
+    IoAction, LateHandshake, QueueLimitPolicy, RequestOptions, Session, SessionConfig,
+    SessionOutcome, Ticket,
 };
 use crate::state::State;
 use tls_reload::TlsReloadState;
@@ -107,6 +108,8 @@ struct HandleState<K: ApiFrontend> {
     /// The bytes received so far of an incomplete frame.
     partial_frame: Vec<u8>,
     probe: Option<ReadWriteServerProbe>,
+    /// The connections of abandoned attempts that may still be answered, at most one per address.
+    late_handshakes: Vec<(LateHandshake, Transport)>,
     /// Whether a reactor turn has been requested and has not run yet.
     dirty: bool,
     /// When the reactor's timer for this handle is due, in ms.
@@ -161,6 +164,7 @@ impl<K: ApiFrontend> Handle<K> {
             logged_no_sasl: false,
             partial_frame: Vec::new(),
             probe: None,
+            late_handshakes: Vec::new(),
             dirty: false,
             due_ms: 0,
         };
@@ -316,6 +320,7 @@ impl<K: ApiFrontend> Handle<K> {
         // stays open.
         if let Ok(mut inner) = self.inner.try_lock() {
             inner.transport = None;
+            inner.late_handshakes.clear();
             inner.probe = None;
         }
     }
@@ -419,6 +424,11 @@ impl<K: ApiFrontend> Handle<K> {
                 continue;
             }
             inner.write_out();
+            if !inner.session.awaits_new_session() {
+                for (_, transport) in inner.late_handshakes.drain(..) {
+                    transport.hang_up(turn.registry);
+                }
+            }
 
             let has_hung_up = std::mem::take(&mut inner.has_hung_up);
             let has_messages = !inner.to_log.is_empty() || inner.session.has_log();
@@ -486,6 +496,7 @@ impl<K: ApiFrontend> ReactorTask for Handle<K> {
             }
             WakeReason::Ready { readable, closed } => {
                 let mut inner = self.inner();
+                let readable = inner.resume_answered_handshake(turn) || readable;
                 if inner.session.state() == State::Connecting {
                     match inner.transport.as_mut().map(Transport::connected) {
                         Some(Ok(true)) => inner.session.on_connected(turn.now_ms),
@@ -506,6 +517,7 @@ impl<K: ApiFrontend> ReactorTask for Handle<K> {
             WakeReason::Timer => {
                 let mut inner = self.inner();
                 if turn.now_ms >= inner.session.deadline_ms() {
+                    inner.keep_late_handshake(turn.now_ms);
                     inner.session.on_timer(turn.now_ms);
                 }
             }

@@ -39,7 +39,7 @@ fn refused_attempts_do_not_raise_the_limit() {
     for _ in FIVE_PORTS {
         session.on_disconnected(0);
     }
-    assert_eq!(attempt_durations_ms(&mut session, 1), [6000]);
+    assert_eq!(attempt_durations_ms(&mut session, 1), [1800]);
 }
 
 #[test]
@@ -70,10 +70,33 @@ fn handshakes_that_become_slow_succeed_on_the_second_server() {
 }
 
 #[test]
-fn a_slow_first_handshake_gets_more_time_on_the_next_server() {
+fn a_silent_address_costs_less_than_two_seconds_unless_it_is_the_only_one() {
+    let mut session = opened(SessionConfig::default(), &[1, 2, 3]);
+    assert_eq!(attempt_durations_ms(&mut session, 7), [1800, 1800, 1800, 3600, 3600, 3600, 7200]);
+    assert_eq!(attempt_durations_ms(&mut opened(SessionConfig::default(), &[1]), 1), [20_000]);
+
+    let identity = Identity { id: 5, ..Identity::new() };
+    let mut resumed = opened(SessionConfig { identity, ..SessionConfig::default() }, &[1, 2, 3]);
+    resumed.on_connected(0);
+    resumed.sent(resumed.output().len());
+    assert!(resumed.late_handshake(1800).is_none(), "two servers would compete for the session");
+    assert_eq!(attempt_durations_ms(&mut resumed, 2), [1800, 20_000]);
+}
+
+#[test]
+fn a_slow_first_handshake_succeeds_after_the_client_has_moved_on() {
     let mut session = opened(SessionConfig::default(), &FIVE_PORTS);
-    session.on_connected(500);
-    assert_eq!(attempt_durations_ms(&mut session, 2), [6500, 12_000]);
+    session.on_connected(0);
+    session.sent(session.output().len());
+    let late = session.late_handshake(1800).unwrap();
+    run_until(&mut session, 5000);
+    assert_eq!(session.address(), Some(address(3)));
+    assert!(session.on_late_answer(5000, late));
+    session.on_bytes(5000, &response(5, false));
+    assert_eq!((session.state(), session.address()), (State::Connected, Some(address(1))));
+    assert!(!session.on_late_answer(5000, late));
+    session.on_disconnected(5000);
+    assert_eq!(attempt_durations_ms(&mut session, 1), [4000], "the link is known to be slow");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use zk_tests::gate::Gate;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::tools::ZooKeeperRelease;
 use zk_tests::{fixture, wait};
@@ -63,4 +64,22 @@ fn a_client_that_gives_up_rejoins_a_rebuilt_server() {
 #[ignore = "needs Apache ZooKeeper"]
 fn a_client_that_gives_up_rejoins_a_rebuilt_zookeeper() {
     rejoin_rebuilt_server(ServerKind::Apache(ZooKeeperRelease::Current));
+}
+
+/// Goal: moving on from a slow server does not lose its answer.
+/// Method: the first address answers only once the client has connected to the silent second one.
+#[test]
+fn a_slow_server_is_used_although_the_client_has_tried_the_next_address() {
+    let server = fixture::server();
+    let slow = Gate::start(server.address());
+    slow.close();
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let servers = format!("{},{}", slow.addresses[0], silent.local_addr().unwrap());
+    let client = Settings { shuffle: false, ..Settings::new(&servers) }.builder().open().unwrap();
+    let _connection = silent.accept().unwrap();
+    slow.open();
+    client.create_all("/a").unwrap();
+    assert_eq!(client.server(), Some(slow.addresses[0]));
+    let sessions = zk_tests::four_letter::ask(server.address(), "dump");
+    assert_eq!(sessions.matches("\t0x").count(), 1, "the handshake was repeated: {sessions}");
 }
