@@ -30,6 +30,7 @@ pub mod keeper;
 pub mod crowd;
 pub mod lossy;
 pub mod gate;
+pub mod recipe_search;
 pub mod diff;
 pub mod drive;
 pub mod history;

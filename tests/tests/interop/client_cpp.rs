@@ -11,6 +11,7 @@ use zk_tests::fixture;
 use zk_tests::lossy::{LossyProxy, ProxyFault, for_each_message};
 use zk_tests::ports::free_address;
 use zk_tests::program::{c_library, root, run};
+use zk_tests::recipe_search::{ProcessSubject, search};
 use zk_tests::scratch::ScratchDir;
 use zk_tests::tools::tool;
 
@@ -111,6 +112,15 @@ fn service_recipes_follow_the_lifetime_rules() {
         .arg(server.address().to_string())
         .arg(free_address().to_string()));
     assert_eq!(text, "done\n");
+}
+
+#[test]
+fn the_recipe_search_agrees_with_the_model() {
+    let scratch = ScratchDir::new("client-cpp");
+    let program = build(&scratch, "recipe_search");
+    let start =
+        || ProcessSubject::start(Command::new(&program).env("ASAN_OPTIONS", "detect_leaks=1"));
+    search(12, start);
 }
 
 /// Runs each C++ recipe, and the C recipe that it wraps, with a fault at each message or at each

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::Duration;
 
+use zk_tests::recipe_search::{RustSubject, search};
 use zk_tests::wait;
 use zk_tests::wait::DEADLINE;
 use zk_wire::Code;
@@ -462,4 +463,9 @@ fn a_cache_is_ready_again_on_a_new_session() {
         cache.get("/app/c").unwrap().is_some() && cache.is_current()
     });
     assert_eq!(cache.wait_ready(DEADLINE), Ok(true));
+}
+
+#[test]
+fn the_recipe_search_agrees_with_the_model() {
+    search(12, RustSubject::default);
 }
