@@ -1495,8 +1495,8 @@ int32_t zkc_cache_status(const struct zkc_cache_t *cache, struct zkc_status_t **
 //
 // A new cache first waits up to `call_timeout_ms` for its subtree, except in a callback or with
 // `ZKC_OPEN_LOOP`. Its callback for updates runs only after that. If the answer is unknown, the
-// result is `ZKC_INVALID_STATE` while the cache is loading, the cache's own error if it failed to
-// load, `ZKC_NO_AUTH` for an unreadable znode, or `ZKC_BAD_ARGUMENTS` outside the subtree.
+// result is `ZKC_INVALID_STATE` while the cache is loading, the cache's own error if it has
+// failed, `ZKC_NO_AUTH` for an unreadable znode, or `ZKC_BAD_ARGUMENTS` outside the subtree.
 int32_t zkc_cache_get(const struct zkc_cache_t *cache,
                       const char *path,
                       struct zkc_result_t **out);
