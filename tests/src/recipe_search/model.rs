@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::subject::PERMITS;
 
+pub(super) const TREE_PATHS: [&str; 5] = ["/t", "/t/a", "/t/a/x", "/t/a-b", "/t/b"];
+
 /// The data of plain znodes by path. Every write uses new data.
 pub(super) type Tree = BTreeMap<String, String>;
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use zkclient::Client;
 
-use super::model::{LockEntry, Model, ModelClient, Recipe};
+use super::model::{LockEntry, Model, ModelClient, Recipe, TREE_PATHS, cache_answer};
 use super::subject::Subject;
 use crate::gate::Gate;
 use crate::rng::Rng;
@@ -45,6 +45,10 @@ impl Run<'_> {
         };
         run.connect();
         run.connect();
+        for path in ["/t", "/t/a"] {
+            run.model.write("create", path, "0");
+            run.expect(&format!("create 0 {path} 0"), "ok");
+        }
         run
     }
 
@@ -162,6 +166,8 @@ impl Run<'_> {
                     (*seen == tree).then_some(())
                 });
                 self.check(caught_up.is_some(), &format!("{name} has {seen:?}, not {tree:?}"));
+                let path = self.rng.pick(&TREE_PATHS);
+                self.expect(&format!("read {name} {path}"), &cache_answer(seen, root, path));
                 "current"
             }
         };

@@ -3,10 +3,9 @@
 use zkclient::Mode;
 use zkclient::multi::Write;
 
-use super::model::{Item, Recipe, Tree, cache_answer};
+use super::model::{Item, Recipe, TREE_PATHS, Tree, cache_answer};
 use super::run::Run;
 
-const TREE_PATHS: [&str; 5] = ["/t", "/t/a", "/t/a/x", "/t/a-b", "/t/b"];
 const LOCK_KINDS: [&str; 6] = ["exclusive", "read", "read", "write", "permit", "permit"];
 /// The names that Curator and kazoo give to their contenders.
 const FOREIGN_CONTENDERS: [(&str, &str); 5] = [
