@@ -16,7 +16,7 @@ static double cpu_us(void) {
 static void add_items(zkc_client_t *client, int count) {
   zkc_op_t ops[BATCH];
   for (int i = 0; i < BATCH; i++) {
-    ops[i] = (zkc_op_t){.op = ZKC_OP_CREATE, .path = "/root/queue/entry-100-", .data = "job",
+    ops[i] = (zkc_op_t){.op = ZKC_OP_CREATE, .path = "/bench/queue/entry-100-", .data = "job",
                         .length = 3, .mode = ZKC_PERSISTENT_SEQUENTIAL};
   }
   for (int i = 0; i < count; i += BATCH) OK(zkc_multi(client, ops, BATCH, NULL, NULL));
@@ -30,13 +30,13 @@ static double consume_us(zkc_client_t *client, int claims) {
     zkc_result_t *item = NULL;
     zkc_claim_t *claim = NULL;
     if (claims) {
-      OK(zkc_queue_claim(client, "/root/queue", 0, &claim));
+      OK(zkc_queue_claim(client, "/bench/queue", 0, &claim));
       OK(zkc_claim_done(claim));
     } else {
-      OK(zkc_queue_take(client, "/root/queue", 0, &item));
+      OK(zkc_queue_take(client, "/bench/queue", 0, &item));
       zkc_result_free(item);
     }
-    OK(zkc_queue_put(client, "/root/queue", "job", 3, 100));
+    OK(zkc_queue_put(client, "/bench/queue", "job", 3, 100));
   }
   return (cpu_us() - started_us) / count;
 }
@@ -45,12 +45,12 @@ int main(int argc, char **argv) {
   CHECK(argc == 3);
   const int items = atoi(argv[2]);
   zkc_client_t *client = connect_to(argv[1]);
-  OK(zkc_create_all(client, "/root/queue"));
+  OK(zkc_create_all(client, "/bench/queue"));
   add_items(client, items);
 
   zkc_result_t *result = NULL;
   double started_us = cpu_us();
-  OK(zkc_queue_take(client, "/root/queue", 0, &result));
+  OK(zkc_queue_take(client, "/bench/queue", 0, &result));
   zkc_result_free(result);
   printf("first take %.0f, ", cpu_us() - started_us);
   printf("take and put %.0f, ", consume_us(client, 0));
@@ -58,12 +58,12 @@ int main(int argc, char **argv) {
 
   zkc_cache_t *cache = NULL;
   started_us = cpu_us();
-  OK(zkc_cache_open(client, "/root", NULL, NULL, NULL, &cache));
+  OK(zkc_cache_open(client, "/bench", NULL, NULL, NULL, &cache));
   OK(zkc_cache_wait(cache, -1));
   printf("cache load per znode %.1f, ", (cpu_us() - started_us) / items);
   started_us = cpu_us();
   for (int i = 0; i < CACHE_READS; i++) {
-    OK(zkc_cache_get(cache, "/root", &result));
+    OK(zkc_cache_get(cache, "/bench", &result));
     zkc_result_free(result);
   }
   printf("read of the cache's root %.1f\n", (cpu_us() - started_us) / CACHE_READS);
