@@ -496,9 +496,9 @@ fn a_round_without_success_waits_and_looks_names_up_again() {
     session.on_addresses(3, vec![]);
     session.on_timer(due_ms);
     assert_eq!(actions(&mut session), [IoAction::Resolve, IoAction::Dial(address(1))]);
-    // Each of the two servers gets half of the session timeout.
-    assert_eq!(session.deadline_ms(), due_ms + 3000);
-    session.on_timer(due_ms + 3000);
+    // A refused round does not lengthen the wait for a silent server.
+    assert_eq!(session.deadline_ms(), due_ms + 1800);
+    session.on_timer(due_ms + 1800);
     assert_eq!(actions(&mut session), [IoAction::HangUp, IoAction::Dial(address(2))]);
 }
 
