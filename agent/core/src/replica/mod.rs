@@ -292,9 +292,14 @@ impl Replica {
         self.clients.set_reply_room(has_room);
     }
 
+    /// Frees some of the memory of deleted znodes, at about the cost of copying `work_bytes`.
+    /// Returns whether more may remain. Clients notice no difference.
+    pub fn compact(&mut self, work_bytes: usize) -> bool {
+        self.pipeline.compact(work_bytes)
+    }
+
     /// Releases unused memory after a peak in connections or writes. Clients notice no difference.
     pub fn shrink(&mut self) {
-        self.pipeline.shrink();
         if let Some(ensemble) = &mut self.ensemble {
             ensemble.shrink();
         }

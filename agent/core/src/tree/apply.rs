@@ -86,6 +86,7 @@ impl DataTree {
             self.link(parent, number);
         }
         self.register_znode(number, &node, path.as_bytes());
+        self.pay_for_growth();
         number
     }
 

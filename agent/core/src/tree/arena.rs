@@ -2,7 +2,10 @@
 //!
 //! Each 64 KiB chunk contains blocks of one size class. Classes are 8 bytes apart up to 1 KiB, and
 //! above that there are eight classes for each doubling. Blocks larger than 16 KiB are allocated
-//! individually. An empty chunk returns to a pool and can be reused for any class.
+//! individually. Freed memory is reused by the next allocation, or released by `compaction`, which
+//! also *evacuates* sparse chunks by moving their blocks into the gaps of other chunks.
+
+use std::cmp::Reverse;
 
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 const UNIT: usize = 8;
@@ -12,8 +15,8 @@ const LARGE_BIT: u32 = 1 << 31;
 /// The number of chunks that a handle can address, which hold 16 GiB. When all of them are in use,
 /// small blocks are also allocated individually.
 const CHUNKS_MAX: usize = (LARGE_BIT / CHUNK_UNITS) as usize;
-/// The maximum number of empty chunks that keep their memory for reuse.
-const SPARE_CHUNKS_MAX: usize = 16;
+/// The amount of unused memory that compaction leaves for reuse.
+const UNUSED_BYTES_KEPT: usize = 2 << 20;
 const NO_BLOCK: u32 = u32::MAX;
 
 /// A handle to a block in the arena.
@@ -25,7 +28,7 @@ impl BlockHandle {
     pub const NONE: BlockHandle = BlockHandle(NO_BLOCK);
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct ArenaChunk {
     bytes: Box<[u8]>,
     class: u16,
@@ -35,21 +38,42 @@ struct ArenaChunk {
     free: u32,
     /// The index of the first block that has never been allocated.
     first_unused: u32,
-    /// Whether the chunk is in its class's list of chunks with free blocks.
-    is_available: bool,
+    /// The chunk's position in its class's list of available chunks, if it is in that list.
+    position: Option<u32>,
+    /// Whether the chunk's blocks are being moved. It then takes no new ones.
+    is_evacuating: bool,
+}
+
+#[derive(Debug, Default)]
+struct SizeClass {
+    blocks_per_chunk: usize,
+    /// The chunks that take new blocks. The last one is filled first.
+    available: Vec<u32>,
+    /// The number of free blocks in those chunks.
+    free_blocks: usize,
+}
+
+impl SizeClass {
+    /// Returns how many chunks the class could do without.
+    fn surplus_chunks(&self) -> usize {
+        self.free_blocks.checked_div(self.blocks_per_chunk).unwrap_or(0)
+    }
 }
 
 /// An allocator that groups blocks by size class.
 #[derive(Debug, Default)]
 pub struct BlockArena {
     chunks: Vec<ArenaChunk>,
-    /// For each size class, the chunks that may have free blocks.
-    available: Vec<Vec<u32>>,
-    /// The indexes of the empty chunks.
+    classes: Vec<SizeClass>,
+    /// The indexes of the chunks that have no memory.
     spare: Vec<u32>,
     large: Vec<Box<[u8]>>,
     large_free: Vec<u32>,
-    /// The total size of all chunks and large blocks.
+    /// The memory of empty chunks and freed large blocks. Freeing it right away would make a
+    /// transaction that deletes much data take a long time.
+    unused: Vec<Box<[u8]>>,
+    unused_bytes: usize,
+    /// The total size of all chunks, large blocks and unused memory.
     bytes: usize,
 }
 
@@ -82,14 +106,14 @@ impl BlockArena {
         }
 
         let (class, size) = class_of(length);
-        if self.available.len() <= class {
-            self.available.resize_with(class + 1, Vec::new);
+        if self.classes.len() <= class {
+            self.classes.resize_with(class + 1, SizeClass::default);
         }
-        let number = match self.available[class].last() {
+        let number = match self.classes[class].available.last() {
             Some(number) => *number,
             // Allocate the full size, because the block may be reused for any length in its class.
             None if self.chunks_in_use() == CHUNKS_MAX => return self.alloc_large(size),
-            None => self.open_chunk(class),
+            None => self.open_chunk(class, size),
         };
 
         let chunk = &mut self.chunks[number as usize];
@@ -106,56 +130,80 @@ impl BlockArena {
         };
 
         chunk.live += 1;
-        if chunk.free == NO_BLOCK && (chunk.first_unused as usize + 1) * size > CHUNK_BYTES {
-            chunk.is_available = false;
-            self.available[class].pop();
+        let class = &mut self.classes[class];
+        class.free_blocks -= 1;
+        if chunk.live as usize == class.blocks_per_chunk {
+            chunk.position = None;
+            class.available.pop();
         }
         BlockHandle(number * CHUNK_UNITS + offset)
     }
 
-    fn open_chunk(&mut self, class: usize) -> u32 {
-        let number = self.spare.pop().unwrap_or_else(|| self.add_chunk(Box::default()));
+    fn open_chunk(&mut self, class: usize, size: usize) -> u32 {
+        let number = self.spare.pop().unwrap_or_else(|| {
+            self.chunks.push(ArenaChunk::default());
+            (self.chunks.len() - 1) as u32
+        });
         assert!((number as usize) < CHUNKS_MAX, "a handle cannot address chunk {number}");
-        let chunk = &mut self.chunks[number as usize];
-        if chunk.bytes.is_empty() {
-            chunk.bytes = vec![0; CHUNK_BYTES].into_boxed_slice();
-            self.bytes += CHUNK_BYTES;
-        }
-        chunk.class = class as u16;
-        chunk.live = 0;
-        chunk.free = NO_BLOCK;
-        chunk.first_unused = 0;
-        chunk.is_available = true;
-        self.available[class].push(number);
+        // The rest of a chunk of large blocks would waste up to a fifth of its memory.
+        let length = if size > 1024 { CHUNK_BYTES / size * size } else { CHUNK_BYTES };
+        self.chunks[number as usize] = ArenaChunk {
+            bytes: self.obtain_memory(length),
+            class: class as u16,
+            free: NO_BLOCK,
+            position: Some(0),
+            ..ArenaChunk::default()
+        };
+        let class = &mut self.classes[class];
+        class.blocks_per_chunk = length / size;
+        class.free_blocks += class.blocks_per_chunk;
+        class.available.push(number);
         number
     }
 
-    fn add_chunk(&mut self, bytes: Box<[u8]>) -> u32 {
-        self.bytes += bytes.len();
-        let chunk = ArenaChunk {
-            bytes,
-            class: 0,
-            live: 0,
-            free: NO_BLOCK,
-            first_unused: 0,
-            is_available: false,
-        };
-        self.chunks.push(chunk);
-        (self.chunks.len() - 1) as u32
+    /// Reuses unused memory, or first frees an equal amount, so that the arena grows only if it has
+    /// none.
+    fn obtain_memory(&mut self, length: usize) -> Box<[u8]> {
+        let mut memory = None;
+        let mut taken_bytes = 0;
+        while taken_bytes < length
+            && let Some(unused) = self.take_unused()
+        {
+            taken_bytes += unused.len();
+            memory = Some(unused).filter(|unused| unused.len() == length);
+        }
+        self.bytes += length;
+        memory.unwrap_or_else(|| vec![0; length].into_boxed_slice())
+    }
+
+    fn add_unused(&mut self, memory: Box<[u8]>) {
+        self.unused_bytes += memory.len();
+        self.unused.push(memory);
+    }
+
+    fn take_unused(&mut self) -> Option<Box<[u8]>> {
+        let memory = self.unused.pop()?;
+        self.unused_bytes -= memory.len();
+        self.bytes -= memory.len();
+        Some(memory)
+    }
+
+    /// Frees one piece of unused memory, unless little is left. Returns its size.
+    pub(super) fn free_next_unused(&mut self) -> usize {
+        if self.unused_bytes <= UNUSED_BYTES_KEPT {
+            return 0;
+        }
+        self.take_unused().map_or(0, |memory| memory.len())
     }
 
     pub(super) fn add_preallocated(&mut self, bytes: Vec<u8>) {
         assert_eq!(bytes.len(), CHUNK_BYTES, "a preallocated chunk must be filled before use");
-        if self.chunks.len() < CHUNKS_MAX {
-            let number = self.add_chunk(bytes.into());
-            self.spare.push(number);
-        }
+        self.bytes += CHUNK_BYTES;
+        self.add_unused(bytes.into());
     }
 
     pub(super) fn free_preallocated(&mut self) {
-        for number in &self.spare {
-            self.bytes -= std::mem::take(&mut self.chunks[*number as usize].bytes).len();
-        }
+        while self.take_unused().is_some() {}
     }
 
     pub(super) fn chunks_in_use(&self) -> usize {
@@ -163,8 +211,7 @@ impl BlockArena {
     }
 
     fn alloc_large(&mut self, length: usize) -> BlockHandle {
-        let bytes = vec![0; length].into_boxed_slice();
-        self.bytes += length;
+        let bytes = self.obtain_memory(length);
         let number = match self.large_free.pop() {
             Some(number) => {
                 self.large[number as usize] = bytes;
@@ -185,7 +232,8 @@ impl BlockArena {
         }
         if block.0 & LARGE_BIT != 0 {
             let number = block.0 & !LARGE_BIT;
-            self.bytes -= std::mem::take(&mut self.large[number as usize]).len();
+            let memory = std::mem::take(&mut self.large[number as usize]);
+            self.add_unused(memory);
             self.large_free.push(number);
             return;
         }
@@ -200,30 +248,72 @@ impl BlockArena {
         chunk.free = offset;
         chunk.live -= 1;
 
-        if !chunk.is_available {
-            chunk.is_available = true;
-            self.available[class].push(number);
+        let class = &mut self.classes[class];
+        if !chunk.is_evacuating {
+            class.free_blocks += 1;
+            if chunk.position.is_none() {
+                chunk.position = Some(class.available.len() as u32);
+                class.available.push(number);
+            }
         }
         if chunk.live == 0 {
-            self.retire(number, class);
+            self.close_chunk(number);
         }
     }
 
-    /// Returns an empty chunk to the pool, unless no other chunk in its class has free blocks.
-    fn retire(&mut self, number: u32, class: usize) {
-        let list = &mut self.available[class];
-        if list.len() == 1 {
-            return;
+    fn close_chunk(&mut self, number: u32) {
+        let chunk = std::mem::take(&mut self.chunks[number as usize]);
+        if let Some(position) = chunk.position {
+            let class = &mut self.classes[usize::from(chunk.class)];
+            class.free_blocks -= class.blocks_per_chunk;
+            class.available.swap_remove(position as usize);
+            if let Some(moved) = class.available.get(position as usize) {
+                self.chunks[*moved as usize].position = Some(position);
+            }
         }
-        // Recently used chunks are at the end, so the search from there is usually short.
-        let Some(position) = list.iter().rposition(|chunk| *chunk == number) else { return };
-        list.swap_remove(position);
-        let chunk = &mut self.chunks[number as usize];
-        chunk.is_available = false;
-        if self.spare.len() >= SPARE_CHUNKS_MAX {
-            self.bytes -= std::mem::take(&mut chunk.bytes).len();
-        }
+        self.add_unused(chunk.bytes);
         self.spare.push(number);
+    }
+
+    /// Returns how much memory an evacuation would free.
+    pub(super) fn reclaimable_bytes(&self) -> usize {
+        self.classes.iter().map(SizeClass::surplus_chunks).sum::<usize>() * CHUNK_BYTES
+    }
+
+    /// Marks the emptiest chunks of each class, as far as their blocks fit into the other chunks.
+    /// The caller must then relocate every block for which [`Self::is_evacuating`] is true.
+    pub(super) fn begin_evacuation(&mut self) {
+        for class in self.classes.iter_mut().filter(|class| class.surplus_chunks() > 0) {
+            let kept = class.available.len() - class.surplus_chunks();
+            let fullest_first = |number: &u32| Reverse(self.chunks[*number as usize].live);
+            class.available.select_nth_unstable_by_key(kept, fullest_first);
+            for (position, number) in class.available.iter().enumerate() {
+                let chunk = &mut self.chunks[*number as usize];
+                chunk.is_evacuating = position >= kept;
+                chunk.position = (position < kept).then_some(position as u32);
+                if chunk.is_evacuating {
+                    class.free_blocks -= class.blocks_per_chunk - chunk.live as usize;
+                }
+            }
+            class.available.truncate(kept);
+        }
+    }
+
+    #[inline]
+    pub(super) fn is_evacuating(&self, block: BlockHandle) -> bool {
+        block.0 & LARGE_BIT == 0 && self.chunks[(block.0 / CHUNK_UNITS) as usize].is_evacuating
+    }
+
+    /// Moves the contents of a small block into a new one, and frees the old block.
+    pub(super) fn relocate(&mut self, old: BlockHandle, length: usize) -> BlockHandle {
+        let new = self.alloc(length);
+        let source = (old.0 / CHUNK_UNITS) as usize;
+        let start = (old.0 % CHUNK_UNITS) as usize * UNIT;
+        let bytes = std::mem::take(&mut self.chunks[source].bytes);
+        self.get_mut(new, length).copy_from_slice(&bytes[start..start + length]);
+        self.chunks[source].bytes = bytes;
+        self.free(old, length);
+        new
     }
 
     /// Returns the first `length` bytes of a block.
@@ -311,9 +401,7 @@ mod tests {
     #[test]
     fn small_blocks_are_allocated_individually_when_all_chunks_are_in_use() {
         let mut arena = BlockArena::default();
-        for _ in 1..CHUNKS_MAX {
-            arena.add_chunk(Box::default());
-        }
+        arena.chunks.resize_with(CHUNKS_MAX - 1, ArenaChunk::default);
         let in_last_chunk = arena.alloc(8);
         arena.get_mut(in_last_chunk, 8).fill(1);
         arena.add_preallocated(vec![0; CHUNK_BYTES]);
@@ -324,6 +412,7 @@ mod tests {
         assert_eq!(arena.get(in_last_chunk, 8), [1; 8]);
         assert_eq!(arena.get(individual, 16), [2; 16]);
         arena.free(individual, 16);
+        arena.free_preallocated();
         assert_eq!(arena.bytes(), CHUNK_BYTES);
     }
 }

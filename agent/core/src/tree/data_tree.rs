@@ -40,6 +40,10 @@ pub struct DataTree {
     pub(super) shared_path_bytes: u64,
     pub(super) emulate_353: bool,
     pub(super) cursor: SnapshotCursor,
+    /// The next slot to check, if compaction is moving the blocks out of sparse chunks.
+    pub(super) compaction_slot: Option<u32>,
+    /// The lowest memory usage since a write last paid for its growth with compaction.
+    pub(super) compacted_bytes: usize,
     pub(super) last_zxid: Zxid,
     /// Whether the transactions being applied may already be part of a fuzzy snapshot.
     pub replaying: bool,
@@ -65,6 +69,8 @@ impl DataTree {
             shared_path_bytes: 0,
             emulate_353,
             cursor: SnapshotCursor::default(),
+            compaction_slot: None,
+            compacted_bytes: 0,
             last_zxid: Zxid::ZERO,
             replaying: false,
         }
@@ -97,11 +103,6 @@ impl DataTree {
     /// Returns the total size of all paths and data, matching ZooKeeper's `approximate_data_size`.
     pub fn content_bytes(&self) -> u64 {
         self.content_bytes
-    }
-
-    /// Releases memory that was used by deleted ephemeral znodes.
-    pub fn shrink(&mut self) {
-        self.nodes.shrink();
     }
 
     pub fn ephemeral_count(&self) -> usize {

@@ -2,7 +2,8 @@
 //!
 //! Each 8-byte slot stores 32 bits of the hash and the number. Paths are not stored, so the caller
 //! has to compare them. A shard uses open addressing and grows by 50% when it is 7/8 full. An entry
-//! therefore needs 8 to 14 bytes, and an insertion rehashes at most 1/256 of the table.
+//! therefore needs 8 to 14 bytes, and an insertion rehashes at most 1/256 of the table. A shard
+//! is halved when it is less than a third full.
 
 const SHARD_BITS: u32 = 8;
 const SLOTS_MIN: usize = 8;
@@ -73,6 +74,9 @@ impl IndexShard {
         }
         self.slots[hole] = 0;
         self.used -= 1;
+        if count > SLOTS_MIN && self.used * 3 < count {
+            self.resize((count / 2).max(SLOTS_MIN));
+        }
     }
 }
 

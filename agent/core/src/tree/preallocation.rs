@@ -4,11 +4,11 @@
 //! reserves its next chunks, and the shell faults them in on another thread.
 
 use super::arena::CHUNK_BYTES;
+use super::chunked_table::CHUNK;
 use super::data_tree::DataTree;
-use super::slab::{CHUNK, ZnodeSlot};
+use super::slab::ZnodeSlot;
 
-/// The maximum number of chunks of each kind to preallocate at once. One znode with a high number
-/// can grow the slab to its final size, after which no more slab chunks are needed.
+/// The maximum number of chunks of each kind to preallocate at once.
 const CHUNKS_MAX: usize = 16;
 
 /// Memory chunks for the arena and the slab, which are either all reserved or all initialized.
@@ -51,6 +51,8 @@ impl DataTree {
 
         let values = (self.arena.chunks_in_use() - values_before).min(CHUNKS_MAX);
         let slots = (self.nodes.chunks_in_use() - slots_before).min(CHUNKS_MAX);
+        // Packed chunks do not use preallocated memory, which must not pile up.
+        let slots = slots.min(CHUNKS_MAX.saturating_sub(self.nodes.preallocated_count()));
         chunks.values.resize_with(values, || Vec::with_capacity(CHUNK_BYTES));
         chunks.slots.resize_with(slots, || Vec::with_capacity(CHUNK));
         result

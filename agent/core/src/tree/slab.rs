@@ -7,17 +7,13 @@
 use zk_wire::StatPersisted;
 
 use super::arena::BlockHandle;
+use super::chunked_table::{CHUNK, ChunkedTable};
 use super::znode::{NIL, NULL_DATA, Znode};
-
-/// The number of entries in a chunk, which makes a chunk 56 KiB.
-pub(super) const CHUNK: usize = 1024;
 
 // These values of `ZnodeSlot::form` are markers rather than data lengths.
 const FORM_NULL_DATA: u16 = u16::MAX - 2;
 const FORM_WIDE: u16 = u16::MAX - 1;
 const FORM_FREE: u16 = u16::MAX;
-/// The value of `ZnodeOverflowFields::acl` that marks an entry as free.
-const FREE_WIDE: u32 = u32::MAX;
 /// Names of at least this length store their actual length in the wide entry.
 const LONG_NAME: u8 = u8::MAX;
 /// The number of timestamp bits that a slot stores above the low 32. This covers 1970 to 2109.
@@ -39,9 +35,9 @@ pub struct ZnodeSlot {
     /// its wide entry instead.
     rest: u32,
     crc: u32,
-    block: BlockHandle,
+    pub block: BlockHandle,
     pub parent: u32,
-    /// The next sibling, or the next free slot if this slot is free.
+    /// The next sibling.
     pub next: u32,
     pub prev: u32,
     /// The data length, or one of the `FORM_*` markers.
@@ -62,7 +58,7 @@ pub struct ZnodeOverflowFields {
     acl: u32,
     name_length: u32,
     data_length: u32,
-    /// The oldest child, or the next free entry if this entry is free.
+    /// The oldest child.
     pub first_child: u32,
     pub children: u32,
 }
@@ -140,85 +136,52 @@ fn upper(time_ms: i64) -> u32 {
     (time_ms >> 32) as u32
 }
 
-/// A vector that grows one chunk at a time, so that existing entries are never copied.
-#[derive(Debug)]
-struct ChunkedVec<T> {
-    chunks: Vec<Box<[T; CHUNK]>>,
-    len: u32,
-}
-
-impl<T: Copy> ChunkedVec<T> {
-    #[inline(always)]
-    fn get(&self, number: u32) -> &T {
-        &self.chunks[number as usize / CHUNK][number as usize % CHUNK]
-    }
-
-    #[inline(always)]
-    fn get_mut(&mut self, number: u32) -> &mut T {
-        &mut self.chunks[number as usize / CHUNK][number as usize % CHUNK]
-    }
-
-    /// Appends an entry and returns its index. Newly allocated chunks are filled with `blank`.
-    #[inline]
-    fn grow(&mut self, blank: T) -> u32 {
-        if self.len as usize == self.chunks.len() * CHUNK {
-            self.chunks.extend(Box::try_from(vec![blank; CHUNK]).ok());
-        }
-        self.len += 1;
-        self.len - 1
-    }
-}
-
 /// The metadata of all znodes, indexed by znode number.
 #[derive(Debug)]
 pub struct ZnodeSlab {
-    slots: ChunkedVec<ZnodeSlot>,
-    wides: ChunkedVec<ZnodeOverflowFields>,
-    free: u32,
-    free_wide: u32,
-    live: u32,
+    slots: ChunkedTable<ZnodeSlot>,
+    wides: ChunkedTable<ZnodeOverflowFields>,
 }
 
 impl Default for ZnodeSlab {
     fn default() -> ZnodeSlab {
-        let slots = ChunkedVec { chunks: Vec::new(), len: 0 };
-        let wides = ChunkedVec { chunks: Vec::new(), len: 0 };
-        ZnodeSlab { slots, wides, free: NIL, free_wide: NIL, live: 0 }
+        let slots = ChunkedTable::new(ZnodeSlot::FREE);
+        let wides = ChunkedTable::new(ZnodeOverflowFields::default());
+        ZnodeSlab { slots, wides }
     }
 }
 
 impl ZnodeSlab {
     /// Returns the number of znodes.
     pub fn len(&self) -> usize {
-        self.live as usize
+        self.slots.len() as usize
     }
 
     pub fn is_empty(&self) -> bool {
-        self.live == 0
+        self.len() == 0
     }
 
     /// Returns the number of slots, including free slots. All znode numbers are less than this.
     pub fn slots(&self) -> u32 {
-        self.slots.len
+        self.slots.end()
     }
 
-    /// Returns the number of wide entries, including free entries.
+    /// Returns the number of wide znodes.
     pub fn wide_count(&self) -> u32 {
-        self.wides.len
+        self.wides.len()
     }
 
     /// Iterates over the number and child count of each znode that has children. Free entries are
     /// skipped because their child count is 0.
     pub fn parents(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
-        let wides =
-            (0..self.wides.len).map(|index| self.wides.get(index)).filter(|wide| wide.children > 0);
+        let wides = self.wides.stored_entries().filter(|wide| wide.children > 0);
         wides.map(|wide| (self.slot(wide.first_child).parent, wide.children))
     }
 
     /// Returns the memory usage of all slots and wide entries, including free ones.
+    #[inline]
     pub fn bytes(&self) -> usize {
-        self.slots.len as usize * size_of::<ZnodeSlot>()
-            + self.wides.len as usize * size_of::<ZnodeOverflowFields>()
+        self.slots.bytes() + self.wides.bytes()
     }
 
     /// Returns a slot, which may be free.
@@ -283,7 +246,7 @@ impl ZnodeSlab {
         let (form, rest) = match narrow(node) {
             Some(narrow) if form != FORM_WIDE => narrow,
             _ => {
-                let entry = if form == FORM_WIDE { rest } else { self.allocate_wide() };
+                let entry = if form == FORM_WIDE { rest } else { self.wides.allocate() };
                 *self.wides.get_mut(entry) = ZnodeOverflowFields {
                     pzxid: node.stat.pzxid,
                     owner: node.stat.ephemeral_owner,
@@ -320,7 +283,7 @@ impl ZnodeSlab {
     #[inline]
     pub fn wide_mut(&mut self, number: u32) -> &mut ZnodeOverflowFields {
         if self.slot(number).form != FORM_WIDE {
-            let entry = self.allocate_wide();
+            let entry = self.wides.allocate();
             let wide = self.slot(number).widened();
             *self.wides.get_mut(entry) = wide;
             let slot = self.slot_mut(number);
@@ -330,102 +293,60 @@ impl ZnodeSlab {
         self.wides.get_mut(self.slots.get(number).rest)
     }
 
-    fn allocate_wide(&mut self) -> u32 {
-        if self.free_wide == NIL {
-            return self.wides.grow(ZnodeOverflowFields::default());
-        }
-        let next = self.wides.get(self.free_wide).first_child;
-        std::mem::replace(&mut self.free_wide, next)
-    }
-
     /// Stores a znode in a free slot and returns its number.
     #[inline]
     pub fn insert(&mut self, node: &Znode) -> u32 {
-        let number = match self.free {
-            NIL => self.slots.grow(ZnodeSlot::FREE),
-            free => std::mem::replace(&mut self.free, self.slots.get(free).next),
-        };
+        let number = self.slots.allocate();
         self.put(number, node);
-        self.live += 1;
         number
     }
 
-    /// Stores a znode in the given slot, or returns `false` if that slot is occupied. Call
-    /// `link_free` afterwards to make any skipped slots available.
+    /// Stores a znode in the given slot, or returns `false` if that slot is occupied. Set `packs`
+    /// if many slots will stay free. Call `finish_loading` after the last znode.
     #[inline]
-    pub fn insert_at(&mut self, number: u32, node: &Znode) -> bool {
-        while self.slots() <= number {
-            self.slots.grow(ZnodeSlot::FREE);
+    pub fn insert_at(&mut self, number: u32, node: &Znode, packs: bool) -> bool {
+        let is_free = self.slots.allocate_at(number, packs);
+        if is_free {
+            self.put(number, node);
         }
-        if self.slot(number).is_live() {
-            return false;
-        }
-        self.put(number, node);
-        self.live += 1;
-        true
+        is_free
+    }
+
+    /// Makes the slots that `insert_at` has skipped available.
+    pub fn finish_loading(&mut self) {
+        self.slots.finish_loading();
     }
 
     pub(super) fn add_preallocated(&mut self, free_slots: Vec<ZnodeSlot>) {
-        self.slots
-            .chunks
-            .push(Box::try_from(free_slots).expect("preallocated chunks are filled before use"));
+        self.slots.add_preallocated(free_slots);
     }
 
     pub(super) fn free_preallocated(&mut self) {
-        self.slots.chunks.truncate(self.chunks_in_use());
+        self.slots.free_preallocated();
     }
 
+    /// Returns the memory usage of the slots, in chunks.
     pub(super) fn chunks_in_use(&self) -> usize {
-        (self.slots.len as usize).div_ceil(CHUNK)
+        self.slots.bytes() / size_of::<[ZnodeSlot; CHUNK]>()
     }
 
-    /// Rebuilds the list of free slots.
-    pub fn link_free(&mut self) {
-        self.free = NIL;
-        let mut missing = self.slots() - self.live;
-        let mut number = self.slots();
-        while missing > 0 {
-            number -= 1;
-            let slot = self.slots.get_mut(number);
-            if !slot.is_live() {
-                slot.next = std::mem::replace(&mut self.free, number);
-                missing -= 1;
-            }
-        }
+    pub(super) fn preallocated_count(&self) -> usize {
+        self.slots.preallocated_count()
     }
 
-    /// Releases the free wide entries at the end of the table if they make up more than half of it.
-    /// Slots are never released, because other tables may still refer to them.
-    pub fn shrink(&mut self) {
-        let last = (0..self.wides.len).rfind(|index| self.wides.get(*index).acl != FREE_WIDE);
-        let end = last.map_or(0, |last| last + 1);
-        if end >= self.wides.len / 2 {
-            return;
-        }
-        self.wides.chunks.truncate((end as usize).div_ceil(CHUNK));
-        self.wides.len = end;
-        self.free_wide = NIL;
-        for index in (0..end).rev() {
-            let wide = self.wides.get_mut(index);
-            if wide.acl == FREE_WIDE {
-                wide.first_child = std::mem::replace(&mut self.free_wide, index);
-            }
-        }
+    /// Frees some of the memory of deleted znodes. Returns the number of bytes that this has
+    /// processed, which is 0 only if there is nothing to do.
+    pub(super) fn pack_next(&mut self) -> usize {
+        self.slots.pack_next() + self.wides.pack_next()
     }
 
     pub fn remove(&mut self, number: u32) {
-        let slot = self.slots.get_mut(number);
+        let slot = self.slots.get(number);
         assert!(slot.is_live(), "znode {number} was freed twice");
         if slot.form == FORM_WIDE {
-            let next = std::mem::replace(&mut self.free_wide, slot.rest);
-            *self.wides.get_mut(slot.rest) = ZnodeOverflowFields {
-                acl: FREE_WIDE,
-                first_child: next,
-                ..ZnodeOverflowFields::default()
-            };
+            self.wides.remove(slot.rest);
         }
-        *slot = ZnodeSlot { next: std::mem::replace(&mut self.free, number), ..ZnodeSlot::FREE };
-        self.live -= 1;
+        self.slots.remove(number);
     }
 }
 
@@ -476,7 +397,7 @@ mod tests {
         let mut slab = ZnodeSlab::default();
         slab.insert(&usual());
         slab.insert(&Znode { data_length: NULL_DATA, ..usual() });
-        assert_eq!(slab.bytes(), 2 * 56);
+        assert_eq!(slab.wide_count(), 0);
     }
 
     /// Goal: both representations preserve every value, and wide entries are reused.
@@ -512,40 +433,15 @@ mod tests {
                 }
             }
         }
-        assert!(slab.bytes() <= copies.len() * 2 * 56, "{} bytes", slab.bytes());
+        assert!(slab.bytes() <= 3 * CHUNK * 2 * 56, "{} bytes", slab.bytes());
     }
 
     #[test]
     fn skipped_slots_are_used_from_the_lowest_on() {
         let mut slab = ZnodeSlab::default();
-        assert!(slab.insert_at(3, &usual()) && slab.insert_at(1, &usual()));
-        assert!(!slab.insert_at(3, &usual()));
-        slab.link_free();
+        assert!(slab.insert_at(3, &usual(), false) && slab.insert_at(1, &usual(), false));
+        assert!(!slab.insert_at(3, &usual(), false));
+        slab.finish_loading();
         assert_eq!([(); 3].map(|()| slab.insert(&usual())), [0, 2, 4]);
-    }
-
-    #[test]
-    fn shrinking_keeps_the_live_znodes_and_reuses_the_gaps() {
-        let mut slab = ZnodeSlab::default();
-        let mut live = Vec::new();
-        let mut rng = crate::hash::SeededRng::new(7);
-        let mut owners = 1..;
-        for kept in [2000, 1024, 1, 0, 700] {
-            for ephemeral_owner in owners.by_ref().take(5000 - live.len()) {
-                let stat = StatPersisted { ephemeral_owner, ..StatPersisted::default() };
-                live.push((slab.insert(&Znode::unlinked(&stat, 0, 0)), stat));
-            }
-            assert_eq!(slab.wide_count(), 5000);
-            assert!(live.iter().all(|(number, stat)| slab.get(*number).stat == *stat));
-            live.retain(|(number, _)| {
-                let stays = slab.slot(*number).rest < kept && rng.below(3) > 0;
-                if !stays {
-                    slab.remove(*number);
-                }
-                stays
-            });
-            slab.shrink();
-            assert!(slab.wides.chunks.len() <= (kept as usize).div_ceil(CHUNK));
-        }
     }
 }

@@ -80,7 +80,9 @@ impl DataTree {
         // have to update every slot.
         if self.cursor.generation.wrapping_add(1) == self.cursor.oldest {
             for number in 0..self.nodes.slots() {
-                self.nodes.slot_mut(number).generation = self.cursor.generation;
+                if self.nodes.slot(number).is_live() {
+                    self.nodes.slot_mut(number).generation = self.cursor.generation;
+                }
             }
             self.cursor.finish();
         }

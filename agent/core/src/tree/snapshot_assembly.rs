@@ -5,6 +5,7 @@ use std::fmt;
 use zk_wire::jute::{DecodeError, Reader};
 use zk_wire::{StatPersisted, Zxid};
 
+use super::chunked_table::is_sparse;
 use super::data_tree::DataTree;
 use super::index::IndexBuilder;
 use super::snapshot::{FIXED_BYTES, FORMAT};
@@ -188,7 +189,8 @@ impl SnapshotAssembler {
         tree: &mut DataTree,
         mut rest: &[u8],
     ) -> Result<(), SnapshotAssemblyError> {
-        let slots = self.head.expect("the header is read first").slots;
+        let SnapshotHeader { slots, znodes, .. } = self.head.expect("the header is read first");
+        let packs = is_sparse(znodes as usize, slots as usize);
         while !rest.is_empty() {
             let (fixed, after) = rest
                 .split_first_chunk::<FIXED_BYTES>()
@@ -227,7 +229,7 @@ impl SnapshotAssembler {
                 crc,
                 ..Znode::unlinked(&stat, parent, acl)
             };
-            if !tree.nodes.insert_at(number, &node) {
+            if !tree.nodes.insert_at(number, &node, packs) {
                 return Err(SnapshotAssemblyError::DuplicateZnode(number));
             }
             // Parents usually precede their children. `attach_rest` handles the exceptions.
@@ -308,8 +310,9 @@ impl SnapshotAssembler {
         }
         self.link_batch(tree);
         tree.index = std::mem::take(&mut self.index).finish();
-        tree.nodes.link_free();
+        tree.nodes.finish_loading();
         tree.free_preallocated();
+        tree.compacted_bytes = tree.allocated_bytes();
 
         if tree.digest != head.digest {
             return Err(SnapshotAssemblyError::WrongDigest {

@@ -54,6 +54,7 @@ impl DataTree {
             node.crc = crc;
             change(node);
         });
+        self.pay_for_growth();
     }
 
     pub(super) fn set_acl_number(&mut self, number: u32, acl: u32) {

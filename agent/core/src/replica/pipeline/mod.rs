@@ -362,10 +362,8 @@ impl CommitPipeline {
         result.expect("the loader always creates /zookeeper/config");
     }
 
-    pub fn shrink(&mut self) {
-        if let Some(tree) = self.tree.get_mut() {
-            tree.shrink();
-        }
+    pub fn compact(&mut self, work_bytes: usize) -> bool {
+        self.tree.get_mut().is_some_and(|tree| tree.compact(work_bytes))
     }
 
     /// Frees unused ACLs, unless a pending transaction or a snapshot may still need them.
