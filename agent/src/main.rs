@@ -18,6 +18,10 @@ use zk_agent::disk::directory::set_aside::log_dir_of;
 use zk_agent::service::logging;
 use zk_agent::settings::offline::OfflineToolSettings;
 use zk_agent::start;
+use zk_agent::sys::heap;
+
+#[global_allocator]
+static ALLOCATOR: heap::Allocator = heap::Allocator;
 
 // The simulator's planted bugs must never be compiled into a server.
 const _: () = assert!(!zk_core::bugs::COMPILED, "build zk-agent without zk-core's `bugs` feature");

@@ -153,10 +153,11 @@ impl RunningServer {
         }
         self.memory.check_tree_size(&self.core.replica, now_ms);
         self.memory.check_usage(now_ms);
-        let tree_bytes = self.core.replica.tree().weight();
+        self.memory.compact(&mut self.core.replica, now_ms);
+        self.clients.table.set_tree_bytes(self.core.replica.tree().allocated_bytes());
         let is_cache_pinned = self.core.replica.is_txn_cache_pinned();
         if self.memory.peak.should_release_memory(self.clients.table.count(), now_ms)
-            || self.memory.burst.should_release_memory(tree_bytes, is_cache_pinned, now_ms)
+            || self.memory.burst.should_release_memory(is_cache_pinned, now_ms)
         {
             self.clients.table.shrink();
             self.core.shrink();

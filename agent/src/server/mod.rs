@@ -260,6 +260,7 @@ impl RunningServer {
         let due_ms = clients_ms
             .min(self.core.deadline_ms())
             .min(self.peers.as_ref().map_or(NEVER, |peers| peers.deadline_ms(now_ms, paused)))
+            .min(self.memory.deadline_ms())
             .min(self.lifecycle.deadline_ms())
             .min(self.lifecycle.audit.deadline_ms(now_ms))
             .min(self.lifecycle.stopping_since_ms().map_or(NEVER, |since_ms| {
@@ -288,12 +289,14 @@ impl RunningServer {
 
     /// Returns whether client requests should be read.
     ///
-    /// Reading pauses while the log or the leader has a large backlog, because new requests would
-    /// only queue up. It also pauses during shutdown and when there is no memory for more replies.
+    /// Reading pauses while the log, a snapshot or the leader has a large backlog, because new
+    /// requests would only queue up. It also pauses during shutdown and when there is no memory for
+    /// more replies.
     fn may_serve(&self) -> bool {
         let bytes_max = self.memory.queue_bytes();
         self.disk.queued_bytes() < self.log_queued_bytes_max()
             && self.peers.as_ref().is_none_or(|peers| peers.links.bytes_for_leader() < bytes_max)
+            && !self.core.replica.is_snapshot_behind()
             && !self.clients.table.is_budget_exhausted()
             && !self.lifecycle.is_stopping()
     }
@@ -311,6 +314,8 @@ impl RunningServer {
 
     fn peers_are_paused(&self) -> bool {
         self.disk.queued_bytes() > PEERS_QUEUED_FACTOR * self.log_queued_bytes_max()
+            || self.core.replica.is_snapshot_behind()
+            || self.core.replica.is_catch_up_buffer_full()
     }
 
     fn log_queued_bytes_max(&self) -> usize {

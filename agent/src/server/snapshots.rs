@@ -47,7 +47,9 @@ impl RunningServer {
         let wanted_bytes = self.disk.snapshots.wanted_bytes();
         if wanted_bytes > 0 {
             let bytes_max = wanted_bytes.min(self.disk.schedule.next_slice_bytes());
-            let is_awaited = self.has_lagging_learner() || self.lifecycle.is_stop_requested();
+            let is_awaited = self.has_lagging_learner()
+                || self.lifecycle.is_stop_requested()
+                || self.core.replica.is_snapshot_behind();
             self.disk.snapshots.yields = self.disk.is_log_active(self.now.mono_ms) && !is_awaited;
             self.step(Event::SnapshotSlice { bytes_max });
         }

@@ -188,11 +188,19 @@ pub struct MemoryMonitor {
     high_usage_percent: Option<u64>,
     /// The monotonic time of the next check.
     next_check_ms: i64,
+    /// The earliest monotonic time of the next compaction step.
+    next_compaction_ms: i64,
+    /// Whether the last compaction step may have left work.
+    is_compacting: bool,
     pub peak: ConnectionPeak,
     pub burst: WriteBurst,
 }
 
 const CHECK_INTERVAL_MS: i64 = 10_000;
+/// The work of a compaction step, and the pause between steps. A step takes about half a
+/// millisecond.
+const COMPACTION_STEP_BYTES: usize = 1 << 20;
+const COMPACTION_INTERVAL_MS: i64 = 10;
 /// The minimum interval between warnings that the tree is close to its limit.
 const TREE_WARNING_INTERVAL_MS: i64 = 600_000;
 
@@ -246,6 +254,20 @@ impl MemoryMonitor {
         }
     }
 
+    /// Returns some of the memory of deleted znodes to the kernel, if a step is due.
+    #[inline]
+    pub fn compact(&mut self, core: &mut Replica, now_ms: i64) {
+        if now_ms >= self.next_compaction_ms {
+            self.next_compaction_ms = now_ms + COMPACTION_INTERVAL_MS;
+            self.is_compacting = heap::with_release(|| core.compact(COMPACTION_STEP_BYTES));
+        }
+    }
+
+    /// Returns when compaction continues, if it is unfinished.
+    pub fn deadline_ms(&self) -> i64 {
+        if self.is_compacting { self.next_compaction_ms } else { i64::MAX }
+    }
+
     /// Returns whether it is time to read the memory limit again.
     pub fn is_due(&self, now_ms: i64) -> bool {
         now_ms >= self.next_check_ms
@@ -268,6 +290,7 @@ impl MemoryMonitor {
                 bounds.input_bytes
             );
         }
+        heap::set_limit(limit.as_ref().map(|limit| limit.bytes));
         self.limit = limit;
         bounds
     }

@@ -2,6 +2,7 @@
 //!
 //! An export uses the tree's snapshot cursor, so it captures the state at a single zxid. It has the
 //! lowest priority, and is canceled if a learner needs the cursor or the server's role changes.
+//! It is also canceled if it falls so far behind the writes that memory would run out.
 
 use zk_wire::Zxid;
 

@@ -200,6 +200,9 @@ impl Replica {
             clients.apply_committed(&mut ClientEventContext { cx, pipeline, upstream });
         }
 
+        if pipeline.has_saved_too_much(cx.config) {
+            pipeline.end_export();
+        }
         with_server(cx, pipeline, ensemble, |server| clients.release_throttled(server));
         begin_snapshot_if_due(cx, pipeline, clients, ensemble);
     }
@@ -268,6 +271,21 @@ impl Replica {
         self.clients.is_write_window_full()
             && self.has_requests_in_progress()
             && self.pipeline.has_disk_space()
+    }
+
+    /// Returns whether the shell should leave clients and peers unread until more of the snapshot
+    /// is on disk, because there is no memory for the previous states of more znodes.
+    #[inline]
+    pub fn is_snapshot_behind(&self) -> bool {
+        self.pipeline.has_saved_too_much(&self.config) && self.pipeline.has_snapshot_pieces()
+    }
+
+    /// Returns whether the shell should leave peers unread until the received snapshot is on disk,
+    /// because no transaction can be logged before that.
+    #[inline]
+    pub fn is_catch_up_buffer_full(&self) -> bool {
+        self.pipeline.is_writing_received_snapshot()
+            && self.ensemble.as_ref().is_some_and(|member| member.is_buffer_full(&self.config))
     }
 
     /// Returns whether the connection's next write is large or pipelined.

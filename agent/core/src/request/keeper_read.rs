@@ -10,7 +10,8 @@ use zk_wire::multi::{SubRequest, SubRequests, encode_end, encode_header};
 use zk_wire::{Code, Op, Stat, Writer};
 
 use super::read::{
-    ReadHandler, ReadRefusal, ReadResult, check_multi_read_ops, multi_reply_bytes_max,
+    ReadHandler, ReadRefusal, ReadResult, affordable_reply_bytes, check_multi_read_ops,
+    multi_reply_bytes_max,
 };
 use crate::config::Config;
 use crate::session::auth::PermissionCache;
@@ -26,8 +27,7 @@ pub const VISITED_CHILDREN_MAX: usize = 1 << 20;
 /// Returns the size limit for a reply that follows `step_bytes` of other output. It is never below
 /// the limit of other clients.
 fn reply_bytes_max(config: &Config, step_bytes: usize) -> usize {
-    // This is a sixteenth of the memory limit. The shell may need two more copies of the reply.
-    let affordable_bytes = REPLY_BYTES_MAX.min(config.pending_bytes_max.saturating_mul(4));
+    let affordable_bytes = REPLY_BYTES_MAX.min(affordable_reply_bytes(config));
     // One commit can release the reads of many connections in the same step.
     let left_in_step = (2 * affordable_bytes).saturating_sub(step_bytes);
     affordable_bytes.min(left_in_step).max(multi_reply_bytes_max(config))

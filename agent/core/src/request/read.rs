@@ -490,7 +490,13 @@ pub(super) fn check_multi_read_ops(config: &Config, ops: usize) -> ReadResult {
 /// Returns the reply size limit of a read-only multi. The multi is refused if operations remain
 /// after its results have exceeded this size.
 pub fn multi_reply_bytes_max(config: &Config) -> usize {
-    32 * config.request_bytes_max.max(1 << 20)
+    let value_bytes_max = config.request_bytes_max.max(1 << 20);
+    affordable_reply_bytes(config).clamp(4 * value_bytes_max, 32 * value_bytes_max)
+}
+
+/// Returns a sixteenth of the memory limit. The shell may need two more copies of a reply.
+pub(super) fn affordable_reply_bytes(config: &Config) -> usize {
+    config.pending_bytes_max.saturating_mul(4)
 }
 
 /// Writes the frame of a watch event.

@@ -214,6 +214,7 @@ impl DataTree {
         self.shared_path_bytes -= self.shared_path_bytes_of(&node, path.as_bytes());
         self.adjust_quota_usage(path, -1, -(data_bytes as i64));
         self.quota_deleted(path);
+        self.pay_for_growth();
         Ok(node.acl)
     }
 

@@ -21,10 +21,10 @@ const PASS_DIVISOR: usize = 32;
 const PASS_BYTES_MIN: usize = 1 << 20;
 
 impl DataTree {
-    /// Returns the memory that the znodes and their blocks occupy, including the unused parts.
+    /// Returns the memory of the znodes, their blocks and their saved states, used or not.
     #[inline]
     pub fn allocated_bytes(&self) -> usize {
-        self.nodes.bytes() + self.arena.bytes()
+        self.nodes.bytes() + self.arena.bytes() + self.cursor.saved_bytes
     }
 
     /// Does about `work_bytes` of compaction. Returns whether more may remain.

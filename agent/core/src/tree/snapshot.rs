@@ -70,11 +70,17 @@ impl DataTree {
         self.cursor.active
     }
 
+    /// Returns the size of the previous states that the running snapshot has yet to write.
+    #[inline]
+    pub fn saved_bytes(&self) -> usize {
+        self.cursor.saved_bytes
+    }
+
     /// Cancels the running snapshot or database transfer.
     pub fn snapshot_abort(&mut self) {
         self.cursor.active = false;
         self.cursor.saved_znodes = Vec::new();
-        self.cursor.saved_pieces.clear();
+        while self.cursor.pop_piece().is_some() {}
         // Znodes that the cursor did not reach keep their older generations. After 255 consecutive
         // aborts, the counter would wrap around to one of those generations, so only then do we
         // have to update every slot.
@@ -95,7 +101,7 @@ impl DataTree {
         assert!(self.cursor.active && !self.cursor.is_transfer, "no snapshot is running");
         let start = out.len();
         out.push(b'N');
-        if let Some(piece) = self.cursor.saved_pieces.pop_front() {
+        if let Some(piece) = self.cursor.pop_piece() {
             out.extend_from_slice(&piece);
             return false;
         }
@@ -133,7 +139,7 @@ impl DataTree {
         if self.cursor.active && self.nodes.slot(number).generation != self.cursor.generation {
             let mut images = std::mem::take(&mut self.cursor.saved_znodes);
             if images.len() >= FULL_PIECE_BYTES {
-                self.cursor.saved_pieces.push_back(std::mem::take(&mut images).into_boxed_slice());
+                self.cursor.push_piece(std::mem::take(&mut images));
             }
             if self.cursor.is_transfer {
                 self.put_with_parents(number, &mut images);

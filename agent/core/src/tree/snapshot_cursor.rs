@@ -24,13 +24,24 @@ pub struct SnapshotCursor {
     /// The encoded previous states of znodes that changed before the cursor reached them.
     pub(super) saved_znodes: Vec<u8>,
     /// Earlier contents of `saved_znodes` that each fill a slice, oldest first.
-    pub(super) saved_pieces: VecDeque<Box<[u8]>>,
+    saved_pieces: VecDeque<Box<[u8]>>,
+    /// The total size of `saved_pieces`.
+    pub(super) saved_bytes: usize,
 }
 
 impl SnapshotCursor {
     /// Returns the generation of znodes that the running snapshot has written or must skip.
     pub fn generation(&self) -> u8 {
         self.generation
+    }
+
+    pub(super) fn push_piece(&mut self, piece: Vec<u8>) {
+        self.saved_bytes += piece.len();
+        self.saved_pieces.push_back(piece.into_boxed_slice());
+    }
+
+    pub(super) fn pop_piece(&mut self) -> Option<Box<[u8]>> {
+        self.saved_pieces.pop_front().inspect(|piece| self.saved_bytes -= piece.len())
     }
 
     /// Deactivates the cursor. Every znode must have the current generation by now.

@@ -71,7 +71,7 @@ impl DataTree {
     /// Saved znodes come first, and can enlarge the slice to about `FULL_PIECE_BYTES`.
     pub fn transfer_slice(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> bool {
         assert!(self.cursor.active && self.cursor.is_transfer, "no database transfer is running");
-        if let Some(piece) = self.cursor.saved_pieces.pop_front() {
+        if let Some(piece) = self.cursor.pop_piece() {
             out.extend_from_slice(&piece);
             return false;
         }

@@ -1,7 +1,7 @@
 //! Prevents unread replies, including kernel socket buffers, from exceeding the memory limit.
 //!
-//! Unread replies have a guaranteed share of the limit, and may exceed it while memory is free. The
-//! budget is exhausted only if they exceed their share and the server is also near its limit.
+//! Unread replies have a share of the limit, which a large tree reduces. They may exceed it while
+//! memory is free. The budget is exhausted only if they do so and the server is near its limit.
 //!
 //! When the budget is exhausted, the server handles no requests until clients have read some of
 //! their replies. If that takes too long, it disconnects the clients with the most unread data.
@@ -52,6 +52,13 @@ pub struct SocketMemoryLimits {
 }
 
 impl SocketMemoryLimits {
+    /// Takes the tree's memory beyond half of the limit from the share, down to a quarter of it.
+    fn beside_tree(self, tree_bytes: usize) -> SocketMemoryLimits {
+        let taken_bytes = tree_bytes.saturating_sub(self.limit_bytes / 2);
+        let unread_bytes = self.unread_bytes.saturating_sub(taken_bytes).max(self.unread_bytes / 4);
+        SocketMemoryLimits { unread_bytes, ..self }
+    }
+
     fn step_bytes(self) -> usize {
         self.unread_bytes / STEPS_PER_SHARE
     }
@@ -108,15 +115,17 @@ struct MemoryUsage {
 pub(super) struct OutputBudget {
     /// The socket memory limits, or `None` if the server has no memory limit.
     bounds: Option<SocketMemoryLimits>,
+    tree_bytes: usize,
     /// Every client whose `unread_estimate_bytes` has reached [`TRACKED_BYTES_MIN`].
     tracked: Vec<ClientReplyBacklog>,
     /// The number of clients that remained tracked after the last measurement.
     still_tracked: usize,
     /// The number of bytes sent to all clients since the last measurement.
     unmeasured_bytes: usize,
+    /// The amount of unread replies at the last measurement.
+    unread_bytes: usize,
     /// The largest amount of unread replies since the heap was last trimmed.
     peak_unread_bytes: usize,
-    is_share_used: bool,
     is_exhausted: bool,
     /// The number of consecutive checks that have found the budget exhausted.
     failed_checks: u32,
@@ -141,6 +150,11 @@ impl OutputBudget {
     /// Returns whether the server has a memory limit.
     pub fn is_limited(&self) -> bool {
         self.bounds.is_some()
+    }
+
+    #[inline]
+    fn current_bounds(&self) -> Option<SocketMemoryLimits> {
+        self.bounds.map(|bounds| bounds.beside_tree(self.tree_bytes))
     }
 
     /// Trims the heap as a large backlog shrinks. Otherwise, freed replies would count as used.
@@ -184,6 +198,12 @@ impl ClientTable {
         }
     }
 
+    /// Records how much memory the tree uses, and therefore cannot be used for replies.
+    #[inline]
+    pub fn set_tree_bytes(&mut self, bytes: usize) {
+        self.budget.tree_bytes = bytes;
+    }
+
     /// Returns whether all requests must wait until clients have read some of their replies.
     #[inline]
     pub fn is_budget_exhausted(&self) -> bool {
@@ -194,9 +214,11 @@ impl ClientTable {
     /// budget stays exhausted for too long.
     #[inline]
     pub fn check_budget(&mut self, now_ms: i64) {
-        let Some(bounds) = self.budget.bounds else { return };
+        let Some(bounds) = self.budget.current_bounds() else { return };
         // Replies beyond the share must make room if the tree grows, even without new output.
-        if !self.budget.is_share_used || now_ms < self.budget.next_check_ms {
+        let may_exceed_share =
+            self.budget.is_exhausted || bounds.is_share_used(self.budget.unread_bytes);
+        if !may_exceed_share || now_ms < self.budget.next_check_ms {
             return;
         }
         let usage = self.measure_usage(bounds);
@@ -219,7 +241,7 @@ impl ClientTable {
     /// Accounts for output that was just queued or written. This may disconnect any client.
     #[inline]
     pub(super) fn charge_output(&mut self, slot: u32, bytes: usize) {
-        if let Some(bounds) = self.budget.bounds {
+        if let Some(bounds) = self.budget.current_bounds() {
             self.track_output(slot, bytes, bounds);
         }
     }
@@ -270,11 +292,11 @@ impl ClientTable {
 
         budget.still_tracked = budget.tracked.len();
         budget.unmeasured_bytes = 0;
-        budget.is_share_used = bounds.is_share_used(unread_bytes);
+        budget.unread_bytes = unread_bytes;
         budget.release_freed_memory(unread_bytes, bounds);
 
         let mut usage = MemoryUsage { unread_bytes, total_bytes: 0 };
-        if budget.is_share_used {
+        if bounds.is_share_used(unread_bytes) {
             // If the usage is unknown, assume that memory is scarce.
             let resident_bytes = heap::resident_bytes().map_or(usize::MAX, |bytes| bytes as usize);
             // The network threads are about to copy what is in their mailboxes.
@@ -439,5 +461,18 @@ mod tests {
         let (mut clients, _readers) = connect(None);
         fill_sockets(&mut clients);
         assert!(clients.budget.tracked.is_empty());
+    }
+
+    #[test]
+    fn a_growing_tree_reduces_the_share() {
+        let (mut clients, _readers) =
+            connect(Some(SocketMemoryLimits { unread_bytes: 2 << 20, ..BOUNDS }));
+        fill_sockets(&mut clients);
+        run_checks(&mut clients);
+        assert_eq!(clients.count(), 24);
+        clients.set_tree_bytes(1 << 20);
+        clients.budget.next_check_ms = 0;
+        run_checks(&mut clients);
+        assert!(clients.count() < 24);
     }
 }

@@ -3,11 +3,16 @@
 use std::io::{self, ErrorKind, Write};
 
 use crate::net::stream::{SocketReadiness, SocketStream};
+use crate::sys::heap;
 
 /// The pool's limits on the number of buffers, the size of each buffer and their total size.
 const BUFFERS_MAX: usize = 1024;
 const BUFFER_BYTES_MAX: usize = 64 << 10;
 const POOL_BYTES_MAX: usize = 4 << 20;
+/// The sent part of a queue is returned to the kernel in steps of this size. Smaller steps would
+/// slow down ordinary large replies with page faults, so they apply only if memory is scarce.
+const DISCARD_STEP_BYTES: usize = 1 << 20;
+const SCARCE_DISCARD_STEP_BYTES: usize = 64 << 10;
 
 /// The frames waiting to be written to a socket. The first one may have been partially written.
 #[derive(Debug, Default)]
@@ -83,7 +88,23 @@ impl OutputQueue {
 
     /// Writes as much queued output as the socket accepts.
     pub fn flush(&mut self, stream: &mut SocketStream, io: &mut SocketReadiness) -> SendOutcome {
-        write(&self.bytes, &mut self.start, stream, io)
+        let previous_start = self.start;
+        let sent = write(&self.bytes, &mut self.start, stream, io);
+        if sent == SendOutcome::Blocked {
+            self.discard_sent(previous_start);
+        }
+        sent
+    }
+
+    /// Frees the memory of the sent bytes, because memory limits count only the unsent ones.
+    fn discard_sent(&mut self, previous_start: usize) {
+        let step =
+            if heap::is_releasing() { SCARCE_DISCARD_STEP_BYTES } else { DISCARD_STEP_BYTES };
+        if self.start / step > previous_start / step {
+            // Overlap the previous step, which has kept the page in which it ended.
+            let from = previous_start.saturating_sub(2 * DISCARD_STEP_BYTES);
+            heap::discard(&mut self.bytes[from..self.start]);
+        }
     }
 }
 
@@ -166,5 +187,18 @@ mod tests {
         }
         assert_eq!((pool.buffers.len(), pool.bytes), (64, POOL_BYTES_MAX));
         assert!(pool.take().is_empty());
+    }
+
+    #[test]
+    fn the_sent_part_of_a_large_reply_is_freed() {
+        let mut queue = OutputQueue::default();
+        queue.push(&vec![1; 8 << 20]);
+        while queue.len() > 1 << 20 {
+            queue.start += 100_000;
+            queue.discard_sent(queue.start - 100_000);
+        }
+        let kept_bytes = queue.bytes[..queue.start].iter().filter(|byte| **byte == 1).count();
+        assert!(kept_bytes < DISCARD_STEP_BYTES, "{kept_bytes}");
+        assert!(queue.unsent().iter().all(|byte| *byte == 1));
     }
 }

@@ -161,6 +161,11 @@ impl EnsembleMember {
         matches!(&self.role, MemberRole::Learning(learner) if learner.is_catching_up())
     }
 
+    /// Returns whether this server is a learner that has buffered enough proposals.
+    pub fn is_buffer_full(&self, config: &Config) -> bool {
+        matches!(&self.role, MemberRole::Learning(learner) if learner.is_buffer_full(config))
+    }
+
     /// Returns whether this server is waiting for its disk before it joins an election.
     pub fn is_flushing(&self) -> bool {
         matches!(self.role, MemberRole::Flushing) && !self.peers.stopping

@@ -235,6 +235,15 @@ impl CommitPipeline {
         }
     }
 
+    /// Returns whether the previous states that the running snapshot or transfer has saved exceed
+    /// the rest of the tree's budget by a 32nd of the memory limit.
+    #[inline]
+    pub fn has_saved_too_much(&self, config: &Config) -> bool {
+        let allowed_bytes = config.pending_bytes_max.saturating_mul(2);
+        let excess_bytes = self.tree.saved_bytes().saturating_sub(allowed_bytes) as u64;
+        excess_bytes > 0 && self.tree.weight() + excess_bytes > config.tree_bytes_max
+    }
+
     /// Returns whether the disk snapshot has pieces left to encode.
     pub fn has_snapshot_pieces(&self) -> bool {
         self.tree.is_snapshot_running()

@@ -786,6 +786,55 @@ fn a_learner_starts_over_if_the_cache_has_lost_the_writes_since_newleader() {
     is_whole(&mut bed);
 }
 
+/// Goal: steady writes cannot make a learner with a slow disk receive one snapshot after another.
+#[test]
+fn a_learner_that_starts_over_after_a_snapshot_is_sent_the_log() {
+    let mut bed = one_is_away(Some(1));
+    bed.slow_snapshots.insert(1);
+    bed.start(1);
+    bed.advance_time(500);
+    for number in 0..40 {
+        bed.create(2, &format!("/e{number}"));
+    }
+    bed.slow_snapshots.clear();
+    bed.step(1, Event::SnapshotSlice { bytes_max: usize::MAX });
+    bed.advance_time(1_000);
+    is_whole(&mut bed);
+    let story = how(&bed, 1);
+    assert_eq!(story.iter().filter(|line| line.contains("by=SNAP")).count(), 1, "{story:?}");
+    assert!(story.last().unwrap().ends_with("log=disk"), "{story:?}");
+}
+
+/// Goal: a learner with a full buffer stays connected while it does not read, for longer than the
+/// timeouts.
+///
+/// Method: the leader's socket drains only until the learner's buffer is full.
+#[test]
+fn a_learner_stops_reading_until_its_snapshot_is_written() {
+    let mut bed = one_is_away(None);
+    bed.stuck.insert(3);
+    bed.slow_snapshots.insert(1);
+    bed.start(1);
+    bed.replica(1).config.pending_bytes_max = 100;
+    bed.advance_time(500);
+    for number in 0..40 {
+        bed.create(2, &format!("/e{number}"));
+    }
+    let peer = bed.replica(3).pipeline.snapshot_receiver().expect("the transfer has begun");
+    assert!(!bed.replica(1).is_catch_up_buffer_full());
+    bed.step(3, Event::PeerDrained { peer });
+    bed.deliver();
+    assert!(bed.replica(1).is_catch_up_buffer_full(), "{}", bed.logs());
+
+    let exits = role_exits(&bed, 1);
+    write_snapshot_slowly(&mut bed, 1);
+    assert!(!bed.replica(1).is_catch_up_buffer_full());
+    bed.release(3);
+    bed.advance_time(1_000);
+    assert_eq!(role_exits(&bed, 1), exits, "{}", bed.logs());
+    is_whole(&mut bed);
+}
+
 #[test]
 fn a_former_leader_truncates_its_tail_and_stores_the_new_lineage_in_one_attempt() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);

@@ -1,7 +1,7 @@
 //! A tree at its limit.
 
 use zk_wire::request::encode_create;
-use zk_wire::{Acl, Code, Op, Writer};
+use zk_wire::{Acl, Code, Op, Writer, multi};
 
 use super::testbed::TestEnsemble;
 use crate::event::Event;
@@ -93,4 +93,76 @@ fn a_long_parent_path_counts_once() {
     assert_eq!(codes[..100], [Some(Code::OK); 100]);
     assert_eq!(codes[149], Some(Code::SYSTEM_ERROR));
     assert!((BYTES_MAX - 150..=BYTES_MAX).contains(&bed.replica(1).tree().weight()));
+}
+
+const LARGE_VALUES: usize = 12;
+
+/// Returns an ensemble whose budget holds 6 MiB of znodes, and 2 MiB of their previous states.
+fn with_large_values() -> TestEnsemble {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.tree_bytes_max = 8 << 20;
+        config.pending_bytes_max = 1 << 19;
+    });
+    for number in 0..LARGE_VALUES {
+        assert_eq!(create_with(&mut bed, number, &vec![0; 1 << 19]), Some(Code::OK));
+    }
+    bed
+}
+
+fn overwrite(bed: &mut TestEnsemble, numbers: std::ops::Range<usize>) {
+    for number in numbers {
+        let xid = bed.request(2, Op::SET_DATA, |out| {
+            out.put_string(&format!("/{number}"));
+            out.put_buffer(Some(&vec![1; 1 << 19]));
+            out.put_int(-1);
+        });
+        assert_eq!(bed.answer(2, xid), Some(Code::OK));
+    }
+}
+
+#[test]
+fn writes_wait_for_a_snapshot_that_has_saved_too_much() {
+    let bed = &mut with_large_values();
+    bed.slow_snapshots.insert(3);
+    bed.step(3, Event::SnapshotRequested);
+    overwrite(bed, 0..4);
+    assert!(!bed.replica(3).is_snapshot_behind());
+    overwrite(bed, 4..8);
+    assert!(bed.replica(3).is_snapshot_behind());
+    bed.step(3, Event::SnapshotSlice { bytes_max: 1 });
+    assert!(!bed.replica(3).is_snapshot_behind());
+}
+
+#[test]
+fn a_transfer_or_export_that_has_saved_too_much_is_canceled() {
+    let bed = &mut with_large_values();
+    bed.replica(2).begin_export(&mut Vec::new()).unwrap();
+    bed.crash(1);
+    bed.stuck.insert(3);
+    bed.start(1);
+    bed.peers(1).attempts.needs_snapshot = true;
+    bed.advance_time(700);
+    let receiver = bed.replica(3).pipeline.snapshot_receiver();
+    overwrite(bed, 0..4);
+    assert!(bed.replica(2).is_exporting() && receiver.is_some());
+    assert_eq!(bed.replica(3).pipeline.snapshot_receiver(), receiver);
+    overwrite(bed, 4..LARGE_VALUES);
+    assert!(!bed.replica(2).is_exporting());
+    assert_eq!(bed.count_lines(3, "writes have filled the memory"), 1, "{}", bed.logs());
+}
+
+#[test]
+fn the_memory_limit_bounds_the_reply_to_a_multi() {
+    let bed = &mut with_large_values();
+    for (count, code) in [(8, Code::OK), (LARGE_VALUES, Code::BAD_ARGUMENTS)] {
+        let xid = bed.request(1, Op::MULTI_READ, |out| {
+            for number in 0..count {
+                multi::encode_header(out, Op::GET_DATA.0, false, -1);
+                out.put_string(&format!("/{number}"));
+                out.put_boolean(false);
+            }
+            multi::encode_end(out);
+        });
+        assert_eq!(bed.answer(1, xid), Some(code));
+    }
 }

@@ -76,6 +76,8 @@ pub struct Leader {
     syncs: requests::PendingSyncs,
     commits: broadcast::CommitState,
     log_failures: sync_from_log::LogReadFailures,
+    /// The servers that have been sent a complete snapshot, and have not been up to date since.
+    snapshot_holders: BTreeSet<Sid>,
     /// The change to the next epoch, if one is in progress. Only a serving leader has one.
     rollover: Option<rollover::EpochRollover>,
     empty_disks: lineage::EmptyDiskTracker,
@@ -192,6 +194,7 @@ impl Leader {
             syncs: requests::PendingSyncs::default(),
             commits: broadcast::CommitState::new(),
             log_failures: sync_from_log::LogReadFailures::NONE,
+            snapshot_holders: BTreeSet::new(),
             rollover: None,
             edit_waits: BTreeSet::new(),
             empty_disks: lineage::EmptyDiskTracker::default(),
@@ -321,6 +324,7 @@ impl Leader {
             Event::Durable { .. } => {
                 self.commit(replica)?;
                 self.continue_rollover(replica);
+                self.drop_outpaced_receiver(replica);
             }
             Event::Tick => return self.on_tick(replica),
             Event::EpochsSaved { .. } if self.serves() => self.on_rollover_saved(replica),

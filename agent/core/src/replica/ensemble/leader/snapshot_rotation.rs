@@ -1,5 +1,5 @@
 //! Interrupts a slow snapshot transfer if other voters could complete the quorum instead, or if
-//! the transfer keeps the leader from freeing disk space for its log.
+//! the transfer keeps the leader from freeing disk space or memory.
 //!
 //! The leader sends one snapshot at a time and cannot know in advance which learner is fastest.
 //! The time limit doubles after each interruption, so that a transfer of any length eventually
@@ -59,6 +59,21 @@ impl Leader {
         // This comes first, because dropping the learner would start the next learner's transfer.
         replica.pipeline.replace_transfer_with_snapshot(&mut replica.cx);
         self.drop_learner(replica, peer, &reason);
+    }
+
+    /// Disconnects the snapshot's receiver if clients change znodes faster than it receives their
+    /// previous states, and those no longer fit into memory.
+    pub(super) fn drop_outpaced_receiver(&mut self, replica: &mut RoleContext) {
+        if replica.pipeline.has_saved_too_much(replica.cx.config)
+            && let Some(peer) = replica.pipeline.snapshot_receiver()
+        {
+            let reason = format!(
+                "writes have filled the memory during the slow transfer to server {}; raise the \
+                 memory limit or reduce the write load",
+                self.learners[&peer].sid
+            );
+            self.drop_learner(replica, peer, &reason);
+        }
     }
 
     fn has_quorum_without_transfer(&self, replica: &RoleContext) -> bool {

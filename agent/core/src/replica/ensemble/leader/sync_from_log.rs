@@ -94,7 +94,9 @@ impl Leader {
     ) {
         let target = self.sync_target(replica.pipeline);
         let sid = self.learners[&peer].sid;
-        let chunk = chunk.filter(|(chunk, _)| is_worth_sending(replica, chunk));
+        // Under steady writes, another snapshot would leave its holder just as far behind again.
+        let has_snapshot = self.snapshot_holders.contains(&sid);
+        let chunk = chunk.filter(|(chunk, _)| has_snapshot || is_worth_sending(replica, chunk));
         let method = chunk.and_then(|(chunk, first)| match chunk.before? {
             // The first zxid of an epoch never appears in a log.
             before if before == after || after.counter() == 0 => {

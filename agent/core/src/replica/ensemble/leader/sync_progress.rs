@@ -67,13 +67,16 @@ impl Leader {
     }
 
     /// Extends the timeouts at both ends of a connection on which the leader has nothing to send.
-    /// In the other stages, the transferred data extends them.
+    /// In the other stages, the transferred data extends them, unless the learner has stopped
+    /// reading to store its snapshot.
     fn keep_alive(&mut self, replica: &mut RoleContext, peer: PeerId) {
         let learner = &self.learners[&peer];
         let is_idle = learner.stage.awaits_leader() || learner.stage == LearnerStage::Offered;
         // ZooKeeper does not expect a ping before UPTODATE.
         if is_idle && learner.runs_agent {
             replica.cx.send_packet(peer, kind::PING, replica.pipeline.logged(), None);
+            self.extend_timeout(replica.peers.limits, peer);
+        } else if learner.stage == LearnerStage::SendingChunk {
             self.extend_timeout(replica.peers.limits, peer);
         }
     }

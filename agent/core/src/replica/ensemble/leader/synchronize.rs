@@ -245,6 +245,7 @@ impl Leader {
         } else if stage == LearnerStage::SendingDatabase
             && replica.pipeline.send_slice(&mut replica.cx, peer)
         {
+            self.snapshot_holders.insert(self.learners[&peer].sid);
             // Transactions that were committed during the transfer may no longer be in memory.
             self.send_rest(replica, peer);
             self.synchronize_waiting(replica);
@@ -312,6 +313,7 @@ impl Leader {
         let line =
             format!("ensemble: serving server={sid} observer={observer} from={}", learner.acked);
         replica.cx.log(LogLevel::Info, line);
+        self.snapshot_holders.remove(&sid);
         self.move_to(replica.peers, peer, LearnerStage::Serving, position);
     }
 }

@@ -6,6 +6,7 @@ use zk_wire::{Op, Zxid};
 
 use super::proposal::ReceivedProposal;
 use super::{Learner, LearnerPhase};
+use crate::config::Config;
 use crate::effect::LogLevel;
 use crate::load::StateLoader;
 use crate::log_events::FOLLOWING;
@@ -20,8 +21,12 @@ use crate::zab::extension;
 use crate::zab::packet::{QuorumPacket, kind};
 use crate::zab::snapshot_stream::{SnapshotReceiver, TransferProgress};
 
-/// The maximum size of the buffered proposals, beyond which the learner disconnects. It exceeds the
-/// amount that a leader caches for a learner and sends at once.
+/// While a received snapshot is being written, the shell stops reading at this many buffered bytes,
+/// or at `Config::pending_bytes_max`. The leader keeps the rest, so the learner never has to log
+/// more than this in one step.
+const SLICE_BYTES_MAX: usize = 8 << 20;
+/// The maximum size of the buffered proposals, beyond which the learner disconnects. Only a leader
+/// that proposes without committing can reach it.
 const BUFFERED_BYTES_MAX: usize = 256 << 20;
 
 #[derive(Debug)]
@@ -208,14 +213,23 @@ impl Learner {
         Ok(used)
     }
 
-    /// Pings the leader while the received snapshot is being written, so that it keeps waiting.
-    ///
-    /// Only a zk-agent leader accepts this ping, and only after it has sent NEWLEADER.
+    /// Returns whether the buffer must not grow until the received snapshot has been written.
+    pub fn is_buffer_full(&self, config: &Config) -> bool {
+        self.catch_up.buffered_bytes >= SLICE_BYTES_MAX.min(config.pending_bytes_max)
+    }
+
+    /// Keeps both sides waiting while the received snapshot is being written. Only a zk-agent
+    /// leader accepts the ping.
     pub(super) fn report_snapshot_progress(&mut self, replica: &mut RoleContext) {
-        if matches!(self.phase, LearnerPhase::Flushing)
-            && self.leader_runs_agent()
-            && replica.pipeline.is_writing_received_snapshot()
-        {
+        if !replica.pipeline.is_writing_received_snapshot() {
+            return;
+        }
+        let is_full = self.is_buffer_full(replica.cx.config);
+        if is_full {
+            // The leader seems silent only because this server is not reading.
+            self.restart_timeout(replica);
+        }
+        if (is_full || matches!(self.phase, LearnerPhase::Flushing)) && self.leader_runs_agent() {
             self.report_progress(replica);
         }
     }
@@ -268,8 +282,7 @@ impl Learner {
         state.buffered.push_back((zxid, proposal.txn.header.op, proposal.bytes.into()));
         state.buffered_bytes += proposal.bytes.len();
         if state.buffered_bytes > BUFFERED_BYTES_MAX {
-            // Once the snapshot is on disk, the next connection continues from there.
-            return refuse("too many proposals arrived while the snapshot was being written");
+            return refuse("too many proposals arrived during synchronization");
         }
 
         self.record_reconfig(replica, &proposal)?;
