@@ -1,13 +1,6 @@
 """A wall clock that the test can shift for its servers and tools."""
 
-import subprocess
 from pathlib import Path
-
-
-def build_library(directory: Path) -> Path:
-    library = directory / "clock.so"
-    subprocess.run(["gcc", "-O2", "-shared", "-fPIC", "-o", library, Path(__file__).with_suffix(".c")], check=True)
-    return library
 
 
 class Clock:

@@ -9,24 +9,21 @@ answer, and writes must resume when there is space. A seed repeats the steps, bu
 Needs root and gcc.
 """
 
-import argparse
 import sys
 import tempfile
 import time
-import traceback
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from random import Random
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "lib"))
 import spares
 import steps
-import zk
-from clock import Clock, build_library
+from clock import Clock
 from drawn_settings import Settings
 from host import create_hosts, enter_namespaces
 from other_program import fill_and_free
 from scenario import SUFFICIENT_MIB, SUPPORTED_MIB, Scenario, sufficient_mib
+from seeded_search import argument_parser, build_library, failure_reason, run_seeds
 
 STEPS_PER_SEED = 4
 # The share of the steps that begin with many spares, if the settings allow it.
@@ -80,32 +77,20 @@ def run_seed(seed: int, clock_library: Path, only_full_volumes: bool) -> tuple[b
             try:
                 spares_max = play(scenario, seed, plan)
             except Exception as error:
-                reason = str(error) if isinstance(error, AssertionError) and error.args else traceback.format_exc()
                 logs = [host.last_lines() for host in hosts]
-                return False, "\n".join([f"{title} FAILED: {reason}", *scenario.journal, *logs])
+                return False, "\n".join([f"{title} FAILED: {failure_reason(error)}", *scenario.journal, *logs])
     names = " ".join(step.__name__ for step in plan)
     return True, f"{title} passed in {time.monotonic() - started:.0f} s with up to {spares_max} spares: {names}"
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seed", type=int, default=zk.SEED, help="the first seed")
-    parser.add_argument("--seeds", type=int, default=1, help="the number of consecutive seeds")
-    parser.add_argument("--jobs", type=int, default=4, help="the number of seeds that run at once")
+    parser = argument_parser(__doc__)
     parser.add_argument("--full-volumes", action="store_true", help="only fill and free the volumes of ensembles")
     options = parser.parse_args()
     enter_namespaces()
-    seeds = range(options.seed, options.seed + options.seeds)
-    failed = []
-    with tempfile.TemporaryDirectory(prefix="zk-volumes-") as directory, ThreadPoolExecutor(options.jobs) as pool:
-        library = build_library(Path(directory))
-        results = pool.map(lambda seed: run_seed(seed, library, options.full_volumes), seeds)
-        for seed, (passed, report) in zip(seeds, results, strict=True):
-            print(report, flush=True)
-            if not passed:
-                failed.append(seed)
-    print(f"{len(seeds) - len(failed)} of {len(seeds)} seeds passed" + (f"; failed: {failed}" if failed else ""))
-    return 1 if failed else 0
+    with tempfile.TemporaryDirectory(prefix="zk-volumes-") as directory:
+        library = build_library(Path(__file__).with_name("clock.c"), Path(directory))
+        return run_seeds(options, lambda seed: run_seed(seed, library, options.full_volumes))
 
 
 if __name__ == "__main__":
