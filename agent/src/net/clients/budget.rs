@@ -137,6 +137,7 @@ pub(super) struct OutputBudget {
 #[derive(Clone, Copy, Debug)]
 struct ClientReplyBacklog {
     id: ClientSlotId,
+    /// The output in the server's memory, including the sent part of an unfinished reply.
     queued_bytes: usize,
     kernel_bytes: usize,
 }
@@ -275,10 +276,13 @@ impl ClientTable {
         let (_, queued_bytes) = self.buffered_bytes();
         let budget = &mut self.budget;
         let mut longest_queue = 0;
+        let mut retained_bytes = 0;
         budget.tracked.retain_mut(|client| {
             let Some(conn) = find_connection(&mut self.slots, client.id) else { return false };
-            client.queued_bytes = conn.unsent();
-            longest_queue = longest_queue.max(conn.unsent().min(conn.output_allowance_bytes()));
+            retained_bytes += conn.retained_bytes();
+            client.queued_bytes = conn.unsent() + conn.retained_bytes();
+            longest_queue =
+                longest_queue.max(client.queued_bytes.min(conn.output_allowance_bytes()));
             client.kernel_bytes = socket_memory::send_queue_bytes(conn.raw_socket).unwrap_or(0);
             if !conn.has_unsent() {
                 conn.unread_estimate_bytes = client.kernel_bytes.try_into().unwrap_or(u16::MAX);
@@ -288,7 +292,8 @@ impl ClientTable {
         let kernel_bytes: usize = budget.tracked.iter().map(|client| client.kernel_bytes).sum();
         // A single reply, such as a huge child list, must be deliverable whatever its size.
         let exempt_bytes = longest_queue.saturating_sub(bounds.unread_bytes / 2);
-        let unread_bytes = queued_bytes.saturating_sub(exempt_bytes) + kernel_bytes;
+        let unread_bytes =
+            (queued_bytes + retained_bytes).saturating_sub(exempt_bytes) + kernel_bytes;
 
         budget.still_tracked = budget.tracked.len();
         budget.unmeasured_bytes = 0;
@@ -326,8 +331,8 @@ impl ClientTable {
             excess_bytes = excess_bytes.saturating_sub(bytes);
             self.counters.output_overflows += 1;
             let reason = format_args!(
-                "the client has not read {bytes} bytes of replies, and the server is near its \
-                 memory limit"
+                "the replies that the client has not read use {bytes} bytes, and the server is near \
+                 its memory limit"
             );
             self.note_refusal(slot, RefusalCause::Overflow, reason);
             self.discard_output_on_close(slot);
@@ -474,5 +479,17 @@ mod tests {
         clients.budget.next_check_ms = 0;
         run_checks(&mut clients);
         assert!(clients.count() < 24);
+    }
+
+    #[test]
+    fn the_sent_part_of_an_unfinished_reply_counts() {
+        let (mut clients, mut readers) = connect(Some(PLENTIFUL));
+        clients.send(0, &vec![0; 16 * REPLY_BYTES]);
+        while clients.buffered_bytes().1 > 8 * REPLY_BYTES {
+            clients.flush(0);
+            readers[0].read_exact(&mut [0; 4096]).unwrap();
+        }
+        let bounds = SocketMemoryLimits { unread_bytes: 64 * REPLY_BYTES, ..PLENTIFUL };
+        assert!(clients.measure_usage(bounds).unread_bytes >= 16 * REPLY_BYTES);
     }
 }

@@ -17,7 +17,7 @@ use crate::net::clients::counters::ByteCounts;
 use crate::net::clients::framing::FrameDecoder;
 use crate::net::clients::io_thread::SENT_BYTES_MIN;
 use crate::net::clients::pause::{ReadPauseReason, ReadPauseReasons};
-use crate::net::clients::queue::OutputQueue;
+use crate::net::clients::queue::{DISCARD_STEP_BYTES, OutputQueue};
 use crate::net::stream::{SocketReadiness, SocketStream};
 
 /// The server stops reading a client's requests when its queued output exceeds this size.
@@ -275,6 +275,17 @@ impl ClientConnection {
         match &self.owner {
             SocketOwner::EventLoop(_) => self.queue.len(),
             SocketOwner::NetworkThread(handed_off) => self.queue.len() + handed_off.unsent,
+        }
+    }
+
+    /// Returns the size of the sent output that stays in memory until the rest has been sent. For a
+    /// handed-off socket, this is an estimate.
+    pub fn retained_bytes(&self) -> usize {
+        match &self.owner {
+            SocketOwner::NetworkThread(_) if self.has_unsent() => {
+                (self.largest_bytes as usize).saturating_sub(self.unsent()).min(DISCARD_STEP_BYTES)
+            }
+            _ => self.queue.retained_bytes(),
         }
     }
 

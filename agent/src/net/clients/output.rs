@@ -148,7 +148,7 @@ impl ClientTable {
         }
     }
 
-    fn flush(&mut self, slot: u32) {
+    pub(super) fn flush(&mut self, slot: u32) {
         let Some(conn) = self.slots.get_mut(slot as usize).and_then(Option::as_mut) else { return };
         conn.flush.awaits_reply = false;
         let queued_before = conn.queue.len();

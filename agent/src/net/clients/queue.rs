@@ -11,7 +11,7 @@ const BUFFER_BYTES_MAX: usize = 64 << 10;
 const POOL_BYTES_MAX: usize = 4 << 20;
 /// The sent part of a queue is returned to the kernel in steps of this size. Smaller steps would
 /// slow down ordinary large replies with page faults, so they apply only if memory is scarce.
-const DISCARD_STEP_BYTES: usize = 1 << 20;
+pub const DISCARD_STEP_BYTES: usize = 4 << 20;
 const SCARCE_DISCARD_STEP_BYTES: usize = 64 << 10;
 
 /// The frames waiting to be written to a socket. The first one may have been partially written.
@@ -40,6 +40,11 @@ impl OutputQueue {
 
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// Returns an upper bound for the sent bytes that are still in memory.
+    pub fn retained_bytes(&self) -> usize {
+        self.start % DISCARD_STEP_BYTES
     }
 
     /// Returns the unsent bytes.
@@ -96,13 +101,14 @@ impl OutputQueue {
         sent
     }
 
-    /// Frees the memory of the sent bytes, because memory limits count only the unsent ones.
+    /// Frees the memory of the sent bytes, which would otherwise stay until the queue is empty.
     fn discard_sent(&mut self, previous_start: usize) {
         let step =
             if heap::is_releasing() { SCARCE_DISCARD_STEP_BYTES } else { DISCARD_STEP_BYTES };
         if self.start / step > previous_start / step {
             // Overlap the previous step, which has kept the page in which it ended.
-            let from = previous_start.saturating_sub(2 * DISCARD_STEP_BYTES);
+            let from =
+                previous_start.saturating_sub(DISCARD_STEP_BYTES + SCARCE_DISCARD_STEP_BYTES);
             heap::discard(&mut self.bytes[from..self.start]);
         }
     }
@@ -192,13 +198,13 @@ mod tests {
     #[test]
     fn the_sent_part_of_a_large_reply_is_freed() {
         let mut queue = OutputQueue::default();
-        queue.push(&vec![1; 8 << 20]);
+        queue.push(&vec![1; 16 << 20]);
         while queue.len() > 1 << 20 {
             queue.start += 100_000;
             queue.discard_sent(queue.start - 100_000);
         }
         let kept_bytes = queue.bytes[..queue.start].iter().filter(|byte| **byte == 1).count();
-        assert!(kept_bytes < DISCARD_STEP_BYTES, "{kept_bytes}");
+        assert!(kept_bytes <= queue.retained_bytes() + (64 << 10), "{kept_bytes}");
         assert!(queue.unsent().iter().all(|byte| *byte == 1));
     }
 }
