@@ -192,6 +192,8 @@ pub struct MemoryMonitor {
     next_compaction_ms: i64,
     /// Whether the last compaction step may have left work.
     is_compacting: bool,
+    /// The tree's weight when a compaction step was last due.
+    tree_weight: u64,
     pub peak: ConnectionPeak,
     pub burst: WriteBurst,
 }
@@ -201,6 +203,10 @@ const CHECK_INTERVAL_MS: i64 = 10_000;
 /// millisecond.
 const COMPACTION_STEP_BYTES: usize = 1 << 20;
 const COMPACTION_INTERVAL_MS: i64 = 10;
+/// Compaction pauses after the tree has shrunk by this much, because it would move znodes that are
+/// about to be deleted too.
+const DELETED_BYTES_MIN: u64 = 4 << 10;
+const DELETION_PAUSE_MS: i64 = 200;
 /// The minimum interval between warnings that the tree is close to its limit.
 const TREE_WARNING_INTERVAL_MS: i64 = 600_000;
 
@@ -257,7 +263,15 @@ impl MemoryMonitor {
     /// Returns some of the memory of deleted znodes to the kernel, if a step is due.
     #[inline]
     pub fn compact(&mut self, core: &mut Replica, now_ms: i64) {
-        if now_ms >= self.next_compaction_ms {
+        if now_ms < self.next_compaction_ms {
+            return;
+        }
+        let weight = core.tree().weight();
+        let previous_weight = std::mem::replace(&mut self.tree_weight, weight);
+        if weight + DELETED_BYTES_MIN < previous_weight {
+            self.next_compaction_ms = now_ms + DELETION_PAUSE_MS;
+            self.is_compacting = true;
+        } else {
             self.next_compaction_ms = now_ms + COMPACTION_INTERVAL_MS;
             self.is_compacting = heap::with_release(|| core.compact(COMPACTION_STEP_BYTES));
         }

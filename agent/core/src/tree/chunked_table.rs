@@ -5,6 +5,7 @@
 //! *packed*: it stores only its used entries, and finds them by counting bits in a bitmap.
 
 use std::collections::VecDeque;
+use std::hint::cold_path;
 
 /// The number of entries in a chunk.
 pub(super) const CHUNK: usize = 1024;
@@ -32,11 +33,13 @@ impl<T> PackedEntries<T> {
         PackedEntries { entries: Vec::with_capacity(count), offsets: [0; WORDS], ranks: [0; WORDS] }
     }
 
+    #[inline(always)]
     fn rank(&self, offset: usize) -> usize {
         let earlier = self.offsets[offset / 64] & ((1 << (offset % 64)) - 1);
         usize::from(self.ranks[offset / 64]) + earlier.count_ones() as usize
     }
 
+    #[inline(always)]
     fn position(&self, offset: usize) -> Option<usize> {
         has_bit(&self.offsets, offset).then(|| self.rank(offset))
     }
@@ -53,6 +56,7 @@ impl<T> PackedEntries<T> {
     }
 }
 
+#[inline(always)]
 fn has_bit(bitmap: &[u64; WORDS], offset: usize) -> bool {
     bitmap[offset / 64] >> (offset % 64) & 1 != 0
 }
@@ -130,34 +134,31 @@ impl<T: Copy> ChunkedTable<T> {
         })
     }
 
-    /// Returns an entry, which is blank if it is free.
+    /// Returns an entry, which is blank if it is free. The packed case is inlined too, because a
+    /// call would keep the compiler from merging repeated lookups.
     #[inline(always)]
     pub fn get(&self, number: u32) -> &T {
-        match &self.chunks[number as usize / CHUNK] {
-            Some(entries) => &entries[number as usize % CHUNK],
-            None => self.get_packed(number),
+        let index = number as usize / CHUNK;
+        let offset = number as usize % CHUNK;
+        if let Some(entries) = &self.chunks[index] {
+            return &entries[offset];
         }
-    }
-
-    #[cold]
-    fn get_packed(&self, number: u32) -> &T {
-        let packed = &self.states[number as usize / CHUNK].packed;
-        packed.position(number as usize % CHUNK).map_or(&self.blank, |at| &packed.entries[at])
+        cold_path();
+        let packed = &self.states[index].packed;
+        packed.position(offset).map_or(&self.blank, |position| &packed.entries[position])
     }
 
     /// Returns an entry that is in use.
     #[inline(always)]
     pub fn get_mut(&mut self, number: u32) -> &mut T {
-        match &mut self.chunks[number as usize / CHUNK] {
-            Some(entries) => &mut entries[number as usize % CHUNK],
-            None => Self::get_packed_mut(&mut self.states, number),
+        let index = number as usize / CHUNK;
+        let offset = number as usize % CHUNK;
+        if let Some(entries) = &mut self.chunks[index] {
+            return &mut entries[offset];
         }
-    }
-
-    #[cold]
-    fn get_packed_mut(states: &mut [ChunkState<T>], number: u32) -> &mut T {
-        let packed = &mut states[number as usize / CHUNK].packed;
-        let position = packed.position(number as usize % CHUNK).expect("the entry is in use");
+        cold_path();
+        let packed = &mut self.states[index].packed;
+        let position = packed.position(offset).expect("the entry is in use");
         &mut packed.entries[position]
     }
 
@@ -264,8 +265,12 @@ impl<T: Copy> ChunkedTable<T> {
 
     /// Packs the oldest sparse chunk. Returns the number of bytes that this has processed, which
     /// is 0 only if there is nothing to do.
-    pub fn pack_next(&mut self) -> usize {
-        if self.sparse.len() <= SPARSE_CHUNKS_KEPT {
+    ///
+    /// A packed entry takes longer to find, so a table that is half full is packed only if the
+    /// memory `is_needed`.
+    pub fn pack_next(&mut self, is_needed: bool) -> usize {
+        let is_worthwhile = is_needed || 2 * (self.len as usize) < self.stored;
+        if !is_worthwhile || self.sparse.len() <= SPARSE_CHUNKS_KEPT {
             return 0;
         }
         let index = self.sparse.pop_front().expect("the queue is not empty") as usize;
@@ -337,7 +342,7 @@ mod tests {
                 let stays = rng.below(100) < kept_percent;
                 if !stays {
                     table.remove(*number);
-                    table.pack_next();
+                    table.pack_next(true);
                 }
                 stays
             });

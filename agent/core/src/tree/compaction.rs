@@ -29,9 +29,13 @@ impl DataTree {
 
     /// Does about `work_bytes` of compaction. Returns whether more may remain.
     pub fn compact(&mut self, work_bytes: usize) -> bool {
+        self.free_memory(work_bytes, false)
+    }
+
+    fn free_memory(&mut self, work_bytes: usize, is_needed: bool) -> bool {
         let mut done_bytes = 0;
         while done_bytes < work_bytes {
-            let step_bytes = self.arena.free_next_unused() + self.nodes.pack_next();
+            let step_bytes = self.arena.free_next_unused() + self.nodes.pack_next(is_needed);
             let step_bytes = step_bytes + self.continue_pass(work_bytes - done_bytes);
             if step_bytes == 0 {
                 return false;
@@ -47,7 +51,7 @@ impl DataTree {
         let bytes = self.allocated_bytes();
         let grown_bytes = bytes.saturating_sub(self.compacted_bytes);
         if grown_bytes >= GROWTH_BYTES_MIN {
-            self.compact(grown_bytes * WORK_PER_GROWN_BYTE);
+            self.free_memory(grown_bytes * WORK_PER_GROWN_BYTE, true);
             self.compacted_bytes = self.allocated_bytes();
         } else if grown_bytes == 0 {
             self.compacted_bytes = bytes;

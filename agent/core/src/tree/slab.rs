@@ -336,8 +336,8 @@ impl ZnodeSlab {
 
     /// Frees some of the memory of deleted znodes. Returns the number of bytes that this has
     /// processed, which is 0 only if there is nothing to do.
-    pub(super) fn pack_next(&mut self) -> usize {
-        self.slots.pack_next() + self.wides.pack_next()
+    pub(super) fn pack_next(&mut self, is_needed: bool) -> usize {
+        self.slots.pack_next(is_needed) + self.wides.pack_next(is_needed)
     }
 
     pub fn remove(&mut self, number: u32) {
