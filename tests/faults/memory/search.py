@@ -75,7 +75,9 @@ def run_seed(seed: int, library: Path, limits_mib: list[int]) -> tuple[bool, str
         try:
             play(scenario, seed, plan)
         except Exception as error:
-            return False, "\n".join([f"{title} FAILED: {failure_reason(error)}", *scenario.journal, *members.last_lines()])
+            return False, "\n".join(
+                [f"{title} FAILED: {failure_reason(error)}", *scenario.journal, *members.last_lines()]
+            )
     names = " ".join(step.__name__ for step in plan)
     peak = members.peak_bytes / members.limit_bytes
     return True, f"{title} passed in {time.monotonic() - started:.0f} s with up to {peak:.0%} of the limit: {names}"

@@ -16,7 +16,7 @@ from workload import BATCH_BYTES, MIB, Group, Workload, batches, weight
 
 MULTI_READ = 22
 # Python needs too long to fill a tree with smaller znodes.
-ZNODES_PER_FILL_MAX = 160_000
+ZNODES_PER_FILL_MAX = 100_000
 # Writes that a member must catch up under are limited to about 25 MB/s, which is slower than a slow snapshot.
 STEADY_PAUSE_S = 0.02
 
@@ -42,7 +42,7 @@ Step = Callable[[Scenario], None]
 
 def draw_size(random: Random) -> int:
     """Draws from all orders of magnitude."""
-    return 0 if random.random() < 0.1 else int(100 * (BATCH_BYTES / 100) ** random.random())
+    return 0 if random.random() < 0.1 else int(400 * (BATCH_BYTES / 400) ** random.random())
 
 
 def fill(scenario: Scenario) -> None:

@@ -15,6 +15,8 @@ BATCH_BYTES = 500_000
 BATCH_ZNODES_MAX = 4000
 NAME_BYTES = 7
 SAMPLED_ZNODES = 30
+# The ACL and the flags of a persistent znode.
+CREATE_TAIL = zk.acl_record(zk.OPEN) + bytes(4)
 # Random bytes keep snapshots from being compressed.
 NOISE = Random(0).randbytes(MIB)
 
@@ -112,10 +114,20 @@ class Workload:
     def store(self, group: Group, sizes: dict[int, int]) -> bool:
         """Creates or overwrites children in one write. Returns False if the tree's budget does not allow it."""
         write = self.write_count
-        requests = [
-            (zk.set_data if number in group.children else zk.create)(group.child(number), data_of(number, size, write))
-            for number, size in sizes.items()
-        ]
+        requests = []
+        # The encoders in `zk` would take most of a seed's time.
+        prefix = zk.text(group.child(0))[:-NAME_BYTES]
+        for number, size in sizes.items():
+            op, tail = (zk.SET_DATA, zk.ANY_VERSION) if number in group.children else (zk.CREATE, CREATE_TAIL)
+            record = b"%s%0*d%s%s%s" % (
+                prefix,
+                NAME_BYTES,
+                number,
+                size.to_bytes(4),
+                data_of(number, size, write),
+                tail,
+            )
+            requests.append((op, record))
         is_stored = self.write(requests)
         if is_stored:
             group.children.update((number, (size, write)) for number, size in sizes.items())
