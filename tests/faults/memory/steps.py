@@ -19,6 +19,8 @@ MULTI_READ = 22
 ZNODES_PER_FILL_MAX = 100_000
 # Writes that a member must catch up under are limited to about 25 MB/s, which is slower than a slow snapshot.
 STEADY_PAUSE_S = 0.02
+# A count, unlike a deadline, also holds on a machine that slows the writes down together with the member.
+STEADY_WRITES_MAX = 2000
 
 
 @dataclass
@@ -128,13 +130,12 @@ def catch_up(scenario: Scenario) -> None:
     for group, batch in itertools.islice(writes, random.choice([5, 50])):
         workload.store(group, batch)
     members.start(port)
-    deadline = time.monotonic() + zk.DEADLINE_S
-    for group, batch in writes:
+    for group, batch in itertools.islice(writes, STEADY_WRITES_MAX):
         if members.serves(port):
             return
-        assert time.monotonic() < deadline, f"port {port} does not catch up under steady writes"
         workload.store(group, batch)
         time.sleep(STEADY_PAUSE_S)
+    raise AssertionError(f"port {port} does not catch up under steady writes")
 
 
 def stall(scenario: Scenario) -> None:
