@@ -2,7 +2,8 @@
 
 import re
 import signal
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import cgroup
@@ -34,6 +35,14 @@ class LimitedEnsemble(Ensemble):
         self.servers[port].send_signal(how)
         code = self.servers[port].wait(zk.DEADLINE_S)
         assert code in (0, -how), f"the server on port {port} exited with code {code} after {how.name}"
+
+    @contextmanager
+    def suspended(self, port: int) -> Iterator[None]:
+        self.stopped.add(port)
+        self.servers[port].send_signal(signal.SIGSTOP)
+        yield
+        self.servers[port].send_signal(signal.SIGCONT)
+        self.stopped.discard(port)
 
     def set_slow_snapshots(self, is_slow: bool) -> None:
         flag = self.home / "slow-snapshots"

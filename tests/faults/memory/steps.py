@@ -140,13 +140,12 @@ def catch_up(scenario: Scenario) -> None:
 
 def stall(scenario: Scenario) -> None:
     """Suspends a follower during writes, which then wait for it in the leader's memory."""
-    server = scenario.members.servers[port := scenario.random.choice(scenario.members.with_mode("follower"))]
+    members = scenario.members
+    port = scenario.random.choice(members.with_mode("follower"))
     scenario.note(f"port {port}")
-    scenario.workload.connect(scenario.members.with_mode("leader")[0])
-    server.send_signal(signal.SIGSTOP)
-    for group, batch in itertools.islice(overwrites(scenario), 60):
-        scenario.workload.store(group, batch)
-    server.send_signal(signal.SIGCONT)
+    with members.suspended(port):
+        for group, batch in itertools.islice(overwrites(scenario), 60):
+            scenario.workload.store(group, batch)
 
 
 STANDALONE: list[Step] = [delete_and_refill, delete_and_refill, overwrite, read_slowly, restart]

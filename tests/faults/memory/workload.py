@@ -73,10 +73,6 @@ class Workload:
     def weight(self) -> float:
         return sum(weight(size) for group in self.groups for size, _ in group.children.values())
 
-    def connect(self, port: int) -> None:
-        self.close()
-        self.client = zk.Client(port)
-
     def close(self) -> None:
         if self.client:
             self.client.close()
@@ -93,7 +89,9 @@ class Workload:
             attempts += 1
             self.members.check()
             if attempts > 1 or not self.client:
-                self.connect(self.members.ports[attempts % len(self.members.ports)])
+                ports = [port for port in self.members.ports if port not in self.members.stopped]
+                self.close()
+                self.client = zk.Client(ports[attempts % len(ports)])
             assert self.client
             return self.client.call(*request)
 
