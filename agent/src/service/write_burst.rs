@@ -59,8 +59,8 @@ mod tests {
     fn releases(logged_mib: [usize; 5]) -> Vec<usize> {
         let mut burst = WriteBurst::default();
         let mut released = Vec::new();
-        for interval in 0..5 {
-            burst.on_logged(logged_mib[interval] << 20);
+        for (interval, mib) in logged_mib.into_iter().enumerate() {
+            burst.on_logged(mib << 20);
             let now_ms = interval as i64 * INTERVAL_MS;
             if burst.should_release_memory(false, now_ms) {
                 released.push(interval);

@@ -41,6 +41,7 @@ pub struct Allocator;
 // contents of a block that is being freed are changed. Nothing here unwinds, and a measurement
 // allocates only small blocks, which cause no further measurement.
 unsafe impl GlobalAlloc for Allocator {
+    // SAFETY: `GlobalAlloc` states the caller's duties.
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         on_allocated(layout.size());
@@ -48,6 +49,7 @@ unsafe impl GlobalAlloc for Allocator {
         unsafe { System.alloc(layout) }
     }
 
+    // SAFETY: `GlobalAlloc` states the caller's duties.
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         on_allocated(layout.size());
@@ -55,6 +57,7 @@ unsafe impl GlobalAlloc for Allocator {
         unsafe { System.alloc_zeroed(layout) }
     }
 
+    // SAFETY: `GlobalAlloc` states the caller's duties.
     #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         if layout.size() >= LARGE_BYTES_MIN && is_releasing() {
@@ -66,6 +69,7 @@ unsafe impl GlobalAlloc for Allocator {
         on_freed(layout.size());
     }
 
+    // SAFETY: `GlobalAlloc` states the caller's duties.
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         on_freed(layout.size());
