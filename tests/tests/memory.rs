@@ -3,12 +3,16 @@
 //!
 //! One test, because it measures the memory of the whole process.
 
+use zk_agent::sys::heap;
 use zk_core::Config;
 use zk_core::conn::WAITING_MAX;
 use zk_tests::drive::{DriverEvent, ReplicaDriver, chaos};
 use zk_tests::raw::request;
 use zk_tests::record;
 use zk_wire::Op;
+
+#[global_allocator]
+static ALLOCATOR: heap::Allocator = heap::Allocator;
 
 const ZNODES: usize = 200_000;
 const PATHS: usize = 200;
@@ -26,10 +30,11 @@ fn frame(driver: &mut ReplicaDriver, conn: u32, op: Op, record: &[u8]) {
     driver.step(&DriverEvent::Frame(conn, request(1, op, record)));
 }
 
-/// Sends writes, and forgets log and answers as a shell does.
+/// Sends a write, and then compacts the tree and discards the log and the replies, as a shell does.
 fn write(driver: &mut ReplicaDriver, op: Op, record: &[u8]) {
     frame(driver, 0, op, record);
     driver.settle();
+    heap::with_release(|| driver.replica.compact(1 << 20));
     driver.log.clear();
     driver.sent.clear();
 }
