@@ -14,6 +14,10 @@ const POOL_BYTES_MAX: usize = 4 << 20;
 pub const DISCARD_STEP_BYTES: usize = 4 << 20;
 const SCARCE_DISCARD_STEP_BYTES: usize = 64 << 10;
 
+fn discard_step_bytes() -> usize {
+    if heap::is_releasing() { SCARCE_DISCARD_STEP_BYTES } else { DISCARD_STEP_BYTES }
+}
+
 /// The frames waiting to be written to a socket. The first one may have been partially written.
 #[derive(Debug, Default)]
 pub struct OutputQueue {
@@ -42,9 +46,9 @@ impl OutputQueue {
         self.len() == 0
     }
 
-    /// Returns an upper bound for the sent bytes that are still in memory.
+    /// Returns the number of sent bytes that are still in memory.
     pub fn retained_bytes(&self) -> usize {
-        self.start % DISCARD_STEP_BYTES
+        self.start % discard_step_bytes()
     }
 
     /// Returns the unsent bytes.
@@ -103,8 +107,7 @@ impl OutputQueue {
 
     /// Frees the memory of the sent bytes, which would otherwise stay until the queue is empty.
     fn discard_sent(&mut self, previous_start: usize) {
-        let step =
-            if heap::is_releasing() { SCARCE_DISCARD_STEP_BYTES } else { DISCARD_STEP_BYTES };
+        let step = discard_step_bytes();
         if self.start / step > previous_start / step {
             // Overlap the previous step, which has kept the page in which it ended.
             let from =
