@@ -90,6 +90,8 @@ def read_slowly(scenario: Scenario) -> None:
     port = random.choice(scenario.members.ports)
     group = max(workload.groups, key=lambda group: sum(size for size, _ in group.children.values()))
     reply_bytes = random.choice([MIB // 2, 2 * MIB, 4 * MIB, 20 * MIB])
+    # The server refuses a reply that exceeds a sixteenth of its limit.
+    reply_bytes = min(reply_bytes, scenario.members.limit_bytes // 17)
     read_share = random.choice([0, 0.5, 0.9])
     scenario.note(f"replies of {reply_bytes} bytes from port {port}, of which {read_share:.0%} are read")
     ends = itertools.accumulate(size + 100 for size, _ in itertools.cycle(group.children.values()))
@@ -102,7 +104,9 @@ def read_slowly(scenario: Scenario) -> None:
             client = scenario.readers.enter_context(closing(zk.Client(port)))
             client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)
             client.send(request)
-            client.input.read(int(int.from_bytes(client.input.read(4)) * read_share))
+            header = client.input.read(20)
+            assert not any(header[16:]), f"a reply of {reply_bytes} bytes was refused"
+            client.input.read(int(max(0, int.from_bytes(header[:4]) - 16) * read_share))
         scenario.members.check()
 
 
