@@ -244,8 +244,9 @@ fn export(shared: &AdminState) -> Result<CompletedSnapshot, HttpRefusal> {
             .queries
             .ask_unpaced(|view| (view.core.export_slice(SLICE_BYTES, &mut bytes), bytes));
         let (end, slice) = result.map_err(service_unavailable)?;
-        let reason = "the export was interrupted because this server changed its role or began to \
-                      synchronize another member; try again";
+        let reason = "the export was interrupted because this server changed its role, began to \
+                      synchronize another member, or had no memory for the writes made \
+                      meanwhile; try again, or run zk-agent backup on its host";
         is_last = end.ok_or((503, reason.to_owned()))?;
         bytes = slice;
     }
