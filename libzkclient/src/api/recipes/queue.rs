@@ -10,6 +10,7 @@
 //! deletes the proofs of earlier claims. This prevents a worker that has lost its claim from
 //! deleting another worker's claim.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use zk_wire::Code;
@@ -281,21 +282,23 @@ impl Queue {
         deadline: RetryDeadline,
         mut attempt: impl FnMut(&UnclaimedItem) -> Result<Option<T>>,
     ) -> Result<Option<T>> {
-        let mut try_in_order = |next_unclaimed: &dyn Fn(&str) -> Option<UnclaimedItem>| {
-            let mut previous = String::new();
-            while let Some(item) = next_unclaimed(&previous) {
-                let result = attempt(&item)?;
-                // Faster consumers could win every remaining item.
-                if result.is_some() || deadline.is_overdue() {
-                    return Ok(result);
+        let mut try_in_order =
+            |first_unclaimed: &dyn Fn(&HashSet<String>) -> Option<UnclaimedItem>| {
+                // Each search starts at the head, where an index may have gained an urgent item.
+                let mut tried = HashSet::new();
+                while let Some(item) = first_unclaimed(&tried) {
+                    let result = attempt(&item)?;
+                    // Faster consumers could win every remaining item.
+                    if result.is_some() || deadline.is_overdue() {
+                        return Ok(result);
+                    }
+                    tried.insert(item.name);
                 }
-                previous = item.name;
-            }
-            Ok::<_, Error>(None)
-        };
+                Ok::<_, Error>(None)
+            };
 
         if let Some(index) = QueueIndex::current(&self.client, &self.dir, deadline)? {
-            let result = try_in_order(&|previous| index.read(|it| it.next_unclaimed(previous))?)?;
+            let result = try_in_order(&|tried| index.read(|it| it.first_unclaimed(tried))?)?;
             if result.is_some() || deadline.is_overdue() {
                 return Ok(result);
             }
@@ -303,7 +306,7 @@ impl Queue {
         loop {
             let mut waiter = WatchWaiter::new(&self.client, deadline);
             let listing = self.list_and_watch(&mut waiter, deadline)?;
-            let result = try_in_order(&|previous| listing.next_unclaimed(previous))?;
+            let result = try_in_order(&|tried| listing.first_unclaimed(tried))?;
             if result.is_some() || !waiter.wait() {
                 return Ok(result);
             }

@@ -4,13 +4,17 @@
 //! before any later reply, so after one request the index is as new as a fresh listing would be. It
 //! therefore also has the urgent items that were added since. An index stops when the connection
 //! changes, or when its unused events have cost more than another listing would.
+//!
+//! The server sends no events for items that the client may not read. An index is therefore also
+//! discarded when the queue's `cversion`, which counts creations and deletions, is ahead of the
+//! events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-use zk_wire::Code;
 use zk_wire::watch::event;
+use zk_wire::{Code, Stat};
 
 use super::queue_listing::{CLAIMS, QueueListing};
 use super::waiting::RetryDeadline;
@@ -54,6 +58,13 @@ struct IndexState {
     changes: Vec<(String, bool)>,
     /// The length of the queue at the last use.
     length: usize,
+    /// The `czxid` of the queue that was listed.
+    czxid: i64,
+    /// The queue's `cversion` according to the listing and the counted events.
+    cversion: i32,
+    /// The zxids of the events for the queue's children that `cversion` does not count yet. Servers
+    /// before ZooKeeper 3.9 send -1, so a busy queue's events can be counted too early or twice.
+    uncounted_zxids: VecDeque<i64>,
 }
 
 impl QueueIndex {
@@ -64,12 +75,13 @@ impl QueueIndex {
         deadline: RetryDeadline,
     ) -> Result<Option<Arc<QueueIndex>>> {
         let stat = none_if_missing(deadline.run(client, || calls::exists(dir, false)))?;
-        let length = stat.map_or(0, |stat| stat.num_children as usize);
+        let stat = stat.unwrap_or_default();
+        let length = stat.num_children as usize;
         let indexes: &QueueIndexes = client.queue_indexes();
         {
             let mut by_path = locked(&indexes.by_path);
             match by_path.get(dir) {
-                Some(index) if index.is_running() && length > LONG_QUEUE_ITEMS / 2 => {
+                Some(index) if length > LONG_QUEUE_ITEMS / 2 && index.is_complete(&stat) => {
                     return Ok(Some(index.clone()));
                 }
                 _ => by_path.remove(dir),
@@ -123,28 +135,43 @@ impl QueueIndex {
     /// Sets the watch before it lists the queue, so that no change is missed.
     fn load(&self, client: &Client, deadline: RetryDeadline) -> Result<()> {
         deadline.run_watching(client, &self.watcher, || calls::add_watch(&self.dir, WATCH_MODE))?;
-        let list = |path| deadline.run(client, || calls::children(path, false));
+        let (names, stat) = deadline.run(client, || calls::children2(&self.dir, false))?;
         let claims_dir = format!("{}/{CLAIMS}", self.dir);
-        let listing = QueueListing::new(list(&self.dir)?, none_if_missing(list(&claims_dir))?);
+        let claims = none_if_missing(deadline.run(client, || calls::children(&claims_dir, false)))?;
+        let listing = QueueListing::new(names, claims);
         if let Some(state) = &mut *locked(&self.state) {
             state.listing = listing;
+            state.czxid = stat.czxid;
+            state.cversion = stat.cversion;
+            state.uncounted_zxids.retain(|zxid| !(0..=stat.pzxid).contains(zxid));
         }
         Ok(())
     }
 
-    fn is_running(&self) -> bool {
-        locked(&self.state).is_some()
+    /// Returns whether the index is running, and has seen every change that `stat` counts.
+    fn is_complete(&self, stat: &Stat) -> bool {
+        let Some(state) = &mut *locked(&self.state) else { return false };
+        // An event that is newer than the stat must not make up for a missing one.
+        while state.uncounted_zxids.pop_front_if(|zxid| *zxid <= stat.pzxid).is_some() {
+            state.cversion = state.cversion.wrapping_add(1);
+        }
+        // Another thread may already have passed a newer stat.
+        stat.czxid == state.czxid && stat.cversion.wrapping_sub(state.cversion) <= 0
     }
 
     fn on_event(&self, change: &WatchEvent) {
         let mut guard = locked(&self.state);
         let Some(state) = &mut *guard else { return };
-        if let WatchEvent::Node { kind, path, .. } = change
-            && state.changes.len() < state.length + EXTRA_EVENTS_MAX
+        if let WatchEvent::Node { kind, path, zxid } = change
+            && state.changes.len().max(state.uncounted_zxids.len())
+                < state.length + EXTRA_EVENTS_MAX
         {
             let relative = path.strip_prefix(&self.dir).and_then(|rest| rest.strip_prefix('/'));
             if let (Some(relative), event::CREATED | event::DELETED) = (relative, *kind) {
                 state.changes.push((relative.to_owned(), *kind == event::CREATED));
+                if !relative.contains('/') {
+                    state.uncounted_zxids.push_back(*zxid);
+                }
             }
             return;
         }

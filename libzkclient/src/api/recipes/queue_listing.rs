@@ -1,6 +1,6 @@
 //! Orders the items of a queue, and knows which of them are claimed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::ops::Bound;
 
 /// The child of the queue that holds the claims.
@@ -51,11 +51,14 @@ impl QueueListing {
         }
     }
 
-    /// Returns the first unclaimed item whose name sorts after `previous`.
-    pub(super) fn next_unclaimed(&self, previous: &str) -> Option<UnclaimedItem> {
+    /// Returns the first unclaimed item whose name is not in `skipped`.
+    pub(super) fn first_unclaimed(&self, skipped: &HashSet<String>) -> Option<UnclaimedItem> {
         let claims = self.claims.as_ref();
         let is_claimed = |name| claims.is_some_and(|claims| claims.contains(name));
-        let name = names_after(&self.items, previous).find(|name| !is_claimed(name.as_str()))?;
+        let name = self
+            .items
+            .iter()
+            .find(|name| !is_claimed(name.as_str()) && !skipped.contains(*name))?;
         let later_claims = claims.into_iter().flat_map(|claims| names_after(claims, name));
         Some(UnclaimedItem {
             name: name.clone(),

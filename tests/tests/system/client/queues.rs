@@ -7,7 +7,7 @@ use zk_tests::lossy::{LossyProxy, ProxyFault, for_each_message};
 use zk_tests::wait;
 use zkclient::multi::Write;
 use zkclient::recipes::{NO_WAIT, Queue};
-use zkclient::{Acl, Client, Mode, WatcherType, perms};
+use zkclient::{Acl, Client, Code, Error, Mode, WatcherType, perms};
 
 fn add_items(client: &Client, count: usize) {
     client.create_all("/q").unwrap();
@@ -36,6 +36,69 @@ fn a_long_queue_is_listed_once_and_keeps_its_order() {
         assert_eq!(queue.take(NO_WAIT), Ok(Some(b"job".to_vec())));
     }
     assert_eq!(queue.len(), Ok(149));
+}
+
+#[test]
+fn a_consumer_that_loses_an_item_does_not_pass_an_urgent_one() {
+    let server = fixture::server();
+    let other = Client::connect_to(&server.address().to_string()).unwrap();
+    for_each_message(false, |points| {
+        let dir = format!("/{points:?}");
+        let queue = Queue::new(&other, &dir);
+        queue.put(b"head").unwrap();
+        for _ in 0..40 {
+            queue.put_with(b"backlog", 200).unwrap();
+        }
+        let compete = move || {
+            queue.take(NO_WAIT).unwrap();
+            queue.put_with(b"urgent", 0).unwrap();
+            queue.put(b"normal").unwrap();
+        };
+        let fault = ProxyFault::Call(Arc::new(compete));
+        let proxy = LossyProxy::start(&[server.address()], points, fault);
+        let client = Client::connect_to(&proxy.address.to_string()).unwrap();
+        let taken = Queue::new(&client, &dir).take(NO_WAIT).unwrap().unwrap();
+        assert!(taken == b"head" || taken == b"urgent", "{dir}: {}", taken.escape_ascii());
+        proxy.count()
+    });
+}
+
+#[test]
+fn a_long_queue_notices_an_unreadable_item() {
+    let server = fixture::server();
+    let client = Client::connect_to(&server.address().to_string()).unwrap();
+    add_items(&client, 40);
+    let queue = Queue::new(&client, "/q");
+    assert_eq!(queue.len(), Ok(40));
+    let unreadable = [Acl::new(perms::ADMIN, "world", "anyone")];
+    client.create_with("/q/entry-000-", None, &unreadable, Mode::PersistentSequential).unwrap();
+    assert_eq!(queue.len(), Ok(41));
+    assert_eq!(queue.take(NO_WAIT), Err(Error::Server(Code::NO_AUTH)));
+}
+
+/// Method: a second listing would fail because the claims become unreadable.
+#[test]
+fn competing_consumers_and_producers_cause_no_further_listing() {
+    let server = fixture::server();
+    let clients = [(); 3].map(|()| Client::connect_to(&server.address().to_string()).unwrap());
+    add_items(&clients[0], 200);
+    clients[0].create_all("/q/claims").unwrap();
+    let queues = clients.each_ref().map(|client| Queue::new(client, "/q"));
+    for queue in &queues {
+        assert_eq!(queue.len(), Ok(200));
+    }
+    let unlistable = [Acl::new(perms::ALL & !perms::READ, "world", "anyone")];
+    clients[0].set_acl("/q/claims", &unlistable, -1).unwrap();
+    std::thread::scope(|scope| {
+        for queue in queues.iter().chain(&queues) {
+            scope.spawn(|| {
+                for _ in 0..20 {
+                    queue.put(b"job").unwrap();
+                    assert_eq!(queue.take(NO_WAIT), Ok(Some(b"job".to_vec())));
+                }
+            });
+        }
+    });
 }
 
 #[test]
