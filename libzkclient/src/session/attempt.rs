@@ -66,7 +66,10 @@ impl<T, W: Clone + Eq + Hash> Session<T, W> {
         // Doubling after every timeout would let a silent minority use up the session timeout.
         let doublings = self.attempts.doublings.max(u32::from(self.attempts.round_has_timeout));
         let limit_ms = initial_ms.saturating_mul(2u64.saturating_pow(doublings));
-        let must_be_patient = self.has_global_id && self.attempts.round_has_timeout;
+        // An abandoned request to resume could arrive late, and displace the next connection.
+        let has_sent_request = self.state == State::Associating;
+        let must_be_patient =
+            self.has_global_id && (has_sent_request || self.attempts.round_has_timeout);
         if must_be_patient || self.hosts.addresses().len() < 2 {
             return limit_ms;
         }

@@ -76,11 +76,18 @@ fn a_silent_address_costs_less_than_two_seconds_unless_it_is_the_only_one() {
     assert_eq!(attempt_durations_ms(&mut opened(SessionConfig::default(), &[1]), 1), [20_000]);
 
     let identity = Identity { id: 5, ..Identity::new() };
+    let config = SessionConfig { identity, ..SessionConfig::default() };
+    assert_eq!(attempt_durations_ms(&mut opened(config, &[1, 2, 3]), 2), [1800, 20_000]);
+}
+
+#[test]
+fn a_request_to_resume_gets_its_full_share_of_the_timeout() {
+    let identity = Identity { id: 5, ..Identity::new() };
     let mut resumed = opened(SessionConfig { identity, ..SessionConfig::default() }, &[1, 2, 3]);
     resumed.on_connected(0);
     resumed.sent(resumed.output().len());
-    assert!(resumed.late_handshake(1800).is_none(), "two servers would compete for the session");
-    assert_eq!(attempt_durations_ms(&mut resumed, 2), [1800, 20_000]);
+    assert!(resumed.late_handshake(10_000).is_none(), "two servers would compete for the session");
+    assert_eq!(attempt_durations_ms(&mut resumed, 2), [10_000, 20_000]);
 }
 
 #[test]
