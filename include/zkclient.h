@@ -1452,7 +1452,8 @@ void zkc_registration_free(struct zkc_registration_t *registration);
 // ==========================================================================================
 
 // Starts caching the subtree at `path`. `told` is an optional callback for updates. `drop` frees
-// `user_data` when the cache is destroyed, or immediately if this call fails.
+// `user_data` when the cache is destroyed, or immediately if this call fails. In a callback or
+// with `ZKC_OPEN_LOOP`, this behaves like `zkc_cache_start`.
 int32_t zkc_cache_open(struct zkc_client_t *client,
                        const char *path,
                        zkc_cache_fn told,
@@ -1464,6 +1465,8 @@ int32_t zkc_cache_open(struct zkc_client_t *client,
 //
 // `on_status` is an optional callback that receives `ZKC_CURRENT`, `ZKC_STALE` or `ZKC_FAILED`.
 // Both callbacks get `user_data`. Without `ZKC_OPEN_LOOP`, they can run before this call returns.
+//
+// Check the status of this cache before you rely on `ZKC_NO_NODE`, or use `zkc_cache_subscribe`.
 int32_t zkc_cache_start(struct zkc_client_t *client,
                         const char *path,
                         zkc_cache_fn on_event,
@@ -1473,7 +1476,8 @@ int32_t zkc_cache_start(struct zkc_client_t *client,
                         struct zkc_cache_t **out);
 
 // Starts caching a subtree like `zkc_cache_start`. Each event says whether its znode was created,
-// changed or deleted, and has the new and the previous value.
+// changed or deleted, and has the new and the previous value. `zkc_cache_get` fails if its answer
+// is unknown.
 int32_t zkc_cache_subscribe(struct zkc_client_t *client,
                             const char *path,
                             zkc_cache_event_fn on_event,
@@ -1490,23 +1494,26 @@ int32_t zkc_cache_wait(const struct zkc_cache_t *cache, int64_t wait_ms);
 // `ZKC_CURRENT`, `ZKC_STALE` or `ZKC_FAILED`.
 int32_t zkc_cache_status(const struct zkc_cache_t *cache, struct zkc_status_t **out);
 
-// Reads a znode's data, stat and sorted child names from the cache, without contacting the server.
-// Returns `ZKC_NO_NODE` if the znode does not exist. On any failure, `out` receives NULL.
+// Reads a znode's data, stat and sorted child names from the cache. Returns `ZKC_NO_NODE` if the
+// znode does not exist or `path` is empty. On any failure, `out` receives NULL.
 //
-// A new cache first waits up to `call_timeout_ms` for its subtree, except in a callback or with
-// `ZKC_OPEN_LOOP`. Its callback for updates runs only after that. If the answer is unknown, the
-// result is `ZKC_INVALID_STATE` while the cache is loading, the cache's own error if it has
-// failed, `ZKC_NO_AUTH` for an unreadable znode, or `ZKC_BAD_ARGUMENTS` outside the subtree.
+// Until the subtree is loaded, this asks the server within `call_timeout_ms`, except in a callback
+// or with `ZKC_OPEN_LOOP`. The callback for updates runs only after the load. If the answer is
+// unknown, the result is `ZKC_INVALID_STATE` while the cache is loading, the cache's own error if
+// it has failed, or `ZKC_BAD_ARGUMENTS` outside the subtree. An unreadable znode gives
+// `ZKC_NO_AUTH`, but appears to be absent if it was created after the load.
+//
+// A cache from `zkc_cache_start` does not wait for a connection, and waits three seconds for a
+// reply. It returns `ZKC_NO_NODE` instead of `ZKC_INVALID_STATE` or the error of an ended session.
 int32_t zkc_cache_get(const struct zkc_cache_t *cache,
                       const char *path,
                       struct zkc_result_t **out);
 
 // Looks up the leader of the election at `path` like `zkc_leader`, but in a cache that contains
-// that path. Call it from the cache's callback to follow the leader. It waits and fails like
-// `zkc_cache_get`, and also fails if the cache has failed.
+// that path. Call it from the cache's callback to follow the leader. It never waits.
 //
-// `ZKC_NOTHING` means that no leader is known: there is none, or the cache is loading or
-// disconnected. To be sure that there is no leader, call `zkc_leader`.
+// `ZKC_NOTHING` means that no leader is known: there is none, or the cache is not current. To be
+// sure that there is no leader, call `zkc_leader`.
 int32_t zkc_cache_leader(const struct zkc_cache_t *cache,
                          const char *path,
                          struct zkc_result_t **out);

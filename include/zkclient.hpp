@@ -424,8 +424,8 @@ class Client {
                                                        count, detail::wait_ms(wait));
   }
 
-  /* Starts caching a subtree, which does not need to exist yet. The first read of the cache
-   * waits for the subtree to be loaded. */
+  /* Starts caching a subtree, which does not need to exist yet. Until the subtree is loaded,
+   * reads ask the server. In a callback or with ZKC_OPEN_LOOP, this behaves like start_cache. */
   [[nodiscard]]
   Cache cache(const std::string &path, Cache::Listener listener = {}) {
     const zkc_cache_fn forward = [](std::int32_t kind, const char *changed_path,
@@ -458,7 +458,8 @@ class Client {
                                                      detail::bytes(data), data.size());
   }
   /* Starts caching a subtree. `on_status` receives ZKC_CURRENT, ZKC_STALE or ZKC_FAILED. Without
-   * ZKC_OPEN_LOOP, both listeners can run before this call returns. */
+   * ZKC_OPEN_LOOP, both listeners can run before this call returns. Check the status of this cache
+   * before you rely on a missing znode, or use subscribe_cache. */
   [[nodiscard]]
   Cache start_cache(const std::string &path, Cache::Listener on_event = {},
                     RecipeListener on_status = {}) {
@@ -471,7 +472,8 @@ class Client {
                             std::move(on_status));
   }
   /* Starts caching a subtree like start_cache. Each event says whether its znode was created,
-   * changed or deleted, and has the new and the previous value. */
+   * changed or deleted, and has the new and the previous value. Cache::get throws if its answer
+   * is unknown. */
   [[nodiscard]]
   Cache subscribe_cache(const std::string &path, Cache::EventListener on_event,
                         RecipeListener on_status = {}) {

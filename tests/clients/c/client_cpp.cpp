@@ -452,6 +452,29 @@ static void a_passed_deadline_fails_at_once(zkc::Client &client, const std::stri
   CHECK(!client.exists("/late"));
 }
 
+static void a_started_cache_can_be_read_in_any_state(const std::string &server,
+                                                     const std::string &nobody) {
+  for (const std::uint32_t flags : {0u, std::uint32_t{ZKC_OPEN_LOOP}}) {
+    zkc::Options options;
+    options.servers = nobody;
+    options.flags = flags;
+    options.call_timeout = 1ms;
+    auto client = zkc::Client::open(options);
+    const auto started = client.start_cache("/");
+    CHECK(!started.leader("/election") && !started.get("/peers"));
+    const auto subscribed = client.subscribe_cache("/", {});
+    CHECK(!subscribed.leader("/election"));
+    CHECK(failure([&] { subscribed.get("/peers"); }).code() == ZKC_INVALID_STATE);
+  }
+
+  zkc::Client client(server);
+  client.create("/started", "value");
+  const auto cache = client.start_cache("/started");
+  CHECK(cache.get("/started")->data == "value" && !cache.get("") && cache.wait_ready());
+  client.close();
+  CHECK(!cache.leader("/started") && !cache.get("/started/missing"));
+}
+
 static int dropped = 0;
 
 // A C program that passes NULL for the handle's address still gets its data dropped.
@@ -478,6 +501,7 @@ int main(int argc, char **argv) {
   holding(client, other);
   a_lock_keeps_its_client_open(server, other);
   a_passed_deadline_fails_at_once(client, nobody);
+  a_started_cache_can_be_read_in_any_state(server, nobody);
   losing(other, "/lost-lock", client.lock("/lost-lock"));
   losing(other, "/lost-permit", client.semaphore("/lost-permit", 2));
   losing(other, "/lost-election", client.elect("/lost-election", "me"));

@@ -97,10 +97,10 @@ async fn worker_failure(worker: &mut Option<Worker>) -> String {
 fn describe_peers(cache: &Cache) -> String {
     // Reading a cache that has not loaded yet would block the runtime's thread.
     if cache.is_current()
-        && let Ok(leader) = cache.leader("/election")
         && let Ok(peers) = cache.children("/peers")
     {
-        let name = leader.as_ref().map_or(&b"none"[..], |(name, _term)| name);
+        let leader = cache.leader("/election");
+        let name = leader.as_ref().map_or(&b"unknown"[..], |(name, _term)| name);
         return format!("leader: {}, peers: {}", String::from_utf8_lossy(name), peers.join(" "));
     }
     "leader and peers: unknown".to_owned()

@@ -175,7 +175,7 @@ impl Client {
         Ok(())
     }
 
-    pub(super) fn check_may_block(&self) -> Result<()> {
+    pub(crate) fn check_may_block(&self) -> Result<()> {
         self.check_same_process()?;
         if dispatch::in_callback() || self.shared.handle.kind.lane.is_none() {
             return Err(Error::InCallback);

@@ -5,13 +5,16 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use zk_wire::Stat;
+
 use super::cache_state::{
     CacheEvent, CacheNotification, CacheRead, CacheState, CacheStatus, ReadPurpose,
 };
 use super::cache_tree::Cached;
-use super::waiting::RetryDeadline;
+use super::waiting::{RetryDeadline, is_unanswered};
 use crate::api::calls::{self, AddWatchMode};
 use crate::api::client::{Client, Watcher, WatcherRole, deadline, wait};
+use crate::api::convenience::none_if_missing;
 use crate::error::{Error, Result};
 use crate::runtime::listener::ListenerSlot;
 use crate::runtime::states::States;
@@ -20,6 +23,9 @@ use crate::runtime::tasks::wake_task;
 use crate::state::{State, WatchEvent};
 
 const WATCH_MODE: AddWatchMode = AddWatchMode::PersistentRecursive;
+
+/// A znode and the sorted names of its children, or `None` if the znode does not exist.
+type NodeWithChildren = Option<(Cached, Vec<String>)>;
 
 /// An in-memory copy of a subtree, which can be read without contacting the server.
 ///
@@ -33,14 +39,17 @@ const WATCH_MODE: AddWatchMode = AddWatchMode::PersistentRecursive;
 ///
 /// # Unknown answers
 ///
-/// A cache never reports a znode as absent because it has not read it. A read waits up to the call
-/// timeout for the first load, and fails with:
+/// A cache does not report a znode as absent because it is still loading. Until the first load has
+/// finished, a read of one znode asks the server. [`Cache::paths`], [`Cache::len`] and
+/// [`Cache::is_empty`] wait for that load, so do not call them with a mutex that a callback needs.
+/// A read fails with:
 ///
-/// - [`Error::CacheNotReady`] if that time runs out, or if it cannot wait because it runs in a
-///   callback or on a [`Driver`](crate::Driver). The listener for changes runs only after the load.
+/// - [`Error::CacheNotReady`] if the call timeout runs out, or if it cannot wait because it runs in
+///   a callback or on a [`Driver`](crate::Driver). The listener for changes runs after the load.
 /// - The error of [`CacheStatus::Failed`] if the cache has failed, and does not have the znode.
 /// - [`Error::BadArgument`] if the path is outside the cached subtree.
-/// - `NO_AUTH` if the load was not allowed to read the znode.
+/// - `NO_AUTH` if the load was not allowed to read the znode. The server does not report an
+///   unreadable znode that is created after the load, so such a znode appears to be absent.
 ///
 /// # Lifetime
 ///
@@ -216,7 +225,11 @@ impl Cache {
     ///
     /// Fails if the [answer is unknown](Cache#unknown-answers).
     pub fn get(&self, path: &str) -> Result<Option<Cached>> {
-        Ok(self.loaded_state(path)?.nodes_at(path)?.get(path).cloned())
+        self.check_covers(path)?;
+        if let Some(answer) = self.read_while_loading(path, self.call_timeout()) {
+            return Ok(answer?.map(|(node, _)| node));
+        }
+        Ok(self.shared.lock_state().nodes_at(path)?.get(path).cloned())
     }
 
     /// Returns the sorted names of a znode's cached children. A missing znode has none.
@@ -225,7 +238,11 @@ impl Cache {
     ///
     /// Fails if the [answer is unknown](Cache#unknown-answers).
     pub fn children(&self, path: &str) -> Result<Vec<String>> {
-        Ok(self.loaded_state(path)?.nodes_at(path)?.children(path))
+        self.check_covers(path)?;
+        if let Some(answer) = self.read_while_loading(path, self.call_timeout()) {
+            return Ok(answer?.map(|(_, names)| names).unwrap_or_default());
+        }
+        Ok(self.shared.lock_state().nodes_at(path)?.children(path))
     }
 
     /// Returns a znode and the sorted names of its children, as of the same moment.
@@ -234,27 +251,35 @@ impl Cache {
     ///
     /// Fails if the [answer is unknown](Cache#unknown-answers).
     pub fn get_with_children(&self, path: &str) -> Result<Option<(Cached, Vec<String>)>> {
-        let state = self.loaded_state(path)?;
+        self.get_within(path, self.call_timeout())
+    }
+
+    /// Works like [`Cache::get_with_children`] with another time limit. With a `wait` of zero, only
+    /// a connected server is asked, and it gets the minimum time for its replies.
+    pub(crate) fn get_within(
+        &self,
+        path: &str,
+        wait: Option<Duration>,
+    ) -> Result<NodeWithChildren> {
+        self.check_covers(path)?;
+        if let Some(answer) = self.read_while_loading(path, wait) {
+            return answer;
+        }
+        let state = self.shared.lock_state();
         let nodes = state.nodes_at(path)?;
         Ok(nodes.get(path).map(|node| (node.clone(), nodes.children(path))))
     }
 
-    /// Returns the name and term of the leader of an election in the cached subtree, or `None` if
-    /// there is no candidate.
+    /// Returns the name and term of the leader of an election in the cached subtree.
     ///
-    /// To follow the leader, call this whenever either listener runs. The client must be allowed to
-    /// read the znodes of all candidates, because the server does not report changes to other
-    /// znodes.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the [answer is unknown](Cache#unknown-answers). Unlike the other reads, this also
-    /// fails while the cache is not current, or has yet to read the leader's znode.
-    pub fn leader(&self, election_path: &str) -> Result<Option<(Vec<u8>, i64)>> {
-        self.shared.client.check_same_process()?;
-        let state = self.loaded_state(election_path)?;
+    /// Returns `None` if there is no leader, or if the cache is not current. To follow the leader,
+    /// call this whenever either listener runs. The client must be allowed to read the znodes of
+    /// all candidates, because the server does not report changes to other znodes.
+    pub fn leader(&self, election_path: &str) -> Option<(Vec<u8>, i64)> {
+        self.shared.client.check_same_process().ok()?;
+        let state = self.shared.lock_state();
         let leader = state.first_contender(election_path)?;
-        Ok(leader.map(|node| (node.data.as_deref().unwrap_or_default().to_vec(), node.stat.czxid)))
+        Some((leader.data.as_deref().unwrap_or_default().to_vec(), leader.stat.czxid))
     }
 
     /// Returns the sorted paths of all cached znodes.
@@ -264,7 +289,7 @@ impl Cache {
     /// Fails if the [answer is unknown](Cache#unknown-answers).
     pub fn paths(&self) -> Result<Vec<String>> {
         let root = &self.shared.root;
-        Ok(self.loaded_state(root)?.nodes_at(root)?.iter().map(|(path, _)| path.clone()).collect())
+        Ok(self.loaded_state()?.nodes_at(root)?.iter().map(|(path, _)| path.clone()).collect())
     }
 
     /// Returns the number of cached znodes.
@@ -274,7 +299,7 @@ impl Cache {
     /// Fails if the [answer is unknown](Cache#unknown-answers).
     pub fn len(&self) -> Result<usize> {
         let root = &self.shared.root;
-        Ok(self.loaded_state(root)?.nodes_at(root)?.iter().len())
+        Ok(self.loaded_state()?.nodes_at(root)?.iter().len())
     }
 
     /// Returns whether the cache contains no znodes.
@@ -286,9 +311,13 @@ impl Cache {
         Ok(self.len()? == 0)
     }
 
-    /// Checks that the cache covers `path`, and waits for the first load if the caller may block.
-    fn loaded_state(&self, path: &str) -> Result<MutexGuard<'_, CacheState>> {
-        let CacheShared { client, root, progressed, .. } = &*self.shared;
+    fn call_timeout(&self) -> Option<Duration> {
+        let timeout_ms = self.shared.client.call_timeout_ms();
+        (timeout_ms > 0).then(|| Duration::from_millis(timeout_ms))
+    }
+
+    fn check_covers(&self, path: &str) -> Result<()> {
+        let CacheShared { client, root, .. } = &*self.shared;
         client.server_path(path, false)?;
         let rest = path.strip_prefix(root.trim_end_matches('/'));
         if !rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
@@ -297,6 +326,39 @@ impl Cache {
                 format!("{path:?} is outside the cache of {root}"),
             ));
         }
+        Ok(())
+    }
+
+    /// Reads a znode from the server during the first load. Returns `None` if the cache must answer.
+    ///
+    /// Waiting for the load could deadlock, because it runs on the callback thread, where another
+    /// listener may need a mutex that the caller holds.
+    fn read_while_loading(
+        &self,
+        path: &str,
+        wait: Option<Duration>,
+    ) -> Option<Result<NodeWithChildren>> {
+        let client = &self.shared.client;
+        let is_loading = || self.shared.lock_state().awaits_first_load();
+        if !is_loading()
+            || client.check_may_block().is_err()
+            || wait == Some(Duration::ZERO) && !client.state().is_connected()
+        {
+            return None;
+        }
+        let deadline = match wait.and_then(|wait| Instant::now().checked_add(wait)) {
+            Some(end) => RetryDeadline::Overall { end },
+            None => RetryDeadline::Unlimited,
+        };
+        match none_if_missing(read_from_server(client, path, deadline)) {
+            Err(error) if is_unanswered(&error) || matches!(error, Error::Busy { .. }) => None,
+            answer => is_loading().then_some(answer),
+        }
+    }
+
+    /// Waits for the first load if the caller may block.
+    fn loaded_state(&self) -> Result<MutexGuard<'_, CacheState>> {
+        let CacheShared { client, progressed, .. } = &*self.shared;
         let mut state = self.shared.lock_state();
         if state.awaits_first_load() && client.check_may_block().is_ok() {
             let until = deadline(client.call_timeout_ms());
@@ -474,6 +536,24 @@ impl CacheShared {
             }
         }
     }
+}
+
+/// Reads a znode and the sorted names of its children. The stat agrees with both.
+fn read_from_server(
+    client: &Client,
+    path: &str,
+    deadline: RetryDeadline,
+) -> Result<(Cached, Vec<String>)> {
+    let (data, mut stat) = deadline.run(client, || calls::get(path, false))?;
+    let mut names = Vec::new();
+    if stat.num_children != 0 {
+        let listed;
+        (names, listed) = deadline.run(client, || calls::children2(path, false))?;
+        names.sort_unstable();
+        let Stat { cversion, num_children, pzxid, .. } = listed;
+        stat = Stat { cversion, num_children, pzxid, ..stat };
+    }
+    Ok((Cached { data: data.map(Arc::from), stat }, names))
 }
 
 /// Returns a watcher that calls `on_event` for as long as the cache exists.

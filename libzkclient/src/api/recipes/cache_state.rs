@@ -199,9 +199,13 @@ impl CacheState {
 
     /// Returns the znodes, unless it is unknown whether `path` is among them.
     pub(super) fn nodes_at(&self, path: &str) -> Result<&CacheTree> {
-        let has_failed = matches!(self.status, CacheStatus::Failed(_));
-        if !self.has_loaded || has_failed && self.nodes.get(path).is_none() {
-            return Err(self.reason_for_unknown());
+        if let CacheStatus::Failed(error) = &self.status
+            && (!self.has_loaded || self.nodes.get(path).is_none())
+        {
+            return Err(error.clone());
+        }
+        if !self.has_loaded {
+            return Err(Error::CacheNotReady);
         }
         let is_denied = |path| matches!(self.unread.get(path), Some((UnreadReason::Denied, _)));
         // A readable znode can be created below an unreadable one, and is then cached.
@@ -211,23 +215,15 @@ impl CacheState {
         if is_hidden { Err(Error::Server(Code::NO_AUTH)) } else { Ok(&self.nodes) }
     }
 
-    /// Returns the znode of the first contender below `path`. Fails unless it is certain.
-    pub(super) fn first_contender(&self, path: &str) -> Result<Option<&Cached>> {
+    /// Returns the znode of the first contender below `path`, if it is certain.
+    pub(super) fn first_contender(&self, path: &str) -> Option<&Cached> {
         if self.status != CacheStatus::Current && self.phase != CachePhase::Loaded {
-            return Err(self.reason_for_unknown());
+            return None;
         }
-        let mut names = self.nodes_at(path)?.children(path);
+        let mut names = self.nodes_at(path).ok()?.children(path);
         names.extend(child_names(&self.unread, path));
-        let Some(first) = sorted_contenders(names).into_iter().next() else { return Ok(None) };
-        let first = child_path(path, &first);
-        self.nodes_at(&first)?.get(&first).ok_or(Error::CacheNotReady).map(Some)
-    }
-
-    fn reason_for_unknown(&self) -> Error {
-        match &self.status {
-            CacheStatus::Failed(error) => error.clone(),
-            _ => Error::CacheNotReady,
-        }
+        let first = child_path(path, sorted_contenders(names).first()?);
+        self.nodes_at(&first).ok()?.get(&first)
     }
 
     /// Returns whether the watch is still needed. If so, the caller must request it.

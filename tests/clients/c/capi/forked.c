@@ -56,7 +56,7 @@ static void check_inherited_recipes(void) {
     CHECK(zkc_contender_state(contender) == ZKC_LOST);
     CHECK(zkc_registration_state(registration) == ZKC_FAILED);
     CODE(ZKC_API_ERROR, zkc_cache_wait(cache, 0));
-    CODE(ZKC_API_ERROR, zkc_cache_leader(cache, "/contender", &leader));
+    CODE(ZKC_NOTHING, zkc_cache_leader(cache, "/contender", &leader));
     CODE(ZKC_API_ERROR, zkc_contender_open(client, "/a", ZKC_LOCK_EXCLUSIVE, 0, NULL, 0, &another));
     CODE(ZKC_API_ERROR, zkc_contender_rejoin(contender));
     CODE(ZKC_API_ERROR, zkc_contender_on_change(contender, NULL, NULL, NULL));

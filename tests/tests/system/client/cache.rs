@@ -71,6 +71,28 @@ fn a_drop_stops_the_load() {
 }
 
 #[test]
+fn a_first_read_does_not_need_the_callback_thread() {
+    let server = fixture::server();
+    let client = settings(&server).connect().unwrap();
+    add_children(&client, 2);
+    let (release, released) = channel::<()>();
+    let released = std::sync::Mutex::new(released);
+    let blocker = Watcher::new(move |_| _ = released.lock().unwrap().recv());
+    client.run_watching(calls::exists("/c", true), Some(blocker)).unwrap();
+    client.write("/c", "value").unwrap();
+
+    let (cache, _) = open(&client, "/c");
+    assert_eq!(cache.leader("/c"), None);
+    assert_eq!(cache.get("/c/missing"), Ok(None));
+    assert_eq!(cache.children("/c").unwrap(), ["n-lock-0000000000", "n-lock-0000000001"]);
+    let early = cache.get_with_children("/c").unwrap();
+    assert!(!cache.is_current());
+    drop(release);
+    assert_eq!(cache.wait_ready(DEADLINE), Ok(true));
+    assert_eq!(cache.get_with_children("/c"), Ok(early));
+}
+
+#[test]
 fn the_stat_of_a_parent_follows_its_children() {
     let server = fixture::server();
     let client = settings(&server).connect().unwrap();
@@ -155,19 +177,18 @@ fn a_cache_on_a_driver_names_the_leader_only_when_it_is_certain() {
     let cache = Cache::new(driver.client(), "/c").unwrap();
     assert_eq!(cache.wait_ready(Duration::ZERO), Ok(false));
     assert_eq!(cache.get("/c"), Err(Error::CacheNotReady));
-    assert_eq!(cache.leader("/c"), Err(Error::CacheNotReady));
+    assert_eq!(cache.leader("/c"), None);
     assert_eq!(cache.wait_ready(DEADLINE), Err(Error::InCallback));
-    drive_until(&mut driver, || cache.leader("/c").is_ok());
+    drive_until(&mut driver, || cache.leader("/c").is_some());
     assert_eq!(cache.wait_ready(DEADLINE), Ok(true));
     let first = "/c/n-lock-0000000000";
     let term = writer.exists(first, false).unwrap().czxid;
-    assert_eq!(cache.leader("/c"), Ok(Some((b"name".to_vec(), term))));
+    assert_eq!(cache.leader("/c"), Some((b"name".to_vec(), term)));
 
     writer.remove(first).unwrap();
     drive_until(&mut driver, || cache.get(first).unwrap().is_none());
-    let denied = Error::Server(Code::NO_AUTH);
-    assert_eq!(cache.leader("/c"), Err(denied.clone()));
-    assert_eq!(cache.get("/c/a-lock-0000000001/below"), Err(denied));
+    assert_eq!(cache.leader("/c"), None);
+    assert_eq!(cache.get("/c/a-lock-0000000001/below"), Err(Error::Server(Code::NO_AUTH)));
 }
 
 #[test]
