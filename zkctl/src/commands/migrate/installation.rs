@@ -118,6 +118,8 @@ pub fn check_config(agent: &Path, file: &Path, options: &[String]) -> Command {
 pub struct ServingStatus {
     pub mode: ServerMode,
     pub znodes: Option<u64>,
+    /// The number of client connections, including the one that has asked.
+    pub connections: Option<i64>,
     pub zxid: Option<Zxid>,
     pub program: ServerProgram,
     /// The version number, such as `3.8.0`.
@@ -146,7 +148,14 @@ impl ServingStatus {
         let program =
             if status.is_zk_agent() { ServerProgram::ZkAgent } else { ServerProgram::ZooKeeper };
         let release = version.chars().take_while(|c| c.is_ascii_digit() || *c == '.').collect();
-        Some(ServingStatus { mode, znodes: status.znodes, zxid: status.zxid, program, release })
+        Some(ServingStatus {
+            mode,
+            znodes: status.znodes,
+            connections: status.connections,
+            zxid: status.zxid,
+            program,
+            release,
+        })
     }
 
     fn release_numbers(&self) -> Vec<u32> {

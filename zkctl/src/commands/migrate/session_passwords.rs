@@ -1,8 +1,9 @@
 //! Moves the sessions to passwords that ZooKeeper accepts, before a rollback stops zk-agent.
 
 use zk_wire::connect::session_password;
+use zk_wire::status::ServerMode;
 
-use super::installation::ServerInstallation;
+use super::installation::{ServerInstallation, ServingStatus};
 use super::newest_data::ServerProgram;
 use super::steps::print_progress;
 use crate::base::failure::{CommandFailure, Result, exit};
@@ -13,10 +14,10 @@ use crate::session::context::CommandContext;
 
 const FORCE_HINT: &str = "or add --force to let those sessions expire";
 
-/// Fails if the server issues secret passwords, and has no admin socket on which to change that.
+/// Fails if clients may have secret passwords, and the server has no admin socket on which to change that.
 pub fn check_is_changeable(ctx: &CommandContext<'_>, server: &ServerInstallation) -> Result<()> {
     if server.admin_socket(ctx).is_some_and(|client| client.report().is_ok())
-        || !issues_secret_passwords(ctx, server)
+        || !may_have_secret_passwords(ctx, server)
     {
         return Ok(());
     }
@@ -29,8 +30,12 @@ pub fn check_is_changeable(ctx: &CommandContext<'_>, server: &ServerInstallation
     Err(CommandFailure::new(exit::UNCONFIRMED, message))
 }
 
-fn issues_secret_passwords(ctx: &CommandContext<'_>, server: &ServerInstallation) -> bool {
-    if server.srvr(ctx).is_none_or(|status| status.program != ServerProgram::ZkAgent) {
+fn may_have_secret_passwords(ctx: &CommandContext<'_>, server: &ServerInstallation) -> bool {
+    let may_have_clients = |status: ServingStatus| {
+        status.program == ServerProgram::ZkAgent
+            && (status.mode != ServerMode::Standalone || status.connections > Some(1))
+    };
+    if !server.srvr(ctx).is_some_and(may_have_clients) {
         return false;
     }
     ClientSession::open(&server.connect_options(ctx)).is_ok_and(|session| {

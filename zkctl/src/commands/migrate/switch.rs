@@ -353,6 +353,7 @@ mod tests {
     #[test]
     fn only_missing_txns_fail_a_migration() {
         let after = ServingStatus {
+            connections: None,
             mode: ServerMode::Standalone,
             znodes: None,
             zxid: Some(Zxid(7)),
