@@ -406,10 +406,12 @@ pub fn handshake(rng: &mut Rng, seen: &ReferenceState, has_session: bool) -> Pla
         ]),
     };
     let ahead = seen.zxid + 1_000_000;
+    // Only zk-agent logs a longer timeout, so a session resumes with the shortest one.
+    let timeout_ms_max = if matches!(session, SessionChoice::Own) { 1 } else { i32::MAX };
     PlannedHandshake {
         session,
         password,
-        timeout_ms: *rng.pick(&[0, -1, 1, 700_000, 650_000, i32::MAX]),
+        timeout_ms: timeout_ms_max.min(*rng.pick(&[0, -1, 1, 700_000, 650_000, i32::MAX])),
         last_zxid: *rng.weighted(&[(10, 0), (5, seen.zxid), (1, -1), (1, ahead)]),
         read_only: *rng.weighted(&[(6, Some(false)), (3, None), (1, Some(true))]),
         version: *rng.weighted(&[(9, 0), (1, 7)]),

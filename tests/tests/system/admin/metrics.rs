@@ -41,8 +41,8 @@ fn metrics_count_what_clients_have_done() {
         ("zk_agent_requests_total{op=\"create\"}", 6.0),
         ("zk_agent_commit_seconds_count{stage=\"total\"}", 8.0),
         ("zk_agent_role{role=\"standalone\"}", 1.0),
-        // Four parents and `/zookeeper/config` are wide.
-        ("zk_agent_memory_bytes{kind=\"znodes\"}", (9.0 + 5.0) * 56.0),
+        // One chunk of slots is allocated for all znodes, and one for the wide ones.
+        ("zk_agent_memory_bytes{kind=\"znodes\"}", 2.0 * 1024.0 * 56.0),
     ] {
         assert_eq!(admin.metric(sample), Some(value), "{sample}");
     }
