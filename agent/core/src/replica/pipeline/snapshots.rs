@@ -240,7 +240,7 @@ impl CommitPipeline {
     #[inline]
     pub fn has_saved_too_much(&self, config: &Config) -> bool {
         // Only the tree's budget follows a limit that is set while the server is running.
-        let budget_share = usize::try_from(config.tree_bytes_max / 16).unwrap_or(usize::MAX);
+        let budget_share = usize::try_from(config.tree_bytes_max / 8).unwrap_or(usize::MAX);
         let allowed_bytes = config.pending_bytes_max.saturating_mul(2).min(budget_share);
         let excess_bytes = self.tree.saved_bytes().saturating_sub(allowed_bytes) as u64;
         excess_bytes > 0 && self.tree.weight() + excess_bytes > config.tree_bytes_max
