@@ -208,8 +208,7 @@ pub enum CliCommand {
     /// Create a znode
     #[command(alias = "touch")]
     Create(create::CreateArgs),
-    /// Create a znode. With -p, it may already exist
-    #[command(hide = true)]
+    /// Like create, but -p accepts an existing znode
     Mkdir(create::CreateArgs),
     /// Edit the data of a znode in $VISUAL or $EDITOR
     #[command(after_help = notes::EDIT)]

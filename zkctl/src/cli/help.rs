@@ -7,7 +7,7 @@ const COLUMNS: usize = 80;
 
 /// The help headings and their commands. Any other command is listed as a zkCli.sh command.
 pub const GROUPS: [(&str, &str); 8] = [
-    ("Znodes", "get set create edit rm stat acl quota multi"),
+    ("Znodes", "get set create mkdir edit rm stat acl quota multi"),
     ("Subtrees", "ls tree find du export import cp mv diff ephemerals"),
     ("Changes and coordination", "history undelete watch wait lock elect"),
     ("Checking servers", "health top sessions members config srvr word sync safe-to-stop"),
