@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use zk_config::packaged_unit::{CREDENTIALS_VARIABLE, SERVICE_CONFIG};
+use zk_config::source::service_state_dir;
 
 use crate::settings::offline::{self, OfflineToolSettings};
 use crate::settings::{SettingError, SettingsSource, own_id};
@@ -56,10 +57,4 @@ fn state_dir() -> Option<PathBuf> {
         return Some(PathBuf::from(home).join("zk-agent"));
     }
     variable("HOME").map(|home| PathBuf::from(home).join(".local/state/zk-agent"))
-}
-
-/// Returns the state directory that the service manager has provided, if any.
-pub fn service_state_dir() -> Option<PathBuf> {
-    let list = std::env::var_os("STATE_DIRECTORY").filter(|list| !list.is_empty())?;
-    std::env::split_paths(&list).next()
 }

@@ -5,10 +5,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use nix::unistd::{AccessFlags, Uid, User, eaccess, geteuid};
+use zk_config::source::service_state_dir;
 use zk_config::stored_data::{MIGRATION_ORIGIN, MIGRATION_UNIT, ZOOKEEPER_GUARD};
 
 use super::ServerError;
-use crate::commands::config_source::service_state_dir;
 use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::directory::log_extent::LogExtentRecord;
 use crate::disk::directory::paths::{AGENT_DIR, DataPaths, ZOOKEEPER_DIR};

@@ -28,6 +28,12 @@ pub struct SettingsSource {
     pub check_scope: Option<ErrorScope>,
 }
 
+/// Returns the state directory that the service manager has provided, if any.
+pub fn service_state_dir() -> Option<PathBuf> {
+    let list = std::env::var_os("STATE_DIRECTORY").filter(|list| !list.is_empty())?;
+    std::env::split_paths(&list).next()
+}
+
 impl SettingsSource {
     /// Reads the Java options and their option files. `variable` looks up an environment variable.
     pub fn of_java_options(variable: impl Fn(&str) -> String) -> SettingsSource {

@@ -15,9 +15,6 @@ use super::interrupt;
 use super::process_tree::{self, SHORT_GRACE_PERIOD, descendants};
 use super::supervisor;
 
-/// How long to wait for a command to exit after SIGTERM before sending SIGKILL.
-pub const GRACE_PERIOD: Duration = Duration::from_secs(5);
-
 /// A running child command, together with the processes that it has started.
 pub struct ChildJob {
     /// The supervisor, which exits with the code of the command.

@@ -8,6 +8,8 @@ use nix::unistd::Pid;
 
 use super::interrupt::POLL_INTERVAL;
 
+/// How long to wait for a command to exit after SIGTERM before sending SIGKILL.
+pub const GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// The time between SIGTERM and SIGKILL if the next holder of a lock may already be running. It
 /// lets a program such as `docker run` or `sudo` pass the signal on.
 pub const SHORT_GRACE_PERIOD: Duration = Duration::from_millis(200);

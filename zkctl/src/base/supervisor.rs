@@ -13,10 +13,9 @@ use nix::sys::prctl::set_child_subreaper;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, wait, waitpid};
 use nix::unistd::{Pid, getppid};
 
-use super::child_job::GRACE_PERIOD;
 use super::failure::{CommandFailure, Result, exit};
 use super::interrupt::{self, POLL_INTERVAL};
-use super::process_tree::{self, SHORT_GRACE_PERIOD};
+use super::process_tree::{self, GRACE_PERIOD, SHORT_GRACE_PERIOD};
 
 /// The name under which the executable acts as the supervisor.
 pub const PROGRAM_NAME: &str = "lock-supervisor";

@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use zkclient::calls;
 use zkclient::recipes::{AcquireError, Held, Holding};
 
-use crate::base::child_job::{ChildJob, GRACE_PERIOD};
+use crate::base::child_job::ChildJob;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::base::host;
-use crate::base::process_tree::SHORT_GRACE_PERIOD;
+use crate::base::process_tree::{GRACE_PERIOD, SHORT_GRACE_PERIOD};
 use crate::output::acl_text;
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;

@@ -6,18 +6,19 @@
 //! A multi cannot set a sequence counter or a version, so znodes that need one get a separate
 //! request. These requests are pipelined unless an existing znode among them must stop the copy.
 //!
-//! No step exposes data to a client that the final ACL excludes. See [`interim_acl`].
+//! No step exposes data to a client that the final ACL excludes. See [`crate::tree::interim_acl`].
+
+mod existing;
 
 use zk_wire::{Acl, Code, perms};
 use zkclient::calls::Mode;
 use zkclient::multi::{Outcome, Write};
 
+use self::existing::AclUpdateOrder;
 use crate::base::failure::{CommandFailure, Result, exit};
 use crate::output::printer::print_notice;
 use crate::session::client_session::ClientSession;
-use crate::tree::interim_acl::{
-    self, AWAITS_CHILDREN, AWAITS_DATA, grants_everyone, is_interim, reveals_more,
-};
+use crate::tree::interim_acl::{AWAITS_CHILDREN, AWAITS_DATA, grants_everyone, is_interim};
 use crate::tree::pipeline::pipelined;
 use crate::tree::restricted_parents::check_without_login;
 use crate::tree::sequence_counters::{self, SequenceCounters};
@@ -73,23 +74,6 @@ impl BatchEntry {
     fn can_be_restored(&self) -> bool {
         self.node.mode != Mode::Ephemeral && !self.node.mode.is_sequential()
     }
-}
-
-/// The point at which an existing znode's ACL must be changed, relative to writing its data.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum AclUpdateOrder {
-    Unchanged,
-    /// The data can be written before the ACL is set.
-    AfterData,
-    /// The ACL must be restricted first, because the current ACL could reveal the new data.
-    BeforeData,
-}
-
-/// How an existing znode differs from the one to be written.
-#[derive(Clone, Copy)]
-struct ExistingZnode {
-    acl_change: AclUpdateOrder,
-    has_same_data: bool,
 }
 
 /// A batching writer that recreates znodes through a session.
@@ -296,28 +280,6 @@ impl<'a> SubtreeWriter<'a> {
         self.write_runs(&batch, is_restored)
     }
 
-    fn extend_plan(&mut self, batch: Vec<BatchEntry>) -> Result<()> {
-        for (existing, BatchEntry { path, .. }) in
-            self.probe_existing(&batch)?.into_iter().zip(batch)
-        {
-            let action = match (existing, self.existing) {
-                (None, _) => "create",
-                (Some(_), OnExistingZnode::Refuse) => return Err(already_exists(&path)),
-                (
-                    Some(ExistingZnode {
-                        acl_change: AclUpdateOrder::Unchanged,
-                        has_same_data: true,
-                    }),
-                    _,
-                )
-                | (Some(_), OnExistingZnode::Skip) => continue,
-                (Some(_), OnExistingZnode::Overwrite) => "overwrite",
-            };
-            self.summary.plan.get_or_insert_default().push((action, path));
-        }
-        Ok(())
-    }
-
     /// Writes a batch in multis. If `is_restored`, they leave out the znodes that are not plain.
     fn write_runs(&mut self, batch: &[BatchEntry], is_restored: bool) -> Result<()> {
         for run in batch.chunk_by(|a, b| !is_restored || a.is_plain() && b.is_plain()) {
@@ -361,48 +323,6 @@ impl<'a> SubtreeWriter<'a> {
             self.deferred_acls.push((entry.path.clone(), entry.node.acl.clone()));
         }
         self.summary.written += 1;
-    }
-
-    /// Compares each znode in `batch` with the destination, where it may not exist. Data is read only
-    /// to overwrite it, and only if it has the same length, so it fits the batch's size limit.
-    fn probe_existing(&self, batch: &[BatchEntry]) -> Result<Vec<Option<ExistingZnode>>> {
-        let requests = batch.iter().map(|entry| self.conn.start_get_acl(&entry.path));
-        let replies = requests.collect::<Result<Vec<_>>>()?.into_iter().zip(batch);
-        let mut probes = Vec::new();
-        for (reply, BatchEntry { path, node, .. }) in replies {
-            probes.push(match reply.wait() {
-                Ok((acl, stat)) => {
-                    let may_be_same = self.existing == OnExistingZnode::Overwrite
-                        && stat.data_length as usize == node.data.as_ref().map_or(0, Vec::len);
-                    let data = may_be_same.then(|| self.conn.start_get(path)).transpose()?;
-                    Some((self.acl_change(Some(&acl), node), data))
-                }
-                Err(failure) if failure.is_no_node() => None,
-                Err(failure) if failure.exit_code == exit::NO_AUTH => {
-                    Some((self.acl_change(None, node), None))
-                }
-                Err(failure) => return Err(failure),
-            });
-        }
-        let existing = probes.into_iter().zip(batch).map(|(probe, entry)| {
-            let (acl_change, data) = probe?;
-            let data = data.and_then(|reply| reply.wait().ok());
-            let has_same_data = data.is_some_and(|(data, _)| data == entry.node.data);
-            Some(ExistingZnode { acl_change, has_same_data })
-        });
-        Ok(existing.collect())
-    }
-
-    /// Determines when an existing znode's ACL must change. `current` is `None` if the session may
-    /// not read the ACL.
-    fn acl_change(&self, current: Option<&[Acl]>, node: &ZnodeRecord) -> AclUpdateOrder {
-        if !self.with_acl || current == Some(&node.acl) {
-            AclUpdateOrder::Unchanged
-        } else if reveals_more(current.unwrap_or(&Acl::open()), &node.acl) {
-            AclUpdateOrder::BeforeData
-        } else {
-            AclUpdateOrder::AfterData
-        }
     }
 
     /// Writes the batch in one multi. Returns whether that succeeded.
@@ -544,63 +464,6 @@ impl<'a> SubtreeWriter<'a> {
 
     fn may_exist_despite(&self, path: &str, failure: &CommandFailure) -> bool {
         failure.exit_code == exit::NO_AUTH && !matches!(self.conn.exists(path, false), Ok(None))
-    }
-
-    /// Overwrites an existing znode, and returns whether it still needs its final ACL. Identical
-    /// data is not rewritten, so that an unchanged read-only znode does not cause an error.
-    fn overwrite(&mut self, path: &str, node: &ZnodeRecord) -> Result<bool> {
-        let current = self.conn.get_acl(path).ok().map(|(acl, _)| acl);
-        let change = self.acl_change(current.as_deref(), node);
-        if change == AclUpdateOrder::BeforeData {
-            self.restrict_and_set(path, node, current)?;
-        } else if !self.has_data(path, node) {
-            self.conn.set(path, node.data.as_deref(), -1)?;
-        }
-        Ok(change != AclUpdateOrder::Unchanged)
-    }
-
-    fn has_data(&self, path: &str, node: &ZnodeRecord) -> bool {
-        self.conn.get(path, false).is_ok_and(|(data, _)| data == node.data)
-    }
-
-    /// Restricts a znode's ACL and then sets its data, which the `current` ACL would expose.
-    fn restrict_and_set(
-        &mut self,
-        path: &str,
-        node: &ZnodeRecord,
-        current: Option<Vec<Acl>>,
-    ) -> Result<()> {
-        let restricted =
-            interim_acl::for_overwrite(current.as_deref().unwrap_or_default(), &node.acl);
-        let restricted = self.with_own_entry(restricted, perms::ALL)?;
-        if self.has_login == Some(false) {
-            let message = format!(
-                "the ACL of {path} must be restricted before its data is overwritten, which \
-                 requires authentication; log in with --user or --cert"
-            );
-            return Err(CommandFailure::new(exit::NO_AUTH, message));
-        }
-
-        self.conn.set_acl(path, &restricted, -1)?;
-        if !self.has_data(path, node)
-            && let Err(failure) = self.conn.set(path, node.data.as_deref(), -1)
-        {
-            // Restore the old ACL only if the server rejected the write. Without a reply, the new
-            // data may have been stored.
-            let is_refused = failure.code.is_some();
-            let is_restored =
-                is_refused && current.is_some_and(|acl| self.conn.set_acl(path, &acl, -1).is_ok());
-            if !is_restored {
-                print_notice(&format!("{path} keeps a temporary ACL until you repeat the command"));
-            }
-            return Err(failure);
-        }
-
-        let reopened = self.with_own_entry(node.acl.clone(), perms::ALL)?;
-        if reopened != restricted {
-            self.conn.set_acl(path, &reopened, -1)?;
-        }
-        Ok(())
     }
 
     /// Returns an interim ACL for a znode whose final ACL may prevent creating its children.
