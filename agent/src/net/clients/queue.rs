@@ -14,15 +14,13 @@ const POOL_BYTES_MAX: usize = 4 << 20;
 pub const DISCARD_STEP_BYTES: usize = 4 << 20;
 const SCARCE_DISCARD_STEP_BYTES: usize = 64 << 10;
 
-fn discard_step_bytes() -> usize {
-    if heap::is_releasing() { SCARCE_DISCARD_STEP_BYTES } else { DISCARD_STEP_BYTES }
-}
-
 /// The frames waiting to be written to a socket. The first one may have been partially written.
 #[derive(Debug, Default)]
 pub struct OutputQueue {
     bytes: Vec<u8>,
     start: usize,
+    /// The offset up to which the sent bytes have been returned to the kernel.
+    discarded: usize,
 }
 
 /// The result of an attempt to send.
@@ -48,7 +46,7 @@ impl OutputQueue {
 
     /// Returns the number of sent bytes that are still in memory.
     pub fn retained_bytes(&self) -> usize {
-        self.start % discard_step_bytes()
+        self.start - self.discarded
     }
 
     /// Returns the unsent bytes.
@@ -61,6 +59,7 @@ impl OutputQueue {
         if self.start > self.bytes.len() / 2 {
             self.bytes.drain(..self.start);
             self.start = 0;
+            self.discarded = 0;
         }
         self.bytes.extend_from_slice(bytes);
     }
@@ -97,22 +96,22 @@ impl OutputQueue {
 
     /// Writes as much queued output as the socket accepts.
     pub fn flush(&mut self, stream: &mut SocketStream, io: &mut SocketReadiness) -> SendOutcome {
-        let previous_start = self.start;
         let sent = write(&self.bytes, &mut self.start, stream, io);
         if sent == SendOutcome::Blocked {
-            self.discard_sent(previous_start);
+            self.discard_sent();
         }
         sent
     }
 
     /// Frees the memory of the sent bytes, which would otherwise stay until the queue is empty.
-    fn discard_sent(&mut self, previous_start: usize) {
-        let step = discard_step_bytes();
-        if self.start / step > previous_start / step {
+    fn discard_sent(&mut self) {
+        let step =
+            if heap::is_releasing() { SCARCE_DISCARD_STEP_BYTES } else { DISCARD_STEP_BYTES };
+        if self.retained_bytes() >= step {
             // Overlap the previous step, which has kept the page in which it ended.
-            let from =
-                previous_start.saturating_sub(DISCARD_STEP_BYTES + SCARCE_DISCARD_STEP_BYTES);
+            let from = self.discarded.saturating_sub(SCARCE_DISCARD_STEP_BYTES);
             heap::discard(&mut self.bytes[from..self.start]);
+            self.discarded = self.start;
         }
     }
 }
@@ -204,7 +203,7 @@ mod tests {
         queue.push(&vec![1; 16 << 20]);
         while queue.len() > 1 << 20 {
             queue.start += 100_000;
-            queue.discard_sent(queue.start - 100_000);
+            queue.discard_sent();
         }
         let kept_bytes = queue.bytes[..queue.start].iter().filter(|byte| **byte == 1).count();
         assert!(kept_bytes <= queue.retained_bytes() + (64 << 10), "{kept_bytes}");
