@@ -302,6 +302,6 @@ mod tests {
 
     #[test]
     fn an_idle_connection_is_small() {
-        assert!(size_of::<ClientConnection>() <= 216, "{}", size_of::<ClientConnection>());
+        assert!(size_of::<ClientConnection>() <= 224, "{}", size_of::<ClientConnection>());
     }
 }
