@@ -53,7 +53,7 @@ start() {
     rm -f pid run/admin.sock
     timeout 3600 sh -c 'echo $$ > pid; exec zk-agent --config "$HOME/etc/zoo.cfg"' < /dev/null >> log 2>&1 &
     until [ -S run/admin.sock ]; do
-        [ -e /proc/$!/fd/1 ] || { echo 'Job for zk-agent.service failed.' >&2; return 1; }
+        [ -e /proc/$!/cwd ] || { echo 'Job for zk-agent.service failed.' >&2; return 1; }
         sleep 0.02
     done
 }
