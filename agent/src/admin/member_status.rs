@@ -95,9 +95,12 @@ fn diagnostics(view: &ServerView<'_>) -> MemberDiagnostics {
     }
 }
 
-/// Returns the settings with which a request or an election would depend on the member.
+/// Returns the settings with which a request or an election would depend on the member. A
+/// standalone server reports only the one that zkctl needs to know before a copy.
 fn shared_settings(config: &Config) -> BTreeMap<String, String> {
-    let Some(ensemble) = &config.ensemble else { return BTreeMap::new() };
+    let Some(ensemble) = &config.ensemble else {
+        return [(PRIVATE_SUBTREES.to_owned(), config.private_subtrees.to_string())].into();
+    };
     let has_local_sessions = config.local_sessions != LocalSessionMode::Off;
     let settings: [(&str, &dyn ToString); 13] = [
         ("tickTime", &config.tick_ms),

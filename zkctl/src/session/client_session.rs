@@ -263,6 +263,11 @@ impl ClientSession {
         &self.target.servers
     }
 
+    /// Returns the endpoints of the session's servers, for four-letter words.
+    pub fn endpoints(&self) -> Result<Vec<super::four_letter::Endpoint>> {
+        Ok(self.target.endpoints(&addresses(self.servers())?))
+    }
+
     pub fn id(&self) -> i64 {
         self.client.identity().id
     }

@@ -7,6 +7,7 @@ use crate::base::failure::{CommandFailure, Result};
 use crate::output::progress::start_progress;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::context::CommandContext;
+use crate::tree::exposure;
 use crate::tree::keeper_source::KeeperSourceArgs;
 use crate::tree::sequence_counters::SequenceCounters;
 use crate::tree::subtree::{absolute_path, check_acl, list, read, relative};
@@ -140,6 +141,13 @@ pub fn copy_subtree(
     }
 
     args.keeper.check(from)?;
+    if !args.how.no_acl {
+        let (acl, _) = from.get_acl(&source)?;
+        exposure::check_ancestors((from, &source), (to, &target), &acl)?;
+        if args.to_servers.is_some() {
+            exposure::check_other_servers((from, &source), to, &acl)?;
+        }
+    }
     if !args.how.dry_run {
         crate::tree::znode::create_parents(to, &target)?;
     }

@@ -6,6 +6,7 @@ pub mod znode;
 pub mod create_mode;
 pub mod listing;
 pub mod private_subtrees;
+pub mod exposure;
 pub mod sequence_counters;
 pub mod keeper_source;
 pub mod subtree;
