@@ -49,3 +49,14 @@ fn only_the_first_revocation_needs_a_confirmation() {
     has(&hosts.job(0, "revoke first --yes"), "warning: on 127.0.0.1, 127.0.0.2, the Ansible role");
     assert!(!hosts.job(0, "revoke second").contains("Ansible"));
 }
+
+#[test]
+fn a_recovery_keeps_the_plaintext_port_beside_a_tls_port_on_loopback() {
+    let hosts = SshHosts::secured(2);
+    hosts.ok("sed -i \"/^server/s/$/;$((PORT + 3))/\" @1/etc/zoo.cfg");
+    hosts.ok("echo clientPortAddress=127.0.0.1 >> @1/etc/zoo.cfg && zkctl create /kept");
+    hosts.on_all("systemctl stop zk-agent");
+    let ports = "--ports $((PORT + 1)):$((PORT + 2)) --client-port $((PORT + 3))";
+    let recover = format!("zkctl cluster recover @1 --id 1 {ports} --conf etc/zoo.cfg --dry-run");
+    has(&hosts.ok(&format!("./ssh @1 \"{recover}\"")), "\nclientPortAddress=127.0.0.1\n");
+}

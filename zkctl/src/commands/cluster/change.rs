@@ -135,6 +135,16 @@ impl ServerChange {
     ) -> ServerChange {
         let mut settings = without_membership(local);
         settings.remove(|key| [names::CLIENT_PORT, names::CLIENT_PORT_ADDRESS].contains(&key));
+        // Beside a TLS port, only its address may keep clients without a certificate off a member.
+        let own_endpoint = membership.servers.get(&id).and_then(|own| own.client.as_ref());
+        if let Some(HostPort { host, .. }) = local.plain_port()
+            && is_loopback(&host)
+            && local.secure_port().is_some()
+            && (local.membership.is_some() || ansible_role::manages(&local.settings))
+            && own_endpoint.is_some_and(|endpoint| is_wildcard(&endpoint.host))
+        {
+            settings.set(names::CLIENT_PORT_ADDRESS, &host);
+        }
         if settings.has_comment(LOOPBACK_MARKER)
             && settings.value(names::SECURE_CLIENT_PORT_ADDRESS) == Some(LOOPBACK)
         {
