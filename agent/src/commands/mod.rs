@@ -8,7 +8,6 @@ mod server_query;
 pub mod history;
 pub mod backup_upload;
 pub mod backup;
-mod restored_access;
 pub mod recover;
 pub mod offline;
 pub mod container;

@@ -11,7 +11,6 @@ use zk_core::start::count_client_znodes;
 use zk_core::{Config, EnsembleId, LoadedState, StoredEpochs};
 use zk_wire::Zxid;
 
-use super::restored_access::close_open_znodes;
 use super::tools::backup_writer::snapshot_bytes;
 use super::tools::stored_state::{self, StoredState, newest_time_ms};
 use super::tools::txn_format::format_utc;
@@ -27,6 +26,7 @@ use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files;
 use crate::disk::log::segment_set::SegmentSet;
 use crate::disk::recovery::restore;
+use crate::disk::recovery::restored_access::close_open_znodes;
 use crate::disk::snapshots::volumes::StorageVolumes;
 use crate::disk::source::MappedFile;
 use crate::json::{Json, object};

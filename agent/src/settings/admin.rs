@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use nix::unistd::User;
+use zk_config::applications::is_enforced;
 use zk_config::tls_stores::{SERVER_TRUST_STORE, store};
 use zk_config::warning_kind::WarningKind::Unused;
 use zk_core::ip;
@@ -75,6 +76,8 @@ pub struct AdminSettings {
     pub snapshot: bool,
     /// Whether the `restore` command is enabled.
     pub restore: bool,
+    /// The configuration file, if its settings require a restore to keep the root protected.
+    pub secured_config: Option<PathBuf>,
     /// The minimum interval between commands. As in ZooKeeper, the unit is milliseconds for
     /// `restore` and microseconds for `snapshot`.
     pub rate_interval: u64,
@@ -150,6 +153,7 @@ pub fn read(
         command_path: command_path(values)?,
         snapshot: values.flag("admin.snapshot.enabled"),
         restore: values.flag("admin.restore.enabled"),
+        secured_config: source.file.clone().filter(|_| is_enforced(|key| values.flag(key))),
         rate_interval: values.int("admin.rateLimiterIntervalInMS")? as u64,
         trusts_open_root,
         trusted_users: trusted_users(values, look_up_user),

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
+use zk_config::applications::enforced_record;
 use zk_core::replica::{ServerRole, ZabPhase};
 use zk_core::tree::transfer::END_BYTES;
 use zk_core::{Config, LoadedState};
@@ -27,8 +28,10 @@ use crate::admin::view::AdminAction;
 use crate::disk::apache::export::ZooKeeperSnapshotWriter;
 use crate::disk::directory::layout::temporary_path;
 use crate::disk::recovery::restore;
+use crate::disk::recovery::restored_access::close_open_znodes;
 use crate::disk::snapshots::volumes::StorageVolumes;
 use crate::metrics::table::Metric;
+use crate::sys::clock;
 use crate::sys::file::is_full;
 
 /// The number of bytes that a lightly loaded event loop encodes per turn, as for any snapshot.
@@ -315,6 +318,14 @@ fn replace_state(
     let bytes_max = retention.obtainable_bytes().map_err(|error| (500, error.to_string()))?;
     let headroom_bytes = HEADROOM_BYTES_MAX.min(bytes_max / 2);
     let (mut state, bytes) = load_upload(&shared.config, body, bytes_max - headroom_bytes)?;
+    let secured_config = shared.settings.secured_config.as_deref();
+    if let Some(record) = secured_config.and_then(|file| enforced_record(file, |_| true)) {
+        let warnings = close_open_znodes(&mut state.tree, &record, clock::now().wall_ms)
+            .map_err(|error| (500, error.to_string()))?;
+        for warning in warnings {
+            log::warn!("admin: restore_adjusted reason={warning:?}");
+        }
+    }
 
     // Each purge frees more of the files that the restore would delete anyway.
     let started = Instant::now();

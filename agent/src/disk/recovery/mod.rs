@@ -6,5 +6,6 @@ pub mod lost_files;
 pub mod recover;
 pub mod salvage;
 pub mod restore;
+pub mod restored_access;
 pub mod load;
 pub mod preload;

@@ -79,6 +79,25 @@ fn a_backup_of_a_member_is_restored_into_a_standalone_server() {
 }
 
 #[test]
+fn a_restore_through_the_admin_port_keeps_a_secured_server_closed() {
+    let open = Watched::start(TestServerOptions::new(ServerKind::Ours));
+    good(&open.server, &["create", "/orders"]);
+    let file = open.scratch.path().join("backup").display().to_string();
+    good(&open.server, &["backup", &file, "--admin", &open.socket]);
+
+    let options = TestServerOptions::new(ServerKind::Ours)
+        .lines(&["agent.privateSubtrees=true", "enforce.auth.enabled=true"])
+        .line("enforce.auth.schemes=digest")
+        .file("../application-paths", b"orders 1 /orders\n".to_vec());
+    let Watched { server, socket, scratch: _kept, .. } = Watched::start(options);
+    good(&server, &["restore", "-y", &file, "--admin", &socket]);
+    for path in ["/intruder", "/orders/intruder", "/zookeeper/quota/intruder"] {
+        bad(&server, 6, &["--auth", "digest:other:secret", "create", path]);
+    }
+    server.wait_line("the backup leaves /, /orders, /zookeeper, /zookeeper/quota open");
+}
+
+#[test]
 fn a_backup_that_is_cut_off_leaves_no_file() {
     let scratch = ScratchDir::new("backup");
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
