@@ -13,7 +13,7 @@ use zk_secure::tls::{TlsClient, TlsServer, TlsStats};
 
 use crate::settings::admin::HttpListenerSettings;
 use crate::settings::quorum_tls::QuorumTlsEndpoints;
-use crate::settings::tls_stores::{FileStamp, TlsStoreError, TlsStores};
+use crate::settings::tls_stores::{FileStamp, TlsStoreError, TlsStores, may_be_half_written};
 use crate::settings::{ClientTlsSettings, QuorumTls, client_tls, quorum_tls};
 use crate::sys::clock;
 use crate::worker::{ThreadPool, WakeFn};
@@ -362,7 +362,11 @@ fn reload_if_changed(stores: &TlsStores, previous_stamps: &[FileStamp]) -> Certi
     if stamps == previous_stamps {
         return CertificateReload::Unchanged;
     }
-    match LoadedCertificates::open(stores) {
+    let loaded = LoadedCertificates::open(stores);
+    if stamps.iter().any(|(path, _)| may_be_half_written(path)) {
+        return CertificateReload::Unchanged;
+    }
+    match loaded {
         Ok(in_use) => CertificateReload::New(stamps, Box::new(in_use)),
         Err(error) => CertificateReload::Refused(stamps, error),
     }
@@ -386,7 +390,7 @@ mod tests {
 
     /// Writes a key store and loads it.
     fn load(path: &Path) -> LoadedCertificates {
-        fs::write(path, KEY_STORE).unwrap();
+        write_settled(path, KEY_STORE);
         let mut values = SettingValues::default();
         values.set("ssl.keyStore.location", path.to_str().unwrap(), SettingOrigin::CommandLine);
         values.set("ssl.clientAuth", "none", SettingOrigin::CommandLine);
@@ -395,7 +399,12 @@ mod tests {
 
     /// Changes the size of a key store, so that its stamp differs even within one clock tick.
     fn renew(path: &Path) {
-        fs::write(path, format!("{KEY_STORE}\n")).unwrap();
+        write_settled(path, &format!("{KEY_STORE}\n"));
+    }
+
+    fn write_settled(path: &Path, text: &str) {
+        fs::write(path, text).unwrap();
+        fs::File::open(path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
     }
 
     /// Returns a watcher, and a channel that receives a message for each finished check.
@@ -426,6 +435,20 @@ mod tests {
         watcher.replace(load(&new_path)).unwrap();
         assert!(!run_check(&mut watcher, &finished));
         assert_eq!(watcher.in_use().expiring_file(), new_path.to_str().unwrap());
+    }
+
+    #[test]
+    fn a_file_that_is_still_being_written_is_left_for_the_next_check() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("server.pem");
+        let stores = load(&path).stores;
+        let written = std::time::SystemTime::now();
+        fs::write(&path, KEY_STORE).unwrap();
+        let result = reload_if_changed(&stores, &[]);
+        let was_delayed = written.elapsed().unwrap().as_millis() > 900;
+        assert!(was_delayed || matches!(result, CertificateReload::Unchanged));
+        renew(&path);
+        assert!(matches!(reload_if_changed(&stores, &[]), CertificateReload::New(..)));
     }
 
     #[test]

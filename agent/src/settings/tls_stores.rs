@@ -376,6 +376,14 @@ pub fn stamp(path: &Path) -> FileStamp {
     )
 }
 
+/// Returns whether a file has changed so recently that a periodic check should leave it for the next
+/// one. The clients of any user or CA that is still missing from it would be disconnected.
+pub fn may_be_half_written(path: &Path) -> bool {
+    const SETTLE_TIME: std::time::Duration = std::time::Duration::from_secs(1);
+    let modified = path.metadata().and_then(|metadata| metadata.modified());
+    modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < SETTLE_TIME))
+}
+
 fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(bytes_max + 1).read_to_end(&mut bytes)?;

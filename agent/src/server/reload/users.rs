@@ -3,19 +3,15 @@
 //! This does not apply any other settings. Changes to `zoo.cfg` still require an explicit reload.
 
 use std::path::Path;
-use std::time::Duration;
 
 use crate::server::sasl::SaslAuthenticator;
 use crate::settings::effective::EffectiveSettings;
 use crate::settings::keys::ServerComponent;
-use crate::settings::tls_stores::{FileStamp, stamp};
+use crate::settings::tls_stores::{FileStamp, may_be_half_written, stamp};
 use crate::settings::{self, SaslSettings, ServerSettings, SettingsSource};
 use crate::worker::{ThreadPool, WakeFn};
 
 const CHECK_INTERVAL_MS: i64 = 4000;
-/// A file that has changed this recently may be half written, so it is left for the next check. The
-/// users that are missing from it would lose their sessions.
-const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// Periodically checks the users file for changes on a worker thread.
 pub struct UsersFileWatcher {
@@ -78,8 +74,7 @@ fn read_if_changed(
         return (current, None);
     }
     let loaded = settings::load(source);
-    let modified = file.metadata().and_then(|metadata| metadata.modified());
-    if modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < SETTLE_TIME)) {
+    if may_be_half_written(file) {
         return (previous, None);
     }
     match loaded {
