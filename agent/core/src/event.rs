@@ -34,7 +34,7 @@ pub enum Event<'a> {
         /// The subject of the client's certificate, which becomes its `x509` identity.
         certificate: Option<&'a str>,
     },
-    /// The newly opened or adopted connection uses TLS.
+    /// The newly opened or adopted connection uses TLS, which the membership's ports do not accept.
     ClientUsesTls { conn: ConnId },
     /// The newly opened connection came through the Unix socket, so it has superuser access.
     ClientTrusted { conn: ConnId },

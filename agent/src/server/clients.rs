@@ -14,8 +14,8 @@ use crate::net::clients::throttle::ConnectionThrottle;
 use crate::net::clients::wide_xids::WideConnections;
 use crate::net::ports::AcceptedClient;
 use crate::net::{ClientListeners, ClientTable};
-use crate::settings::ServerSettings;
 use crate::settings::admission::AdmissionFingerprint;
+use crate::settings::{PortTlsMode, ServerSettings};
 use crate::sys::clock;
 use crate::worker::WakeFn;
 
@@ -39,6 +39,8 @@ pub struct ClientFrontend {
     has_new_certificates: bool,
     /// The settings under which this process admits TLS connections.
     pub(super) tls_admission: AdmissionFingerprint,
+    /// Whether the main port, whose address the membership lists, also accepts TLS.
+    pub(super) is_unified: bool,
     throttle: ConnectionThrottle,
     /// The state of the random number generator that chooses which handshakes the throttle drops.
     rng_state: u64,
@@ -64,6 +66,7 @@ impl ClientFrontend {
             wide: WideConnections::default(),
             certificates,
             has_new_certificates: false,
+            is_unified: settings.client_kind == PortTlsMode::Either,
             throttle: ConnectionThrottle::new(settings.throttle.clone(), now.mono_ms),
             rng_state: now.wall_ms as u64 | 1,
             batches: Vec::new(),

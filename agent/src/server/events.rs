@@ -159,7 +159,7 @@ impl RunningServer {
             let conn = ConnId(opened.slot);
             let certificate = opened.certificate.as_deref();
             self.step(Event::ClientOpened { conn, peer: opened.peer, certificate });
-            if opened.uses_tls {
+            if opened.uses_tls && !self.clients.is_unified {
                 self.step(Event::ClientUsesTls { conn });
             }
         }

@@ -176,7 +176,7 @@ impl RunningServer {
         let mut tls_conns = Vec::new();
         let mut closed: BTreeMap<String, usize> = BTreeMap::new();
         for (conn, socket) in inherited.conns {
-            let uses_tls = conn.tls.is_some();
+            let uses_tls = conn.tls.is_some() && !self.clients.is_unified;
             match self.adopt_client(conn, socket, &mut readmission) {
                 Ok((conn, state)) => {
                     tls_conns.extend(uses_tls.then_some(conn));

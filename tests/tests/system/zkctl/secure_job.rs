@@ -220,6 +220,13 @@ fn a_tls_client_that_tracks_the_membership_is_not_sent_to_a_plaintext_port() {
         assert_eq!(read(&connect(n, hosts.port(), None), true).matches(';').count(), 3);
     }
 
+    // The listed port of this member then accepts TLS too.
+    let restart = "systemctl restart zk-agent && zkctl --timeout 60 wait --synced";
+    hosts.ok(&format!("./ssh @1 'echo client.portUnification=true >> etc/zoo.cfg && {restart}'"));
+    let tls = Tls::new(hosts.path("zk-tls/ca.pem"));
+    assert_eq!(read(&connect(1, hosts.port(), Some(tls)), true).matches(';').count(), 3);
+    hosts.ok(&format!("./ssh @1 'sed -i /^client.portUnification/d etc/zoo.cfg && {restart}'"));
+
     hosts.job(0, "secure finish --yes");
     hosts.each(|n| hosts.exits(7, &format!("zkctl -s @{n}:$PORT ls /")));
     hosts.ok("zkctl config > config && ! grep ';' config");
