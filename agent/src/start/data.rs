@@ -63,7 +63,6 @@ pub fn recover(
 
     let mut stored = provenance::load(dir.data())?;
     let previous = stored.provenance.clone();
-    let has_imported_before = dir.identity().imported_zxid.is_some();
     let Some((mut recovered, position, mut loaded)) =
         verify(settings, &config, &mut dir, &mut stored)?
     else {
@@ -77,7 +76,8 @@ pub fn recover(
         return recover(settings, wake);
     };
 
-    if !has_imported_before && dir.identity().imported_zxid.is_some() {
+    // An import is repeated until it has a snapshot, so an interrupted startup cannot skip this.
+    if loaded.wants_snapshot && dir.identity().imported_zxid == Some(recovered.tree.last_zxid()) {
         guard_imported_files(&dir);
     }
 

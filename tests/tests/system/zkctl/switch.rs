@@ -11,7 +11,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
+use zk_agent::disk::directory::layout::DataDir;
+use zk_agent::disk::recovery::load::load;
 use zk_config::stored_data::{AGENT_GUARD, ZOOKEEPER_GUARD};
+use zk_core::Config;
 use zk_tests::credentials::TestCredentials;
 use zk_tests::ports::free_address;
 use zk_tests::process::{self, TestProcess};
@@ -19,6 +22,7 @@ use zk_tests::program::{agent_binary, run};
 use zk_tests::scratch::ScratchDir;
 use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
 use zk_tests::tools::{ZooKeeperRelease, class_path};
+use zk_tests::wait;
 
 use super::{binary, isolate, zkctl};
 
@@ -204,6 +208,43 @@ fn a_host_without_guards_gets_one_on_request() {
     says(&host.forth("false"), Some(10), &["run zkctl migrate guard"]);
     says(&host.migrate(&["guard"]), Some(0), &["keeps ZooKeeper from starting"]);
     assert!(host.is_zookeeper_guarded() && host.has("/before"));
+}
+
+#[test]
+fn an_import_that_was_interrupted_still_guards_zookeepers_files() {
+    let host = Host::new();
+    let mut dir = DataDir::open(&host.path("zookeeper"), None, 0, 0).unwrap();
+    load(&mut dir, &Config::default()).unwrap();
+    assert!(dir.identity().imported_zxid.is_some() && !host.is_zookeeper_guarded());
+    drop(dir);
+
+    let mut command = process::command(agent_binary());
+    command.arg("--config").arg(host.path("zoo.cfg"));
+    let _agent = TestProcess::spawn(&mut command, &host.path("log"));
+    wait::until("the server serves", || host.has("/before"));
+    assert!(host.is_zookeeper_guarded());
+}
+
+#[test]
+fn repeating_a_migration_does_not_approve_a_server_that_skips_acls() {
+    let host = Host::new();
+    let server = format!("{} --config agent.cfg -Dzookeeper.skipACL=yes", agent_binary().display());
+    says(&host.forth(&format!("{} {INTERRUPT}", host.starter(&server))), None, &[]);
+    wait::until("the server serves", || host.has("/before"));
+    says(&host.forth("false"), Some(1), &["skipACL=yes", "it was stopped"]);
+}
+
+#[test]
+#[ignore = "waits two minutes for a quorum"]
+fn the_first_member_of_a_stopped_ensemble_is_switched_without_a_quorum() {
+    let host = Host::new();
+    let member = |id| format!("server.{id}={}:{}\n", free_address(), free_address().port());
+    let members = String::from_iter((1..=3).map(member));
+    let more = format!("admin.enableServer=false\ninitLimit=10\nsyncLimit=5\n{members}");
+    host.write("zoo.cfg", &host.settings("zookeeper", &more));
+    host.write("zookeeper/myid", "1\n");
+    says(&host.forth(&host.start_agent()), Some(0), &["has no quorum"]);
+    assert!(host.is_zookeeper_guarded());
 }
 
 #[test]

@@ -9,7 +9,7 @@ use super::access_check::{AccessBaseline, RequiredSettings, controls_access};
 use super::args::FromZookeeperArgs;
 use super::confirmation::{confirm, confirm_stop, unchanged};
 use super::directories::{AgentDirectories, configured_dirs};
-use super::discovered_settings::key_of_option;
+use super::discovered_settings::{DiscoveredSettings, key_of_option};
 use super::installation::{ServerInstallation, WaivedChecks};
 use super::newest_data::ServerProgram;
 use super::plan::{DestinationPaths, MigrationPlan, PlanRow, SettingDisposition};
@@ -110,7 +110,10 @@ fn resume(
     // The ports may have changed since the migration.
     let mut agent = ServerInstallation::read(&common.to, ServerProgram::ZkAgent, None, "")?;
     agent.select(ctx);
-    let settings = agent.settings.effective_settings(ServerProgram::ZkAgent);
+    // The options of a server that is already running are what the check must not trust.
+    let file_only = DiscoveredSettings::from_file(agent.settings.file.clone());
+    let settings = DiscoveredSettings { dynamic: agent.settings.dynamic.clone(), ..file_only }
+        .effective_settings(ServerProgram::ZkAgent);
     let required = RequiredSettings { settings, ..RequiredSettings::default() };
     let baseline = || Ok(agent.baseline_of_settings(ctx, &common.to, required));
     ServerSwitch { server: &agent, ..switch }.resume(ctx, baseline)?;

@@ -409,6 +409,11 @@ impl ServerInstallation {
         ServingStatus::parse(&self.ask_srvr(ctx))
     }
 
+    /// Returns whether the server is a running member of an ensemble that has no quorum.
+    pub fn awaits_quorum(&self, ctx: &CommandContext<'_>) -> bool {
+        self.id.is_some() && self.ask_srvr(ctx) == FourLetterResponse::NotServing
+    }
+
     fn ask_srvr(&self, ctx: &CommandContext<'_>) -> FourLetterResponse {
         let endpoint = self.connect_options(ctx).endpoint(&self.address);
         ask_uninterrupted(&Endpoint { timeout: REPLY_TIMEOUT, ..endpoint }, "srvr")

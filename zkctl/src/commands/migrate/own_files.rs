@@ -17,9 +17,9 @@ use crate::base::{host, zoo_cfg};
 /// Replaces each copy in the plan with its original in `agent_config`, unless they differ by now.
 pub fn reuse(plan: &mut MigrationPlan, zookeeper: &DiscoveredSettings, agent_config: &Path) {
     let agent = DiscoveredSettings::from_file(zoo_cfg::read(agent_config).unwrap_or_default());
-    let mut copies = zookeeper.effective_settings(ServerProgram::ZooKeeper);
-    copies
-        .retain(|key, path| names_a_file(key) && host::parent(path.as_ref()).ends_with(FILES_DIR));
+    let mut files = zookeeper.effective_settings(ServerProgram::ZooKeeper);
+    files.retain(|key, _| names_a_file(key));
+    let is_copy = |path: &String| host::parent(path.as_ref()).ends_with(FILES_DIR);
     // Sets `key` as it was before the rollback, and reports that in the row of `row_key`.
     let mut restore = |key: &str, row_key: &str| match agent.file.path(key) {
         Some(path) => {
@@ -29,9 +29,11 @@ pub fn reuse(plan: &mut MigrationPlan, zookeeper: &DiscoveredSettings, agent_con
         None => plan.file.remove(|existing| existing == key),
     };
 
-    for (key, copy) in &copies {
-        if agent.file.path(key).is_some_and(|original| have_same_contents(key, &original, copy)) {
-            restore(key, key);
+    for (key, path) in &files {
+        if agent.file.path(key).is_some_and(|original| have_same_contents(key, &original, path)) {
+            if is_copy(path) {
+                restore(key, key);
+            }
             // The CA's revocations apply again.
             if let Some(family) = key.strip_suffix("trustStore.location") {
                 let crl_key = format!("{family}crlFile");
@@ -40,7 +42,7 @@ pub fn reuse(plan: &mut MigrationPlan, zookeeper: &DiscoveredSettings, agent_con
         }
     }
     let users = zookeeper_logins::convert(&agent, zookeeper);
-    if copies.contains_key(JAAS_FILE) && users == Ok(Some(JaasForUsers::Existing)) {
+    if files.get(JAAS_FILE).is_some_and(is_copy) && users == Ok(Some(JaasForUsers::Existing)) {
         restore(JAAS_FILE, JAAS_FILE);
         restore(SASL_USERS, JAAS_FILE);
     }

@@ -119,10 +119,10 @@ impl<'a> ServerSwitch<'a> {
             Ok(zxid) => zxid,
             Err(failure) => return Err(undo.revert_after(failure, self.old.program)),
         };
-        match self.start_new(ctx, Some(&baseline())) {
+        match self.start_new(ctx, Some(&baseline()), before.is_some()) {
             Ok(after) => {
                 self.guard(&self.old).set(GuardState::Outdated)?;
-                check_no_data_lost(before.as_ref(), zxid, &after)
+                after.map_or(Ok(()), |after| check_no_data_lost(before.as_ref(), zxid, &after))
             }
             Err(failure) => Err(self.after_failed_start(ctx, failure, undo)),
         }
@@ -153,10 +153,10 @@ impl<'a> ServerSwitch<'a> {
         self.hand_over(&mut UndoStack::default())?;
         if self.server.srvr(ctx).is_some_and(|status| status.program == self.new.program) {
             print_progress(ctx, &format!("{} is already serving", self.new.program.name()));
-            baseline.map_or(Ok(()), |baseline| baseline.check(self.new.program))?;
+            self.check_access(baseline.as_ref())?;
         } else {
             self.new.check_is_known("--start")?;
-            self.start_new(ctx, baseline.as_ref())?;
+            self.start_new(ctx, baseline.as_ref(), true)?;
         }
         old_guard.set(GuardState::Outdated)
     }
@@ -180,13 +180,14 @@ impl<'a> ServerSwitch<'a> {
         print_progress(ctx, &format!("stopping {name} at {}", self.server.address));
         let old = self.old.clone();
         let guard = self.guard(&self.old);
+        let should_run = self.is_port_open() || self.is_interrupted();
         undo.push(move || {
             guard.set(GuardState::Open)?;
             old.stop_skipping()?;
-            old.start_unit()
+            if should_run { old.start_unit() } else { Ok(()) }
         });
         self.old.stop()?;
-        undo.stays_stopped = self.old.unit.is_none();
+        undo.stays_stopped = self.old.unit.is_none() || !should_run;
         self.wait_closed()?;
 
         let guard = self.guard(&self.old);
@@ -226,11 +227,15 @@ impl<'a> ServerSwitch<'a> {
     }
 
     /// Starts the new server, waits until it is serving, and checks its access rules.
+    ///
+    /// The first members of a stopped ensemble cannot serve. Unless `must_serve` is set, a member
+    /// that is still waiting for a quorum at the timeout therefore passes, without a status.
     fn start_new(
         &self,
         ctx: &CommandContext<'_>,
         baseline: Option<&AccessBaseline>,
-    ) -> Result<ServingStatus> {
+        must_serve: bool,
+    ) -> Result<Option<ServingStatus>> {
         let (address, target) = (&self.server.address, self.new.program);
         print_progress(ctx, &format!("starting {}", target.name()));
         let started_at = jiff::Timestamp::now();
@@ -248,6 +253,15 @@ impl<'a> ServerSwitch<'a> {
             status.is_some()
         });
         let Some(status) = status else {
+            if !must_serve && self.server.awaits_quorum(ctx) {
+                self.check_access(baseline)?;
+                let text = format!(
+                    "{address} is running, but has no quorum; if the other members are stopped, \
+                     switch the next one"
+                );
+                print_progress(ctx, &text);
+                return Ok(None);
+            }
             let seconds = self.step_timeout.as_secs();
             let message = format!("{address} did not start serving within {seconds} s");
             return Err(with_log(CommandFailure::new(exit::TIMEOUT, message)));
@@ -260,12 +274,20 @@ impl<'a> ServerSwitch<'a> {
             );
             return Err(CommandFailure::new(exit::FAILED, message));
         }
-        if let Some(baseline) = baseline {
-            baseline.check(target)?;
-        }
+        self.check_access(baseline)?;
         let znodes = status.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
         print_progress(ctx, &format!("{address} is serving ({}{znodes})", status.mode));
-        Ok(status)
+        Ok(Some(status))
+    }
+
+    /// Checks the new server's access rules. A server that fails must not return at the next boot.
+    fn check_access(&self, baseline: Option<&AccessBaseline>) -> Result<()> {
+        let checked = baseline.map_or(Ok(()), |baseline| baseline.check(self.new.program));
+        checked.or_else(|failure| {
+            let disabled = self.new.set_enabled(false, &mut UndoStack::default());
+            disabled.map_err(|other| other.with_context(&failure))?;
+            Err(failure)
+        })
     }
 
     /// Reverts the switch, but only if the new server has written nothing and is no longer running.
