@@ -271,7 +271,7 @@ impl WriteWindow {
     fn continue_probe(&mut self, probe: Probe, round: &WindowRound) {
         let old_ms = self.base_latency_ms;
         let latency_ms = round.least_latency_ms.min(probe.first_latency_ms.unwrap_or(usize::MAX));
-        let excess_load = (self.used + round.applied_load).saturating_sub(UNLOADED_COST_MAX);
+        let excess_load = round.applied_load.saturating_sub(UNLOADED_COST_MAX);
 
         // A smaller rise is noise. With a base of 3 ms, it would still add a third to the queue.
         let has_risen = old_ms == 0 || latency_ms > old_ms + old_ms / NOISE_DIVISOR + 1;
