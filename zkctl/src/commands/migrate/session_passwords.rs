@@ -36,12 +36,7 @@ pub fn check_is_changeable(ctx: &CommandContext<'_>, server: &ServerInstallation
 }
 
 fn may_have_secret_passwords(ctx: &CommandContext<'_>, server: &ServerInstallation) -> bool {
-    let is_idle = || server.srvr(ctx).is_some_and(|status| status.connections <= Some(1));
-    let may_have_clients = |status: ServingStatus| {
-        status.program == ServerProgram::ZkAgent
-            && (status.mode != ServerMode::Standalone || !host::wait_for(CLOSING_WAIT, is_idle))
-    };
-    if !server.srvr(ctx).is_some_and(may_have_clients) {
+    if !may_have_clients(|| server.srvr(ctx)) {
         return false;
     }
     ClientSession::open(&server.connect_options(ctx)).is_ok_and(|session| {
@@ -50,6 +45,14 @@ fn may_have_secret_passwords(ctx: &CommandContext<'_>, server: &ServerInstallati
         let _ = session.close();
         identity.password != session_password(identity.id)
     })
+}
+
+/// Returns whether zk-agent is serving, and is not known to have no client other than `srvr`.
+fn may_have_clients(mut srvr: impl FnMut() -> Option<ServingStatus>) -> bool {
+    let Some(status) = srvr() else { return false };
+    let is_idle = || srvr().is_some_and(|status| status.connections <= Some(1));
+    status.program == ServerProgram::ZkAgent
+        && (status.mode != ServerMode::Standalone || !host::wait_for(CLOSING_WAIT, is_idle))
 }
 
 /// Only warns if zk-agent is not serving, because a rollback must remain possible then.
@@ -82,4 +85,25 @@ pub fn use_formula(
     };
     eprintln!("zkctl: warning: ZooKeeper may refuse the passwords of existing sessions: {problem}");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_answer_shows_that_the_clients_have_left() {
+        let with_connections = |count| ServingStatus {
+            connections: Some(count),
+            mode: ServerMode::Standalone,
+            znodes: None,
+            zxid: None,
+            program: ServerProgram::ZkAgent,
+            release: String::new(),
+        };
+        for (later_count, expected) in [(None, true), (Some(1), false)] {
+            let mut counts = [Some(2), None, later_count].into_iter();
+            assert_eq!(may_have_clients(|| counts.next()?.map(with_connections)), expected);
+        }
+    }
 }
