@@ -17,7 +17,7 @@ const STOP: &str = "[ ! -e pid ] || { p=$(cat pid); rm pid; kill $p; \
 /// Returns when the server has loaded its data. It ends by itself if the test is killed.
 const START: &str = "timeout 600 \"$AGENT\" --config zoo.cfg >> log 2>&1 & echo $! > pid; \
                      until zkctl --admin ./admin.sock members > /dev/null 2>&1; do \
-                     [ -e /proc/$!/fd/1 ] || exit 1; sleep 0.02; done";
+                     [ -e /proc/$!/cwd ] || exit 1; sleep 0.02; done";
 
 /// The hosts 1 to `count`.
 pub struct Hosts {
