@@ -113,7 +113,7 @@
 #include <stdint.h>
 
 #define ZKC_VERSION_MAJOR 0
-#define ZKC_VERSION_MINOR 4
+#define ZKC_VERSION_MINOR 5
 #define ZKC_VERSION_PATCH 0
 
 // ==========================================================================================

@@ -3,8 +3,8 @@
 zk_agent:
   vars:
     zk_agent_debs:
-      - "{{ inventory_dir }}/dist/zk-agent_0.4.0-1_amd64.deb"
-      - "{{ inventory_dir }}/dist/zkctl_0.4.0-1_amd64.deb"
+      - "{{ inventory_dir }}/dist/zk-agent_0.5.0-1_amd64.deb"
+      - "{{ inventory_dir }}/dist/zkctl_0.5.0-1_amd64.deb"
     zk_agent_config:
       snapCount: 100000
   hosts:

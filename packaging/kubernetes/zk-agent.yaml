@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: zk-agent
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
 spec:
   podSelector:
     matchLabels:
@@ -52,7 +52,7 @@ metadata:
   labels:
     app.kubernetes.io/name: zk-agent
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
 spec:
   maxUnavailable: 1
   selector:
@@ -67,7 +67,7 @@ metadata:
   labels:
     app.kubernetes.io/name: zk-agent
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -92,7 +92,7 @@ metadata:
   labels:
     app.kubernetes.io/name: zk-agent
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
 spec:
   type: ClusterIP
   selector:
@@ -110,7 +110,7 @@ metadata:
   labels:
     app.kubernetes.io/name: zk-agent
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
 spec:
   replicas: 3
   serviceName: zk-headless
@@ -149,7 +149,7 @@ spec:
             app.kubernetes.io/instance: zk
       containers:
       - name: zk-agent
-        image: zk-agent:0.4.0
+        image: zk-agent:0.5.0
         imagePullPolicy: IfNotPresent
         securityContext:
           allowPrivilegeEscalation: false
@@ -256,7 +256,7 @@ metadata:
   labels:
     app.kubernetes.io/name: zk-agent
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
 data:
   list: 'server.1=zk-0.zk-headless.default.svc.cluster.local:2888:3888;2181
 

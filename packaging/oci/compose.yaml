@@ -8,7 +8,7 @@
 # To grow, add services and their lines of ZOO_SERVERS. Before you take a service and its line away:
 #   docker exec zk1 zkctl cluster remove 3
 x-server: &server
-  image: ${ZK_IMAGE:-zk-agent:0.4.0}
+  image: ${ZK_IMAGE:-zk-agent:0.5.0}
   # The server writes only to its volumes.
   read_only: true
   user: "1000:1000"
