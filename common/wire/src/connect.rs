@@ -33,11 +33,7 @@ impl<'a> ConnectRequest<'a> {
             timeout_ms: reader.int("ConnectRequest.timeOut")?,
             session_id: reader.long("ConnectRequest.sessionId")?,
             password: reader.buffer("ConnectRequest.passwd")?,
-            read_only: if reader.is_empty() {
-                None
-            } else {
-                Some(reader.boolean("ConnectRequest.readOnly")?)
-            },
+            read_only: reader.boolean("ConnectRequest.readOnly").ok(),
         })
     }
 
@@ -77,11 +73,7 @@ impl ConnectResponse {
             timeout_ms: reader.int("ConnectResponse.timeOut")?,
             session_id: reader.long("ConnectResponse.sessionId")?,
             password: reader.buffer("ConnectResponse.passwd")?.unwrap_or(&[]).to_vec(),
-            read_only: if reader.is_empty() {
-                None
-            } else {
-                Some(reader.boolean("ConnectResponse.readOnly")?)
-            },
+            read_only: reader.boolean("ConnectResponse.readOnly").ok(),
         })
     }
 

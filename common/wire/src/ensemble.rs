@@ -281,14 +281,6 @@ impl Ensemble {
         self.servers.iter().filter(|(_, server)| !server.observer).map(|(sid, _)| *sid)
     }
 
-    /// Returns whether this membership is safe to send to ZooKeeper 3.5 or later, regardless of
-    /// that server's settings. An unsafe one can terminate a thread that ZooKeeper needs for
-    /// elections.
-    pub fn is_safe_for_zookeeper(&self) -> bool {
-        let voters = self.voters().count();
-        voters > 1 || (voters == 1 && self.servers.len() == 1)
-    }
-
     /// Returns whether the two memberships are equal apart from their versions.
     pub fn same_members(&self, other: &Ensemble) -> bool {
         self.servers == other.servers

@@ -181,10 +181,7 @@ fn lossy(mut bytes: &[u8]) -> String {
     let mut out = String::with_capacity(bytes.len());
     loop {
         match std::str::from_utf8(bytes) {
-            Ok(rest) => {
-                out.push_str(rest);
-                return out;
-            }
+            Ok(rest) => return out + rest,
             Err(error) => {
                 let (valid, invalid) = bytes.split_at(error.valid_up_to());
                 out.push_str(std::str::from_utf8(valid).expect("checked by valid_up_to"));
@@ -276,15 +273,11 @@ fn put_cesu(out: &mut Vec<u8>, value: &str) {
     let start = out.len();
     out.put_int(0);
     for c in value.chars() {
-        let mut units = [0u16; 2];
-        let units = c.encode_utf16(&mut units);
-        if let [unit] = units {
-            let mut buffer = [0u8; 4];
-            let c = char::from_u32(u32::from(*unit)).expect("the code unit is not a surrogate");
-            out.extend_from_slice(c.encode_utf8(&mut buffer).as_bytes());
+        if c.len_utf16() == 1 {
+            out.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());
             continue;
         }
-        for unit in units.iter().map(|unit| u32::from(*unit)) {
+        for unit in c.encode_utf16(&mut [0; 2]).iter().map(|unit| u32::from(*unit)) {
             out.push(0xe0 | (unit >> 12) as u8);
             out.push(0x80 | ((unit >> 6) & 0x3f) as u8);
             out.push(0x80 | (unit & 0x3f) as u8);

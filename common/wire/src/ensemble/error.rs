@@ -58,10 +58,7 @@ impl MembershipErrorKind {
 
     /// Builds an error that names the offending key.
     pub fn at(self, key: &str) -> MembershipError {
-        let mut end = key.len().min(KEY_BYTES_MAX);
-        while !key.is_char_boundary(end) {
-            end -= 1;
-        }
+        let end = key.floor_char_boundary(KEY_BYTES_MAX);
         MembershipError { key: key[..end].to_owned(), fault: self }
     }
 }

@@ -156,17 +156,6 @@ fn memberships_are_accepted_or_rejected_as_in_zookeeper() {
 }
 
 #[test]
-fn memberships_that_are_unsafe_for_zookeeper_are_detected() {
-    let free = MembershipRules { standalone: false, ..RULES };
-    let harmless =
-        |text: &str| Ensemble::parse(text, &free).expect("a good text").is_safe_for_zookeeper();
-    assert!(harmless("server.1=h:1:2"));
-    assert!(harmless("server.1=h:1:2\nserver.2=i:1:2\nserver.3=j:1:2:observer"));
-    assert!(!harmless("server.1=h:1:2\nserver.2=i:1:2:observer"));
-    assert!(!Ensemble::default().is_safe_for_zookeeper());
-}
-
-#[test]
 fn comparing_members_ignores_the_version() {
     let one = parse("server.1=h:1:2\nversion=1").expect("a good text");
     let other = parse("version=2\nserver.1=h:1:2:participant").expect("a good text");
