@@ -82,6 +82,11 @@ pub enum DiskError {
 }
 
 impl DiskError {
+    /// Returns a [`DiskError::Refused`].
+    pub fn refused(detail: String, remedy: &str) -> DiskError {
+        DiskError::Refused { detail, remedy: remedy.to_owned() }
+    }
+
     /// Returns the exit code for a process that fails with this error.
     pub fn exit_code(&self) -> i32 {
         match self {

@@ -127,7 +127,7 @@ pub fn recover(
 /// Keeps ZooKeeper from starting on the imported files. They may be read-only, such as a mounted
 /// backup, so a failure does not prevent startup.
 fn guard_imported_files(dir: &DataDir) {
-    for imported in BTreeSet::from([dir.zookeeper_data(), dir.zookeeper_logs()]) {
+    for imported in BTreeSet::from([&dir.paths().zookeeper_data, &dir.paths().zookeeper_logs]) {
         if let Err(error) = guard::add(imported) {
             log::warn!("start: guard_failed reason=\"{error}\"");
         }

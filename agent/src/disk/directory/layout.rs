@@ -183,16 +183,6 @@ impl DataDir {
         &self.paths.logs
     }
 
-    /// Returns the directory for ZooKeeper's snapshots and epoch files, which may not exist.
-    pub fn zookeeper_data(&self) -> &Path {
-        &self.paths.zookeeper_data
-    }
-
-    /// Returns the directory for ZooKeeper's transaction logs, which may not exist.
-    pub fn zookeeper_logs(&self) -> &Path {
-        &self.paths.zookeeper_logs
-    }
-
     pub fn identity(&self) -> &DirectoryIdentity {
         &self.identity
     }

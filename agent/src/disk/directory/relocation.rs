@@ -161,7 +161,7 @@ fn read_marker(new: &DataPaths, named: &DataPaths) -> Result<Option<(PathBuf, Ve
 }
 
 fn refuse<T>(detail: String, remedy: &str) -> Result<T> {
-    Err(DiskError::Refused { detail, remedy: remedy.to_owned() })
+    Err(DiskError::refused(detail, remedy))
 }
 
 /// Encodes the old and new directories as four NUL-separated paths.

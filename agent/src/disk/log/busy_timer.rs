@@ -12,11 +12,13 @@ pub struct BusyTimer {
     since_us: AtomicU64,
 }
 
-impl BusyTimer {
-    pub fn idle() -> BusyTimer {
+impl Default for BusyTimer {
+    fn default() -> BusyTimer {
         BusyTimer { started: Instant::now(), since_us: AtomicU64::new(0) }
     }
+}
 
+impl BusyTimer {
     /// Marks the start of an operation.
     pub fn begin(&self) {
         let now_us = self.started.elapsed().as_micros() as u64;
@@ -46,7 +48,7 @@ mod tests {
 
     #[test]
     fn the_timer_runs_from_the_start_of_an_operation_to_its_end() {
-        let busy = BusyTimer::idle();
+        let busy = BusyTimer::default();
         assert_eq!(busy.elapsed_ms(), 0);
         busy.begin();
         std::thread::sleep(std::time::Duration::from_millis(20));

@@ -25,20 +25,12 @@ pub const TXN_BYTES_MAX: usize = 0x7fff_ff00;
 
 const END_MARK: u64 = 0x646e_652e_6761_6b7a;
 
+/// The type of a record. The numbers are part of the file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordKind {
-    Txn,
+    Txn = 1,
     /// A record without a transaction, which proves that all earlier records were durable.
-    Mark,
-}
-
-impl RecordKind {
-    fn code(self) -> u32 {
-        match self {
-            RecordKind::Txn => 1,
-            RecordKind::Mark => 2,
-        }
-    }
+    Mark = 2,
 }
 
 /// A decoded record whose CRC has been verified.
@@ -74,7 +66,7 @@ pub fn draft(out: &mut Vec<u8>, kind: RecordKind, zxid: Zxid, txn: &[u8]) {
     assert!(txn.len() <= TXN_BYTES_MAX, "a transaction of {} bytes is too large", txn.len());
     let mut head = [0u8; HEAD_BYTES];
     head[4..8].copy_from_slice(&(txn.len() as u32).to_le_bytes());
-    head[12..16].copy_from_slice(&kind.code().to_le_bytes());
+    head[12..16].copy_from_slice(&(kind as u32).to_le_bytes());
     head[16..24].copy_from_slice(&zxid.0.to_le_bytes());
     out.extend_from_slice(&head);
     out.extend_from_slice(txn);

@@ -22,6 +22,7 @@ use super::segment::{ActiveSegment, SEGMENT_BYTES_MIN, SegmentHeader, SegmentInf
 use super::writer_event::LogWriterEvent;
 pub use super::writer_thread::IDLE_MARK_DELAY;
 use super::writer_thread::{LogThread, SharedLogState, next_size};
+use crate::disk::directory::layout::{DataDir, list_spares};
 use crate::disk::directory::log_extent::LogExtentRecorder;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
@@ -48,6 +49,23 @@ pub struct RecoveredLogState {
     pub spares: Vec<PathBuf>,
     /// The [rationed space](LogSpaceAllowance::rationed_bytes) until the first purge.
     pub rationed_bytes: u64,
+}
+
+impl RecoveredLogState {
+    /// Returns the state of a log in `dir` that has no segments yet and starts after `base`.
+    pub(crate) fn empty(dir: &DataDir, base: Zxid) -> Result<RecoveredLogState> {
+        let directory_id = dir.identity().directory_id;
+        Ok(RecoveredLogState {
+            paths: Some(dir.paths().clone()),
+            segment_dir: SegmentDir { dir: dir.logs().to_owned(), directory_id, force_sync: true },
+            base,
+            last: base,
+            current: None,
+            segments: Vec::new(),
+            spares: list_spares(dir.logs())?,
+            rationed_bytes: 0,
+        })
+    }
 }
 
 /// Cumulative statistics from the log thread.
@@ -125,10 +143,7 @@ impl LogWriter {
             }
         };
 
-        let recorder = match paths {
-            Some(paths) => Some(LogExtentRecorder::start(&paths, last)?),
-            None => None,
-        };
+        let recorder = paths.map(|paths| LogExtentRecorder::start(&paths, last)).transpose()?;
         let has_records = segments.last().is_some_and(|segment| segment.after.is_some());
         let allowed =
             LogSpaceAllowance { rationed_bytes, newest_snapshot: base, ..Default::default() };
@@ -335,9 +350,7 @@ impl LogWriter {
     }
 
     fn stop(&mut self) {
-        let mut state = self.shared.lock();
-        state.stop = true;
-        drop(state);
+        self.shared.lock().stop = true;
         self.shared.work.notify_one();
         // The log thread may be waiting for a segment that cannot be created.
         self.allocator.close();

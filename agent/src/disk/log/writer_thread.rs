@@ -30,7 +30,7 @@ const POOL_MAX: usize = 8;
 const POOLED_BYTES_MAX: usize = 1 << 20;
 
 /// The state that the event loop and the log thread share.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct SharedLogState {
     pub state: Mutex<BatchQueue>,
     pub work: Condvar,
@@ -64,20 +64,10 @@ pub(super) struct BatchQueue {
 impl SharedLogState {
     pub fn new(last: Zxid, segment: &ActiveSegment) -> SharedLogState {
         SharedLogState {
-            state: Mutex::default(),
-            work: Condvar::new(),
             durable: AtomicI64::new(last.0),
-            failed: AtomicBool::new(false),
-            is_blocked: AtomicBool::new(false),
-            lacks_directory: AtomicBool::new(false),
-            should_check_files: AtomicBool::new(false),
-            lost_through: AtomicI64::new(0),
-            queued_bytes: AtomicU64::new(0),
             free_bytes: AtomicU64::new(segment.free_bytes()),
             reserve_bytes: AtomicU64::new(reserve(&segment.header)),
-            syncs: AtomicU64::new(0),
-            sync_us: AtomicU64::new(0),
-            busy: BusyTimer::idle(),
+            ..SharedLogState::default()
         }
     }
 

@@ -34,6 +34,11 @@ impl<'a> LoaderReplayTarget<'a> {
         }
     }
 
+    /// Creates a target that also keeps the last transaction, in `newest_txn`.
+    pub fn keeping_newest_txn(config: &'a Config) -> Self {
+        Self { newest_txn: Some(Vec::new()), ..Self::new(config, None) }
+    }
+
     fn report_progress(&mut self, bytes: usize) {
         if let Some(progress) = &mut self.progress {
             progress(bytes);

@@ -17,14 +17,11 @@ use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::apache::import::import;
 use crate::disk::directory::completeness::{check_end, stored_zxid};
 use crate::disk::directory::identity::{DirectoryIdentity, check_epoch, load_epochs, save_epochs};
-use crate::disk::directory::layout::{
-    DataDir, list_snapshots, list_spares, snapshot_path, spare_path,
-};
+use crate::disk::directory::layout::{DataDir, list_snapshots, snapshot_path, spare_path};
 use crate::disk::directory::log_extent::LogExtentRecord;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::{exists, remove};
-use crate::disk::log::allocator::SegmentDir;
 use crate::disk::log::cursor::SegmentFile;
 use crate::disk::log::discarded_tail;
 use crate::disk::log::scan::{LogEnd, ScanOutcome, scan_log};
@@ -63,10 +60,10 @@ pub struct RecoveryOutcome {
 /// Fails if the files are unreadable, damaged or incomplete. Rejected files are left unchanged.
 pub fn recover(dir: &mut DataDir, replay: &mut dyn ReplayTarget) -> Result<RecoveryOutcome> {
     let mut notes = Vec::new();
-    let rewrite = RewriteIntent::load(dir)?;
+    let rewrite = RewriteIntent::load(dir.data())?;
     let stored = load_epochs(&dir.epochs_path())?;
     if let Some(rewrite) = rewrite {
-        rewrite.perform(dir)?;
+        rewrite.perform(dir, None)?;
     }
     let cut = rewrite.and_then(RewriteIntent::truncation_zxid);
 
@@ -153,7 +150,7 @@ pub fn read(
 ) -> Result<(Zxid, StoredEpochs)> {
     let identity = &lost_files::identity(dir)?;
     let stored = load_epochs(&dir.epochs_path())?;
-    let rewrite = RewriteIntent::load_in(&dir.data)?;
+    let rewrite = RewriteIntent::load(&dir.data)?;
     if let Some(RewriteIntent::Replace(zxid) | RewriteIntent::Repair(zxid, _)) = rewrite {
         let received = received_path(&dir.data);
         let path = if exists(&received)? { received } else { snapshot_path(&dir.data, zxid) };
@@ -220,9 +217,7 @@ pub(super) fn load_base(
         notes.push(format!("{}; {ONLY_HISTORY_LOST}", gap.cause()));
     }
     let base = match loaded {
-        Some(base) => {
-            ReplayStartState { base, wants_snapshot: false, epochs: StoredEpochs::default() }
-        }
+        Some(base) => ReplayStartState { base, ..ReplayStartState::default() },
         // Prefer to report a read error, because the data may be intact and a restart may succeed.
         None => load_initial_state(dir, identity, set.base_zxid(), replay, notes)
             .map_err(|refused| read_error.unwrap_or(refused))?,
@@ -289,6 +284,7 @@ pub(crate) fn load_snapshot(
 }
 
 /// The state on top of which the log is replayed.
+#[derive(Default)]
 pub(super) struct ReplayStartState {
     pub base: Zxid,
     wants_snapshot: bool,
@@ -308,11 +304,7 @@ fn load_initial_state(
     let has_snapshots = !list_snapshots(&dir.data)?.is_empty();
     let has_own_data = log_base.is_some() || has_snapshots || identity.ended_import.is_some();
     let imported = identity.imported_zxid;
-    let mut state = ReplayStartState {
-        base: Zxid::ZERO,
-        wants_snapshot: false,
-        epochs: StoredEpochs::default(),
-    };
+    let mut state = ReplayStartState::default();
     if imported.is_some() || !has_own_data {
         if let Some(summary) = import(&dir.zookeeper_data, &dir.zookeeper_logs, replay)? {
             notes.push(format!(
@@ -330,24 +322,20 @@ fn load_initial_state(
                 epochs: summary.epochs,
             };
         }
-        match imported {
-            None => {}
-            Some(zxid) if zxid == state.base => {}
-            Some(zxid) => {
-                return Err(DiskError::Inconsistent {
-                    detail: format!(
-                        "{} was imported up to {zxid}, but now it ends at {}, and zk-agent has \
+        if let Some(zxid) = imported.filter(|zxid| *zxid != state.base) {
+            return Err(DiskError::Inconsistent {
+                detail: format!(
+                    "{} was imported up to {zxid}, but now it ends at {}, and zk-agent has \
                          not written a snapshot yet",
-                        dir.zookeeper_data.display(),
-                        state.base
-                    ),
-                    remedy: format!(
-                        "restore the original version-2 directory, or move {} away to repeat the \
+                    dir.zookeeper_data.display(),
+                    state.base
+                ),
+                remedy: format!(
+                    "restore the original version-2 directory, or move {} away to repeat the \
                          import, which loses all writes since the first import",
-                        dir.data.display()
-                    ),
-                });
-            }
+                    dir.data.display()
+                ),
+            });
         }
     }
 
@@ -372,12 +360,12 @@ fn load_initial_state(
 /// Returns a warning if unused ZooKeeper files are present. After a migration, jobs that back up or
 /// remove ZooKeeper's directory no longer affect the live data.
 fn zookeeper_files_warning(dir: &DataDir) -> Option<String> {
-    let newest = [dir.zookeeper_data(), dir.zookeeper_logs()]
+    let newest = [&dir.paths().zookeeper_data, &dir.paths().zookeeper_logs]
         .into_iter()
         .filter_map(|path| ZooKeeperFiles::list(path).ok()?.highest_zxid())
         .max();
     let imported = dir.identity().imported_zxid.or(dir.identity().ended_import);
-    let zookeeper_dir = dir.zookeeper_data().display();
+    let zookeeper_dir = dir.paths().zookeeper_data.display();
     let agent_dir = dir.data().display();
     if newest > imported {
         return Some(format!(
@@ -435,8 +423,6 @@ fn prepare_log(
     cut: Option<Zxid>,
     notes: &mut Vec<String>,
 ) -> Result<RecoveredLogState> {
-    let directory_id = dir.identity().directory_id;
-    let segment_dir = SegmentDir { dir: dir.logs().to_owned(), directory_id, force_sync: true };
     let end = outcome.end.expect("replay_log always sets the end");
     let last = outcome.last.unwrap_or(base).max(base);
 
@@ -485,17 +471,7 @@ fn prepare_log(
         kept.push(segment.info());
     }
 
-    let spares = list_spares(dir.logs())?;
-    Ok(RecoveredLogState {
-        paths: Some(dir.paths().clone()),
-        segment_dir,
-        base,
-        last,
-        current,
-        segments: kept,
-        spares,
-        rationed_bytes: 0,
-    })
+    Ok(RecoveredLogState { last, current, segments: kept, ..RecoveredLogState::empty(dir, base)? })
 }
 
 /// Wipes a segment from `offset` to its end. An intact record at `offset` is wiped last, because it

@@ -14,7 +14,7 @@ use crate::disk::directory::identity::{
     MetadataFields, append_checksum, read_metadata_file, replace_file,
 };
 use crate::disk::directory::layout::{
-    DataDir, list_segments, list_snapshots, list_spares, snapshot_path, spare_path,
+    DataDir, list_segments, list_snapshots, snapshot_path, spare_path,
 };
 use crate::disk::directory::log_extent::LogExtentRecord;
 use crate::disk::directory::past_files::{keep_as_past, list_past, remove_past};
@@ -24,7 +24,6 @@ use crate::disk::directory::paths::{
 use crate::disk::directory::provenance::{MEMBERS, PROVENANCE};
 use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::files::{copy, exists, make_dir, move_all, remove};
-use crate::disk::log::allocator::SegmentDir;
 use crate::disk::log::segment_set::SegmentSet;
 use crate::disk::log::writer::RecoveredLogState;
 use crate::disk::snapshots::budget::KEEP_MIN;
@@ -61,12 +60,7 @@ impl RewriteIntent {
     ///
     /// # Errors
     /// Fails if the file cannot be read or is damaged.
-    pub fn load(dir: &DataDir) -> Result<Option<RewriteIntent>> {
-        RewriteIntent::load_in(dir.data())
-    }
-
-    /// Like [`Self::load`], but does not require a locked directory.
-    pub(super) fn load_in(data: &Path) -> Result<Option<RewriteIntent>> {
+    pub fn load(data: &Path) -> Result<Option<RewriteIntent>> {
         let path = data.join(REWRITE);
         let Some(text) = read_metadata_file(&path)? else { return Ok(None) };
         let fields = MetadataFields::parse(&path, &text, TITLE, REMEDY)?;
@@ -110,19 +104,15 @@ impl RewriteIntent {
         }
     }
 
-    /// Moves a received snapshot into place before the state is loaded.
+    /// Moves a received snapshot into place before the state is loaded, and keeps the history up to
+    /// the transaction `committed`, if one is given.
     ///
     /// Does nothing for a truncation, because recovery wipes the log only after it has verified the
     /// remaining transactions.
     ///
     /// # Errors
     /// Returns [`DiskError::Inconsistent`] if the received snapshot is missing or incomplete.
-    pub fn perform(self, dir: &mut DataDir) -> Result<()> {
-        self.perform_keeping(dir, None)
-    }
-
-    /// Like [`Self::perform`], but keeps the history up to the transaction `committed`.
-    fn perform_keeping(self, dir: &mut DataDir, committed: Option<Zxid>) -> Result<()> {
+    pub fn perform(self, dir: &mut DataDir, committed: Option<Zxid>) -> Result<()> {
         let (RewriteIntent::Replace(zxid) | RewriteIntent::Repair(zxid, _)) = self else {
             return Ok(());
         };
@@ -258,7 +248,7 @@ pub fn replace_and_set_aside(
     zxid: Zxid,
     committed: Option<Zxid>,
 ) -> Result<(RecoveredLogState, PathBuf)> {
-    let time_ms = match RewriteIntent::load(dir)? {
+    let time_ms = match RewriteIntent::load(dir.data())? {
         Some(RewriteIntent::Repair(begun, time_ms)) if begun == zxid => time_ms,
         _ => dir.paths().unused_timestamp(DAMAGED_PREFIX, crate::sys::clock::now().wall_ms),
     };
@@ -276,20 +266,9 @@ fn install(
         remove_past(dir.paths())?;
     }
     rewrite.save(dir)?;
-    rewrite.perform_keeping(dir, committed)?;
+    rewrite.perform(dir, committed)?;
     rewrite.finish(dir)?;
-    let directory_id = dir.identity().directory_id;
-    let spares = list_spares(dir.logs())?;
-    Ok(RecoveredLogState {
-        paths: Some(dir.paths().clone()),
-        segment_dir: SegmentDir { dir: dir.logs().to_owned(), directory_id, force_sync: true },
-        base: zxid,
-        last: zxid,
-        current: None,
-        segments: Vec::new(),
-        spares,
-        rationed_bytes: 0,
-    })
+    RecoveredLogState::empty(dir, zxid)
 }
 
 #[cfg(test)]
@@ -331,7 +310,7 @@ mod tests {
             let (dir, recovery, state) = recover_all(test.path()).unwrap();
             assert_eq!(recovery.last, Zxid(8), "damaged at {damaged}");
             assert_txns(&state, 1..=8, 5_000);
-            assert_eq!(RewriteIntent::load(&dir).unwrap(), None);
+            assert_eq!(RewriteIntent::load(dir.data()).unwrap(), None);
             let mut log = TestLog::start(recovery);
             log.write(9..=30, 100);
             drop(log);
@@ -441,7 +420,7 @@ mod tests {
                 assert_eq!(saved.unwrap().txns, 400);
             }
             assert_txns(&state, 1..=8, 5_000);
-            assert_eq!(RewriteIntent::load(&dir).unwrap(), None);
+            assert_eq!(RewriteIntent::load(dir.data()).unwrap(), None);
             let (_, path) = list_segments(dir.logs()).unwrap().remove(0);
             assert!(fs::read(path).unwrap()[record as usize..].iter().all(|byte| *byte == 0));
         }
@@ -501,7 +480,7 @@ mod tests {
                 }
                 3 => {
                     rewrite.save(&dir).unwrap();
-                    rewrite.perform(&mut dir).unwrap();
+                    rewrite.perform(&mut dir, None).unwrap();
                 }
                 _ => {
                     let position = replace_data(&mut dir, zxid, Some(Zxid(18))).unwrap();
@@ -562,7 +541,7 @@ mod tests {
                     LogExtentRecord::start_generation(dir.paths(), zxid, false).unwrap();
                     keep_damaged(&dir, &name).unwrap();
                 }
-                2 => RewriteIntent::Repair(zxid, 0).perform(&mut dir).unwrap(),
+                2 => RewriteIntent::Repair(zxid, 0).perform(&mut dir, None).unwrap(),
                 _ => {
                     assert!(replace_and_set_aside(&mut dir, zxid, None).unwrap().1.ends_with(&name))
                 }

@@ -319,17 +319,7 @@ impl RetentionPolicy {
         let mut current_count = inventory.current.states.len();
         let began = inventory.chains().find_map(|chain| chain.log.base_zxid());
         if began.map_or(states.is_empty(), |began| began == Zxid::ZERO) {
-            let time_ms = self.created_ms;
-            states.insert(
-                0,
-                ReplayBase {
-                    zxid: Zxid::ZERO,
-                    time_ms,
-                    file_bytes: 0,
-                    log_bytes: 0,
-                    follows_gap: false,
-                },
-            );
+            states.insert(0, ReplayBase { time_ms: self.created_ms, ..ReplayBase::default() });
             current_count += usize::from(inventory.past.is_empty());
         }
 

@@ -12,7 +12,7 @@ use crate::settings::HistoryLimits;
 const PARTS: u32 = 4;
 
 /// A snapshot, or the empty tree before the first transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplayBase {
     pub zxid: Zxid,
     pub time_ms: i64,
