@@ -20,13 +20,10 @@ type LookupResult<K> = (K, Vec<SocketAddr>);
 #[derive(Debug)]
 pub struct NameResolver<K: Send + 'static>(ThreadPool<LookupResult<K>>);
 
-/// Parses the hosts as IP addresses. Returns `None` if any of them is a host name.
-pub fn parse_literals(names: &[(String, u16)]) -> Option<Vec<SocketAddr>> {
-    let literal = |(host, port): &(String, u16)| {
-        let ip: IpAddr = host.trim_start_matches('[').trim_end_matches(']').parse().ok()?;
-        Some(SocketAddr::new(ip, *port))
-    };
-    names.iter().map(literal).collect()
+/// Parses the host as an IP address. Returns `None` if it is a host name.
+pub fn parse_literal((host, port): &(String, u16)) -> Option<SocketAddr> {
+    let ip: IpAddr = host.trim_start_matches('[').trim_end_matches(']').parse().ok()?;
+    Some(SocketAddr::new(ip, *port))
 }
 
 /// Resolves all names, blocking on the system resolver. The result has no duplicates and follows
@@ -72,10 +69,9 @@ mod tests {
     #[test]
     fn literals_need_no_resolver() {
         let names = [("127.0.0.1".to_owned(), 1), ("[::1]".to_owned(), 2), ("::1".to_owned(), 3)];
-        let text: Vec<String> =
-            parse_literals(&names).unwrap().iter().map(ToString::to_string).collect();
+        let text = names.map(|name| parse_literal(&name).unwrap().to_string());
         assert_eq!(text, ["127.0.0.1:1", "[::1]:2", "[::1]:3"]);
-        assert!(parse_literals(&[("localhost".to_owned(), 1)]).is_none());
+        assert!(parse_literal(&("localhost".to_owned(), 1)).is_none());
     }
 
     #[test]

@@ -178,8 +178,8 @@ impl MembershipUpdater {
         let Some(client) = members.clients.get(&self.me) else { return };
         let endpoint = (client.host.clone(), client.port);
         self.requested_version = members.version;
-        if let Some(addresses) = resolver::parse_literals(std::slice::from_ref(&endpoint)) {
-            self.pending_bind = addresses.first().map(|address| (*address, i64::MIN));
+        if let Some(address) = resolver::parse_literal(&endpoint) {
+            self.pending_bind = Some((address, i64::MIN));
         } else if let Err(error) = self.resolver.start_lookup(members.version, endpoint) {
             log::error!("{CLIENT_PORT_REFUSED} error=\"{error}\"");
         }

@@ -13,14 +13,13 @@ const TABLE_MAX: u64 = 32_768;
 /// The server needs a descriptor for each client. The lower soft limit only protects programs that
 /// use `select`, which this server does not.
 pub fn raise_open_files() -> u64 {
-    match getrlimit(Resource::RLIMIT_NOFILE) {
-        Ok((soft, hard)) if soft < hard => match setrlimit(Resource::RLIMIT_NOFILE, hard, hard) {
-            Ok(()) => hard,
-            Err(_) => soft,
-        },
-        Ok((soft, _)) => soft,
-        Err(_) => 1024,
+    if let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE)
+        && soft < hard
+    {
+        // If this fails, the old limit stays in effect.
+        let _ = setrlimit(Resource::RLIMIT_NOFILE, hard, hard);
     }
+    open_files_max()
 }
 
 /// Grows the kernel's descriptor table in advance by duplicating `open` to a high number.

@@ -316,8 +316,7 @@ impl ClientTable {
     fn on_handshake_step(&mut self, step_result: (u32, u32, HandshakeStepResult), now_ms: i64) {
         let (slot, generation, (tls_stream, result)) = step_result;
         let Some(tls) = &mut self.tls else { return };
-        let conn = self.slots.get_mut(slot as usize).and_then(Option::as_mut);
-        let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
+        let Some(conn) = find_connection(&mut self.slots, (slot, generation)) else { return };
         let Some(stream) = conn.owner.stream() else { return };
 
         stream.set_tls(tls_stream);
@@ -343,14 +342,10 @@ impl ClientTable {
     }
 
     /// Admits or refuses a client whose handshake is complete.
-    fn finish_handshake(
-        &mut self,
-        HostnameVerdict { slot, generation, result }: HostnameVerdict,
-        now_ms: i64,
-    ) {
+    fn finish_handshake(&mut self, verdict: HostnameVerdict, now_ms: i64) {
+        let HostnameVerdict { slot, generation, result } = verdict;
         let Some(tls) = &mut self.tls else { return };
-        let conn = self.slots.get_mut(slot as usize).and_then(Option::as_mut);
-        let Some(conn) = conn.filter(|conn| conn.generation == generation) else { return };
+        let Some(conn) = find_connection(&mut self.slots, (slot, generation)) else { return };
         let result = result.map_err(|reason| (Outcome::Name, reason));
         let result = result.and_then(|()| tls.identify(conn, now_ms));
         if let Some((_, Some(tls_stream))) = conn.owner.stream().map(SocketStream::parts) {

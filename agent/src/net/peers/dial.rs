@@ -59,8 +59,8 @@ impl PeerConnections {
 
         let mut dialing = DialState { names: names.clone(), ..DialState::default() };
         for name in names {
-            if let Some(addresses) = resolver::parse_literals(std::slice::from_ref(&name)) {
-                dialing.add(&addresses, name.1);
+            if let Some(address) = resolver::parse_literal(&name) {
+                dialing.add(&[address], name.1);
             } else {
                 match self.resolve(&name.0) {
                     Ok(()) => dialing.lookups.push(name),

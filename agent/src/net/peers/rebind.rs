@@ -116,15 +116,10 @@ impl PeerConnections {
                 continue;
             }
             if self.rebind.listen_on_all {
-                self.ensure_listening(
-                    port,
-                    endpoint.clone(),
-                    &[wildcard_address(endpoint.1)],
-                    now_ms,
-                );
-            } else if let Some(literal) = resolver::parse_literals(std::slice::from_ref(&endpoint))
-            {
-                self.ensure_listening(port, endpoint, &literal, now_ms);
+                let wildcard = wildcard_address(endpoint.1);
+                self.ensure_listening(port, endpoint, &[wildcard], now_ms);
+            } else if let Some(literal) = resolver::parse_literal(&endpoint) {
+                self.ensure_listening(port, endpoint, &[literal], now_ms);
             } else {
                 let lookup = LookupPurpose::Listen(port, endpoint.clone());
                 match self.resolver.start_lookup(lookup, endpoint.clone()) {
