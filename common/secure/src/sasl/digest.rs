@@ -92,9 +92,8 @@ impl DigestUsers {
     pub fn check_password(&self, user: &str, password: &str) -> Option<bool> {
         let expected = self.passwords.get(user);
         let hash = |text: &str| sha2::Sha256::digest(text.as_bytes());
-        let pairs = hash(expected.map_or("", String::as_str)).into_iter().zip(hash(password));
-        let difference = pairs.fold(0, |difference, (left, right)| difference | (left ^ right));
-        expected.map(|_| difference == 0)
+        let is_equal = hash(expected.map_or("", String::as_str))[..].ct_eq(&hash(password));
+        expected.map(|_| is_equal.into())
     }
 
     /// Sets the password of the user `super`, replacing any existing one.
@@ -295,8 +294,8 @@ enum DigestClientState {
 
 /// The client side of a single DIGEST-MD5 exchange. It sends the same tokens as Java's client.
 pub struct DigestClient {
-    service_name: String,
-    service_host: String,
+    host: String,
+    uri: String,
     user: String,
     password: String,
     cnonce: String,
@@ -313,8 +312,8 @@ impl DigestClient {
         service: DigestService,
     ) -> DigestClient {
         DigestClient {
-            service_name: service.name.to_string(),
-            service_host: service.host.to_string(),
+            host: service.host.to_string(),
+            uri: service.uri(),
             user: user.to_string(),
             password: password.to_string(),
             cnonce: base64::engine::general_purpose::STANDARD.encode(cnonce),
@@ -374,18 +373,17 @@ impl DigestClient {
         }
 
         let utf8 = fields.get("charset").is_some();
-        let host = &self.service_host;
-        let realm = fields.get("realm").unwrap_or(host.as_bytes());
+        let realm = fields.get("realm").unwrap_or(self.host.as_bytes());
         let realm = decode(realm, utf8).ok_or(DigestError::InvalidUtf8("server's realm"))?;
-        let uri = format!("{}/{host}", self.service_name);
+        let uri = &self.uri;
 
         let secret =
             secret(&java_bytes(&self.user), &java_bytes(&realm), &java_bytes(&self.password));
         let cnonce = &self.cnonce;
         let user = escape_quotes(&self.user);
         let a1 = a1(&secret, nonce.as_bytes(), cnonce.as_bytes(), Some(self.user.as_bytes()));
-        let response = response_hash(&a1, nonce, cnonce.as_bytes(), "AUTHENTICATE:", &uri);
-        let expected = response_hash(&a1, nonce, cnonce.as_bytes(), ":", &uri);
+        let response = response_hash(&a1, nonce, cnonce.as_bytes(), "AUTHENTICATE:", uri);
+        let expected = response_hash(&a1, nonce, cnonce.as_bytes(), ":", uri);
 
         let charset = if utf8 { "charset=utf-8," } else { "" };
         let text = format!(
@@ -455,11 +453,8 @@ fn decode(bytes: &[u8], utf8: bool) -> Option<Cow<'_, str>> {
     Some(bytes.iter().map(|byte| char::from(*byte)).collect())
 }
 
-fn escape_quotes(text: &str) -> Cow<'_, str> {
-    if !text.contains(['"', '\\']) {
-        return Cow::Borrowed(text);
-    }
-    Cow::Owned(text.replace('\\', "\\\\").replace('"', "\\\""))
+fn escape_quotes(text: &str) -> String {
+    text.replace('\\', "\\\\").replace('"', "\\\"")
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ const LAYER_OFFER: [u8; 4] = [NO_LAYER, 1, 0, 0];
 const LAYER_CHOICE: [u8; 4] = [NO_LAYER, 0, 0, 0];
 
 /// A handle to the system's Kerberos library.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub struct KerberosLibrary {
     gss: gss::GssLibrary,
 }
@@ -50,7 +50,7 @@ impl KerberosLibrary {
 }
 
 /// The keytab and principal that a server uses to authenticate its clients.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct GssapiAcceptor {
     library: KerberosLibrary,
     keytab: String,

@@ -252,15 +252,10 @@ impl JaasParser<'_> {
 
     /// Consumes a word. `expected` describes it in the error if a different token is found.
     fn word(&mut self, expected: &str) -> Result<String, JaasError> {
-        if !matches!(self.token, JaasToken::Word(_)) {
-            return Err(self.unexpected(expected));
-        }
-        let token = std::mem::replace(&mut self.token, JaasToken::End);
+        let JaasToken::Word(word) = &mut self.token else { return Err(self.unexpected(expected)) };
+        let word = std::mem::take(word);
         self.next(ExpectedToken::Any)?;
-        match token {
-            JaasToken::Word(word) => Ok(word),
-            _ => unreachable!("the token was just checked to be a word"),
-        }
+        Ok(word)
     }
 
     fn symbol(&mut self, mark: char, place: &str) -> Result<(), JaasError> {

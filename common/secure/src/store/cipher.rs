@@ -73,17 +73,16 @@ pub fn decrypt(
 ) -> Result<Vec<u8>, StoreError> {
     let oid = algorithm.body(der::OID, FIELD)?;
     if oid == PBES2 {
-        let plaintext = pbes2(algorithm.nested(der::SEQUENCE, FIELD)?, data, password, budget)?;
-        return plaintext
-            .filter(|plaintext| is_sequence(plaintext))
-            .ok_or(StoreError::WrongPassword);
+        return require_sequence(pbes2(
+            algorithm.nested(der::SEQUENCE, FIELD)?,
+            data,
+            password,
+            budget,
+        )?);
     }
     if let Some([scheme @ (3 | 6 | 10 | 11)]) = oid.strip_prefix(PBES1) {
-        let plaintext =
-            pbes1(*scheme, algorithm.nested(der::SEQUENCE, FIELD)?, data, password, budget)?;
-        return plaintext
-            .filter(|plaintext| is_sequence(plaintext))
-            .ok_or(StoreError::WrongPassword);
+        let parameters = algorithm.nested(der::SEQUENCE, FIELD)?;
+        return require_sequence(pbes1(*scheme, parameters, data, password, budget)?);
     }
 
     let Some([cipher]) = oid.strip_prefix(PKCS12) else { return Err(unsupported(oid)) };
@@ -106,15 +105,19 @@ pub fn decrypt(
             3 | 4 => block_cipher(CipherFamily::Des, &key, &iv, data),
             _ => decrypt_cbc(rc2::Rc2::new_with_eff_key_len(&key, key.len() * 8), &iv, data),
         };
-        if let Some(plaintext) = plaintext.filter(|plaintext| is_sequence(plaintext)) {
+        if let Ok(plaintext) = require_sequence(plaintext) {
             return Ok(plaintext);
         }
     }
     Err(StoreError::WrongPassword)
 }
 
-fn is_sequence(plaintext: &[u8]) -> bool {
-    plaintext.first() == Some(&der::SEQUENCE) && ber::to_der(plaintext).is_ok()
+/// Returns the plaintext if it is an ASN.1 sequence. Anything else indicates a wrong password.
+fn require_sequence(plaintext: Option<Vec<u8>>) -> Result<Vec<u8>, StoreError> {
+    let is_sequence = |plaintext: &Vec<u8>| {
+        plaintext.first() == Some(&der::SEQUENCE) && ber::to_der(plaintext).is_ok()
+    };
+    plaintext.filter(is_sequence).ok_or(StoreError::WrongPassword)
 }
 
 /// Decrypts with PBES1 (RFC 8018, section 6.1). `scheme` is the last arc of the OID.
@@ -166,8 +169,7 @@ pub fn decrypt_pem(info: &str, data: &[u8], password: &str) -> Result<Vec<u8>, S
         |previous: &[u8]| Md5::digest([previous, password.as_bytes(), &iv[..8]].concat());
     let first = next_block(&[]);
     let key = [first, next_block(&first)].concat();
-    let plaintext = block_cipher(family, &key[..key_bytes], &iv, data);
-    plaintext.filter(|plaintext| is_sequence(plaintext)).ok_or(StoreError::WrongPassword)
+    require_sequence(block_cipher(family, &key[..key_bytes], &iv, data))
 }
 
 /// A group of related ciphers that are distinguished by their key length.

@@ -126,9 +126,7 @@ struct JksReader<'a> {
 
 impl<'a> JksReader<'a> {
     fn take(&mut self, length: usize, field: &'static str) -> Result<&'a [u8], MalformedField> {
-        let (taken, rest) = self.rest.split_at_checked(length).ok_or(MalformedField { field })?;
-        self.rest = rest;
-        Ok(taken)
+        self.rest.split_off(..length).ok_or(MalformedField { field })
     }
 
     fn number(&mut self, field: &'static str) -> Result<usize, MalformedField> {

@@ -187,11 +187,8 @@ fn identity_within(
             let store = jks::read(bytes, password)?;
             choose_key(&store.keys, |key| {
                 let secret = PrivatePkcs8KeyDer::from(key.decrypt(password)?).into();
-                build_identity(
-                    &secret,
-                    &key.chain,
-                    multiple_keys_warning(store.keys.len(), &key.alias),
-                )
+                let warnings = multiple_keys_warning(store.keys.len(), &key.alias);
+                build_identity(&secret, &key.chain, warnings)
             })
         }
         StoreFormat::Pkcs12 => {
@@ -211,11 +208,8 @@ fn identity_within(
                 let mut certificates: Vec<&[u8]> =
                     entries.iter().map(|(der, _)| der.as_slice()).collect();
                 move_leaf_first(&secret, &mut certificates);
-                build_identity(
-                    &secret,
-                    &certificates,
-                    multiple_keys_warning(store.keys.len(), &key.attributes.name),
-                )
+                let warnings = multiple_keys_warning(store.keys.len(), &key.attributes.name);
+                build_identity(&secret, &certificates, warnings)
             })
         }
         StoreFormat::Pem => {

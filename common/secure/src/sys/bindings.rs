@@ -41,6 +41,7 @@ pub struct KeyValueSet {
 
 /// The library's functions, with the signatures from its C header. Each one writes the minor
 /// (mechanism-specific) status to its first parameter.
+#[derive(Debug)]
 pub struct GssFunctions {
     pub accept: unsafe extern "C" fn(
         *mut u32,

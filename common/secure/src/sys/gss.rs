@@ -36,7 +36,7 @@ const MECHANISM_STATUS: c_int = 2;
 const STATUS_LINES_MAX: usize = 8;
 
 /// A handle to the loaded GSSAPI library.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub struct GssLibrary {
     functions: &'static GssFunctions,
 }

@@ -13,6 +13,7 @@ type RealmList = *mut *mut c_char;
 
 /// The library's realm lookup functions, with the signatures from its C header. A return value of 0
 /// means success.
+#[derive(Debug)]
 pub struct RealmFunctions {
     pub open: unsafe extern "C" fn(*mut Krb5Context) -> i32,
     pub close: unsafe extern "C" fn(Krb5Context),

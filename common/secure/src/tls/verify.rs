@@ -83,40 +83,6 @@ impl PeerVerifier {
             .check(leaf, intermediates, role, seconds(now))
             .map_err(|fault| refuse(fault.into()))
     }
-
-    /// Verifies a TLS 1.2 handshake signature. The equivalent function in rustls supports only
-    /// version 3 certificates.
-    fn check_tls12_signature(
-        &self,
-        message: &[u8],
-        leaf: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> SignatureResult {
-        let key = public_key(leaf)?;
-        let entry = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
-        match entry {
-            Some((_, algorithms))
-                if is_valid_signature(algorithms, &key, message, signed.signature()) =>
-            {
-                Ok(HandshakeSignatureValid::assertion())
-            }
-            _ => Err(CertificateError::BadSignature.into()),
-        }
-    }
-
-    fn check_tls13_signature(
-        &self,
-        message: &[u8],
-        leaf: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> SignatureResult {
-        verify_tls13_signature_with_raw_key(
-            message,
-            &public_key(leaf)?.into(),
-            signed,
-            &self.algorithms,
-        )
-    }
 }
 
 impl ClientCertVerifier for PeerVerifier {
@@ -144,7 +110,17 @@ impl ClientCertVerifier for PeerVerifier {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> SignatureResult {
-        self.check_tls12_signature(message, leaf, signed)
+        // The equivalent function in rustls supports only version 3 certificates.
+        let key = public_key(leaf)?;
+        let entry = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
+        match entry {
+            Some((_, algorithms))
+                if is_valid_signature(algorithms, &key, message, signed.signature()) =>
+            {
+                Ok(HandshakeSignatureValid::assertion())
+            }
+            _ => Err(CertificateError::BadSignature.into()),
+        }
     }
 
     fn verify_tls13_signature(
@@ -153,7 +129,8 @@ impl ClientCertVerifier for PeerVerifier {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> SignatureResult {
-        self.check_tls13_signature(message, leaf, signed)
+        let key = public_key(leaf)?.into();
+        verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -193,7 +170,7 @@ impl ServerCertVerifier for PeerVerifier {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> SignatureResult {
-        self.check_tls12_signature(message, leaf, signed)
+        ClientCertVerifier::verify_tls12_signature(self, message, leaf, signed)
     }
 
     fn verify_tls13_signature(
@@ -202,7 +179,7 @@ impl ServerCertVerifier for PeerVerifier {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> SignatureResult {
-        self.check_tls13_signature(message, leaf, signed)
+        ClientCertVerifier::verify_tls13_signature(self, message, leaf, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
