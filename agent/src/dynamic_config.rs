@@ -61,7 +61,7 @@ impl DynamicConfigWriter {
         proposed: Option<&EnsembleMembership>,
     ) -> io::Result<DynamicConfigWriter> {
         let file = std::path::absolute(file)?;
-        let probe = with_suffix(&file, ".dynamic.tmp");
+        let probe = file.with_added_extension("dynamic.tmp");
         match fs::write(&probe, b"").and_then(|()| fs::remove_file(&probe)) {
             // A full disk is writable once space is freed.
             Err(error) if !is_full(&error) => return Err(error),
@@ -89,7 +89,7 @@ impl DynamicConfigWriter {
 
     fn write_backup(&self) -> Result<(), DiskError> {
         let bytes = fs::read(&self.file).context("read", &self.file)?;
-        replace_file(&with_suffix(&self.file, ".bak"), &bytes)
+        replace_file(&self.file.with_added_extension("bak"), &bytes)
     }
 
     /// Saves a proposed membership in `zoo.cfg.dynamic.next`.
@@ -106,7 +106,7 @@ impl DynamicConfigWriter {
     /// Fails if a file cannot be read, written or removed. Until zoo.cfg has been replaced, a
     /// restart loads the previous membership.
     pub fn activate(&mut self, members: &EnsembleMembership) -> Result<(), DynamicFileError> {
-        let dynamic = with_suffix(&self.file, &format!(".dynamic.{:x}", members.version));
+        let dynamic = self.file.with_added_extension(format!("dynamic.{:x}", members.version));
         if self.needs_backup {
             self.write_backup()?;
             self.needs_backup = false;
@@ -134,12 +134,6 @@ impl DynamicConfigWriter {
             detail: error.to_string(),
         })
     }
-}
-
-fn with_suffix(file: &Path, suffix: &str) -> PathBuf {
-    let mut name = file.as_os_str().to_owned();
-    name.push(suffix);
-    PathBuf::from(name)
 }
 
 /// Formats a membership as sorted lines, the way ZooKeeper writes it.
@@ -195,7 +189,7 @@ mod tests {
         }
 
         fn read(&self, suffix: &str) -> Option<String> {
-            fs::read_to_string(with_suffix(&self.file(), suffix)).ok()
+            fs::read_to_string(self.0.path().join(format!("zoo.cfg{suffix}"))).ok()
         }
 
         fn load(&self) -> Result<ServerSettings, String> {
@@ -241,7 +235,7 @@ mod tests {
         assert!(text.starts_with("server.10=c:1:2:observer\nserver.1=a:1:2:"), "{text}");
         assert!(text.ends_with("\nversion=100000005"), "{text}");
         // The dynamic file exists, but zoo.cfg does not point to it yet.
-        let dynamic = with_suffix(&dir.file(), ".dynamic.100000005");
+        let dynamic = dir.file().with_added_extension("dynamic.100000005");
         fs::write(&dynamic, format_members(&next, false)).unwrap();
         assert_eq!(dir.loaded_versions(), (0x1_0000_0000, Some(0x1_0000_0005)));
         files.activate(&next).unwrap();
@@ -266,7 +260,7 @@ mod tests {
         files.activate(&members(0x1_0000_0000)).unwrap();
         assert_eq!(dir.read(".bak").unwrap(), before);
         let head = before.split("# ours").next().unwrap();
-        let dynamic = with_suffix(&dir.file(), ".dynamic.100000000");
+        let dynamic = dir.file().with_added_extension("dynamic.100000000");
         let expected = format!(
             "{head}# ours\nreconfigEnabled=true\nsnapCount=7\ndynamicConfigFile={}\n",
             dynamic.display()
@@ -318,7 +312,7 @@ mod tests {
     #[test]
     fn a_version_in_a_dynamic_file_is_refused() {
         let dir = DynamicDir::new("reconfigEnabled=true\nclientPort=2181\n");
-        let dynamic = with_suffix(&dir.file(), ".dynamic.5");
+        let dynamic = dir.file().with_added_extension("dynamic.5");
         fs::write(&dynamic, "server.1=a:1:2\nserver.2=b:1:2\nversion=5").unwrap();
         let mut settings = dir.read("").unwrap();
         settings.push_str(&format!("dynamicConfigFile={}\n", dynamic.display()));

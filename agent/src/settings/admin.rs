@@ -168,7 +168,7 @@ pub fn read(
 }
 
 fn invalid_value(values: &SettingValues, key: &str, expected: &str) -> SettingError {
-    values.refuse(key, "invalid value", format!("use {expected}"))
+    values.refuse(key, "invalid value", &format!("use {expected}"))
 }
 
 fn command_path(values: &SettingValues) -> Result<String, SettingError> {
@@ -221,11 +221,9 @@ fn trusted_users(
 ) -> Vec<(String, u32)> {
     const KEY: &str = "admin.trustedUsers";
     let mut users = Vec::new();
-    for name in
-        values.text_or_default(KEY).split(',').map(str::trim).filter(|name| !name.is_empty())
-    {
-        match name.parse::<u32>().or_else(|_| look_up(name)) {
-            Ok(uid) => users.push((name.to_owned(), uid)),
+    for name in values.list(KEY) {
+        match name.parse::<u32>().or_else(|_| look_up(&name)) {
+            Ok(uid) => users.push((name, uid)),
             // Skipping a name is safe, because the list only grants access.
             Err(UserLookupError::NoDatabase) => {
                 let text =
@@ -234,10 +232,11 @@ fn trusted_users(
             }
             Err(error) => {
                 let remedy = "use a comma-separated list of local user names or UIDs";
-                let refusal =
-                    values.refuse(KEY, &format!("there is no user {name:?}"), remedy.into());
-                let is_transient = error == UserLookupError::Unavailable;
-                values.defer(ErrorScope::Host, SettingError { is_transient, ..refusal });
+                let refusal = values.refuse(KEY, &format!("there is no user {name:?}"), remedy);
+                values.defer(
+                    ErrorScope::Host,
+                    refusal.transient(error == UserLookupError::Unavailable),
+                );
             }
         }
     }
@@ -247,8 +246,7 @@ fn trusted_users(
 fn proxies(values: &SettingValues) -> Result<Vec<String>, SettingError> {
     const KEY: &str = "admin.trustedProxies";
     const SWITCH: &str = "IPAuthenticationProvider.usexforwardedfor";
-    let list = values.text_or_default(KEY).split(',').map(str::trim);
-    let list: Vec<String> = list.filter(|rule| !rule.is_empty()).map(str::to_owned).collect();
+    let list = values.list(KEY);
     if !list.iter().all(|rule| ip::is_valid(rule)) {
         return Err(invalid_value(
             values,
@@ -259,12 +257,12 @@ fn proxies(values: &SettingValues) -> Result<Vec<String>, SettingError> {
 
     let is_on = values.flag(SWITCH);
     if is_on && list.is_empty() {
-        values.warn(
+        values.warn_unused(
             SWITCH,
-            Unused.with(format!("has no effect: any caller can forge X-Forwarded-For; set {KEY}")),
+            format!("has no effect: any caller can forge X-Forwarded-For; set {KEY}"),
         );
     } else if !is_on {
-        values.warn(KEY, Unused.with(format!("has no effect without {SWITCH}=true")));
+        values.warn_unused(KEY, format!("has no effect without {SWITCH}=true"));
     }
     Ok(if is_on { list } else { Vec::new() })
 }
@@ -331,12 +329,10 @@ fn metrics_port(values: &SettingValues) -> Result<Option<HttpListenerSettings>, 
         Some("PrometheusMetricsProvider") => {}
         None | Some("DefaultMetricsProvider" | "NullMetricsProvider") => return Ok(None),
         Some(_) => {
-            values.warn(
+            values.warn_unused(
                 CLASS,
-                Unused.with(
-                    "has no effect: zk-agent cannot load a Java class; use /metrics on the admin \
+                "has no effect: zk-agent cannot load a Java class; use /metrics on the admin \
                      port instead",
-                ),
             );
             return Ok(None);
         }
@@ -392,8 +388,8 @@ fn plain_port(
         return Err(invalid_value(values, key, "a host name or an address, such as 127.0.0.1"));
     }
     let address = hosts::look_up(host, port).first().copied().unwrap_or_else(|| {
-        let refusal = values.refuse(key, "no such host", "use an address of this host".to_owned());
-        values.defer(ErrorScope::Host, SettingError { is_transient: true, ..refusal });
+        let refusal = values.refuse(key, "no such host", "use an address of this host");
+        values.defer(ErrorScope::Host, refusal.transient(true));
         SocketAddr::new(IpAddr::from([127, 0, 0, 1]), port)
     });
     Ok(HttpListenerSettings {
@@ -414,11 +410,7 @@ fn with_tls(
         let name = if stores.key.is_none() { "keyStore" } else { "trustStore" };
         let key = format!("{}{name}.location", stores.family);
         let reason = format!("not set, but HTTPS on port {} requires it", port.address.port());
-        return Err(values.refuse(
-            &key,
-            &reason,
-            "set it to the path of the certificate store".to_owned(),
-        ));
+        return Err(values.refuse(&key, &reason, "set it to the path of the certificate store"));
     }
     let opened = match client_tls::open(&stores) {
         Ok((server, opened)) => Some((server, opened.certificate.map(|own| own.not_after))),

@@ -46,11 +46,8 @@ impl Default for SaslLogins {
 
 /// A configuration change that invalidates existing connections.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AdmissionChange {
-    /// The setting with this name has a different value.
-    #[error("{0} has changed")]
-    Setting(String),
-}
+#[error("{0} has changed")]
+pub struct AdmissionChange(pub String);
 
 fn affects_admission(key: &SettingKey) -> bool {
     let applies_to_clients = matches!(
@@ -138,7 +135,7 @@ impl AdmissionFingerprint {
     /// Returns the first incompatible change.
     pub fn check(&self, new: &AdmissionFingerprint) -> Result<(), AdmissionChange> {
         match self.differing(new).next() {
-            Some(name) => Err(AdmissionChange::Setting(name.clone())),
+            Some(name) => Err(AdmissionChange(name.clone())),
             None => Ok(()),
         }
     }
@@ -163,7 +160,7 @@ mod tests {
 
         running.on_reloaded(&with_mechanism(8));
         running.on_reloaded(&original);
-        let change = AdmissionChange::Setting(SASL_MECHANISM.to_owned());
+        let change = AdmissionChange(SASL_MECHANISM.to_owned());
         assert_eq!(running.check(&original), Err(change));
     }
 }

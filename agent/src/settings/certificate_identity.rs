@@ -24,7 +24,7 @@ pub fn read(values: &SettingValues) -> Result<ClientIdSource, SettingError> {
         _ => {
             let remedy =
                 "use SAN for a subject alternative name, or remove this setting to use the subject";
-            return Err(values.refuse(TYPE, "unknown identity type", remedy.to_owned()));
+            return Err(values.refuse(TYPE, "unknown identity type", remedy));
         }
     };
     if !uses_san {
@@ -35,7 +35,7 @@ pub fn read(values: &SettingValues) -> Result<ClientIdSource, SettingError> {
             return Err(values.refuse(
                 key,
                 "does not apply while clients are identified by certificate subject",
-                remedy,
+                &remedy,
             ));
         }
         return Ok(ClientIdSource::Subject);
@@ -46,13 +46,12 @@ pub fn read(values: &SettingValues) -> Result<ClientIdSource, SettingError> {
         return Err(values.refuse(
             MATCH_TYPE,
             "missing or unsupported type of subject alternative name",
-            remedy.to_owned(),
+            remedy,
         ));
     };
     let pattern = |key| {
         JavaRegex::parse(values.text_or_default(key)).map_err(|reason| {
-            let remedy = "see Patterns in docs/reference/tls-and-authentication.md for the syntax"
-                .to_owned();
+            let remedy = "see Patterns in docs/reference/tls-and-authentication.md for the syntax";
             values.refuse(key, &reason, remedy)
         })
     };
@@ -60,7 +59,7 @@ pub fn read(values: &SettingValues) -> Result<ClientIdSource, SettingError> {
     let rule = AltNameRule::new(kind, pattern(MATCH_REGEX)?, pattern(EXTRACT_REGEX)?, group);
     let rule = rule.map_err(|reason| {
         let remedy = format!("use the number of a capture group in {EXTRACT_REGEX}");
-        values.refuse(GROUP, &reason, remedy)
+        values.refuse(GROUP, &reason, &remedy)
     })?;
     Ok(ClientIdSource::AltName(Box::new(rule)))
 }

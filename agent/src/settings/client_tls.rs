@@ -41,7 +41,7 @@ pub fn read(
     const PROVIDER: &str = "ssl.authProvider";
     let provider = values.text_or_default(PROVIDER);
     if !["x509", ""].contains(&provider) {
-        let remedy = "remove this setting to use the x509 scheme".to_owned();
+        let remedy = "remove this setting to use the x509 scheme";
         return Err(values.refuse(PROVIDER, "unsupported scheme for client certificates", remedy));
     }
 
@@ -50,14 +50,14 @@ pub fn read(
     stores.assume_credentials(source);
     stores.record_effective(values);
     if stores.key.is_none() {
-        let remedy = "set it to the file that contains the server's certificate and key".to_owned();
+        let remedy = "set it to the file that contains the server's certificate and key";
         return Err(values.refuse("ssl.keyStore.location", "not set, but TLS requires it", remedy));
     }
     if stores.lacks_trust_store() {
         let remedy =
             "set it to the file that contains the CA certificates, or set ssl.clientAuth=none";
         let reason = "not set, but it is required to verify client certificates";
-        return Err(values.refuse("ssl.trustStore.location", reason, remedy.to_owned()));
+        return Err(values.refuse("ssl.trustStore.location", reason, remedy));
     }
 
     let handshakes = values.int("netty.server.outstandingHandshake.limit")?;
@@ -95,8 +95,8 @@ pub fn open(stores: &TlsStores) -> Result<(TlsServer, LoadedTlsStores), TlsStore
 
 /// Records a failure to open the stores as a deferred configuration error.
 pub fn defer(values: &SettingValues, error: TlsStoreError) {
-    let refusal = values.refuse(&error.key, &error.text, String::new());
-    values.defer(error.scope, SettingError { is_transient: error.is_transient, ..refusal });
+    let refusal = values.refuse(&error.key, &error.text, "");
+    values.defer(error.scope, refusal.transient(error.is_transient));
 }
 
 #[cfg(test)]

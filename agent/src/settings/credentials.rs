@@ -3,7 +3,7 @@
 //! A superuser digest credential overrides the configuration. TLS credentials are used only if the
 //! corresponding settings are absent.
 
-use std::io::{Error, ErrorKind};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use zk_config::password::{PasswordFile, PasswordFilePart};
@@ -19,23 +19,14 @@ use crate::settings::values::{SettingError, SettingOrigin};
 /// contents.
 pub fn read(directory: Option<&Path>, name: &str) -> Result<Option<String>, SettingError> {
     let Some(path) = directory.map(|dir| dir.join(name)) else { return Ok(None) };
-    let refuse = |reason: String| {
-        let remedy = "correct the unit's LoadCredential= setting or the file that it names";
-        SettingOrigin::WholeFile(path.clone()).refuse(
-            &format!("credential {name}"),
-            &reason,
-            remedy,
-        )
-    };
-    let read_error = |error: Error| {
-        let is_transient = is_transient(&error);
-        SettingError { is_transient, ..refuse(error.to_string()) }
-    };
+    let origin = SettingOrigin::WholeFile(path.clone());
+    let remedy = "correct the unit's LoadCredential= setting or the file that it names";
+    let refuse = |reason: String| origin.refuse(&format!("credential {name}"), &reason, remedy);
     match PasswordFile::read(&path).and_then(|file| file.text(PasswordFilePart::AllLines)) {
         Ok(text) if text.is_empty() => Err(refuse("the credential is empty".to_owned())),
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(read_error(error)),
+        Err(error) => Err(refuse(error.to_string()).transient(is_transient(&error))),
     }
 }
 

@@ -5,11 +5,11 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use zk_config::membership::{check_standalone_line, check_unique_addresses, is_ensemble, my_id};
-use zk_config::warning_kind::WarningKind::Unused;
 use zk_core::{EmptyDiskPolicy, EnsembleConfig, EnsembleMembership};
 
 use crate::settings::files;
 use crate::settings::servers::{ConfiguredMembership, ServerLine};
+use crate::settings::source::SettingsSource;
 use crate::settings::values::{SettingError, SettingOrigin, SettingValues};
 use crate::settings::{EnsembleSettings, PeerSettings, hosts};
 
@@ -34,12 +34,12 @@ struct EnsembleOptions {
 
 fn read_options(values: &SettingValues) -> Result<EnsembleOptions, SettingError> {
     if values.int("electionAlg")? != 3 {
-        let remedy = "remove it".into();
+        let remedy = "remove it";
         return Err(values.refuse("electionAlg", "only algorithm 3 is supported", remedy));
     }
     let peer_type = values.text_or_default("peerType").to_ascii_lowercase();
     if peer_type != "participant" && peer_type != "observer" {
-        let remedy = "use `participant` or `observer`".into();
+        let remedy = "use `participant` or `observer`";
         return Err(values.refuse("peerType", "no such role", remedy));
     }
 
@@ -87,36 +87,21 @@ fn proposed(
     }
 
     let path = pending_file(file);
-    let contents = zk_config::text::read(&path);
-    if contents.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
-        return Ok(None);
+    let remedy = "copy the file from another member, or remove it if no other member has one";
+    let origin = SettingOrigin::WholeFile(path.clone());
+    let refuse = |reason: String| origin.refuse("the proposed configuration", &reason, remedy);
+    match zk_config::text::read(&path) {
+        Ok(text) => {
+            EnsembleMembership::parse(&text).map(Some).map_err(|error| refuse(error.to_string()))
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(refuse(error.to_string()).transient(files::is_transient(&error))),
     }
-    let is_transient = contents.as_ref().is_err_and(files::is_transient);
-    let text = contents.map_err(|error| error.to_string());
-    let members =
-        text.and_then(|text| EnsembleMembership::parse(&text).map_err(|error| error.to_string()));
-    members.map(Some).map_err(|reason| SettingError {
-        is_transient,
-        origin: SettingOrigin::WholeFile(path),
-        setting: "the proposed configuration".to_owned(),
-        reason,
-        remedy: "copy the file from another member, or remove it if no other member has one"
-            .to_owned(),
-    })
 }
 
 /// Returns the path where a proposed membership is saved, next to the configuration file.
 pub fn pending_file(file: &Path) -> PathBuf {
-    let mut name = file.as_os_str().to_owned();
-    name.push(".dynamic.next");
-    PathBuf::from(name)
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct ConfigAndDataPaths<'a> {
-    /// The configuration file, if there is one.
-    pub file: Option<&'a Path>,
-    pub data_dir: &'a Path,
+    file.with_added_extension("dynamic.next")
 }
 
 /// Builds the ensemble settings, or returns `None` for a standalone server.
@@ -124,14 +109,14 @@ pub struct ConfigAndDataPaths<'a> {
 /// `own_addresses` lists this host's addresses. It is `None` if host names must not be resolved.
 pub fn ensemble(
     values: &SettingValues,
-    locations: ConfigAndDataPaths<'_>,
+    source: &SettingsSource,
+    data_dir: &Path,
     list: &mut ConfiguredMembership,
-    own_addresses: Option<fn() -> Vec<IpAddr>>,
 ) -> Result<Option<EnsembleSettings>, SettingError> {
     let options = read_options(values)?;
     let has_oracle = values.text("oraclePath").is_some();
     if !is_ensemble(values, list)? {
-        check_standalone_line(values, list, locations.data_dir)?;
+        check_standalone_line(values, list, data_dir)?;
         return Ok(None);
     }
 
@@ -141,20 +126,20 @@ pub fn ensemble(
         return Err(values.refuse(
             "oraclePath",
             reason,
-            "run three servers or a standalone server".into(),
+            "run three servers or a standalone server",
         ));
     }
     for (key, ticks) in [("initLimit", options.init_ticks), ("syncLimit", options.sync_ticks)] {
         if ticks == 0 {
             let example = if key == "initLimit" { 10 } else { 5 };
             let remedy = format!("add {key}={example} (the unit is ticks)");
-            return Err(values.refuse(key, "an ensemble requires a positive value", remedy));
+            return Err(values.refuse(key, "an ensemble requires a positive value", &remedy));
         }
     }
 
     check_unique_addresses(list)?;
     list.complete()?;
-    let me = my_id(values, list, locations.data_dir, own_addresses)?;
+    let me = my_id(values, list, data_dir, source.own_addresses)?;
     add_warnings(values, list, me);
 
     // If this server's ID is unknown, any member will do for checking the remaining settings.
@@ -166,7 +151,7 @@ pub fn ensemble(
     // Keep listening on all addresses even if a reconfig later replaces the wildcard with this
     // server's public name.
     let listen_on_all = options.listen_on_all || member.has_wildcard();
-    if me.is_some() && own_addresses.is_some() && !listen_on_all {
+    if me.is_some() && source.own_addresses.is_some() && !listen_on_all {
         warn_of_loopback(values, list, line);
     }
 
@@ -174,7 +159,7 @@ pub fn ensemble(
         core: EnsembleConfig {
             me: me.unwrap_or(UNKNOWN_ID),
             members,
-            proposed: proposed(values, locations.file)?,
+            proposed: proposed(values, source.file.as_deref())?,
             init_ticks: options.init_ticks as u32,
             sync_ticks: options.sync_ticks as u32,
             settle_ms: SETTLE_MS,
@@ -264,15 +249,13 @@ fn add_warnings(values: &SettingValues, list: &ConfiguredMembership, me: Option<
     if values.has("peerType")
         && is_observer.is_some_and(|is_observer| wants_observer != is_observer)
     {
-        values.warn(
-            "peerType",
-            Unused.with("has no effect: the server.N line specifies a different role"),
-        );
+        values
+            .warn_unused("peerType", "has no effect: the server.N line specifies a different role");
     }
 
     let upgrading = "localSessionsUpgradingEnabled";
     if values.flag(upgrading) && !values.flag("localSessionsEnabled") {
-        values.warn(upgrading, Unused.with("has no effect without localSessionsEnabled"));
+        values.warn_unused(upgrading, "has no effect without localSessionsEnabled");
     }
 }
 
@@ -290,7 +273,7 @@ pub fn check_client_address(
     let peers = &ensemble.peers;
     if peers.election.iter().chain(&peers.quorum).any(|(_, other)| *other == port) {
         let reason = "this port is also used as the quorum or election port";
-        return Err(values.refuse("clientPort", reason, "choose a different client port".into()));
+        return Err(values.refuse("clientPort", reason, "choose a different client port"));
     }
 
     let Some((host, listed_port)) = &ensemble.line.client else { return Ok(()) };
@@ -306,6 +289,6 @@ pub fn check_client_address(
     Err(values.refuse(
         "clientPort",
         &reason,
-        "set the client address in only one of the two places".into(),
+        "set the client address in only one of the two places",
     ))
 }

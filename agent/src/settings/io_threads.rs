@@ -28,7 +28,7 @@ impl IoThreadCount {
         }
         let Some(count @ 1..=COUNT_MAX) = values.number(KEY) else {
             let remedy = format!("use `auto` or a number from 1 to {COUNT_MAX}");
-            return Err(values.refuse(KEY, "invalid number of threads", remedy));
+            return Err(values.refuse(KEY, "invalid number of threads", &remedy));
         };
         Ok(IoThreadCount { count: count as usize, is_auto: false })
     }

@@ -14,7 +14,7 @@ use zk_secure::identity::ClientIdSource;
 use zk_secure::tls::ClientCertificatePolicy;
 
 use crate::settings::effective::EffectiveSettings;
-use crate::settings::ensemble::{ConfigAndDataPaths, check_client_address, ensemble};
+use crate::settings::ensemble::{check_client_address, ensemble};
 use crate::settings::io_threads::IoThreadCount;
 use crate::settings::source::SettingsSource;
 use crate::settings::values::{ErrorScope, SettingError, SettingOrigin, SettingValues};
@@ -75,8 +75,7 @@ fn assemble(config: &ServerConfig) -> Result<ServerSettings, SettingError> {
     report_ignored_options(source, values);
     let mut list = config.members(DynamicFileLookup::Server)?;
     let (data_dir, log_dir) = config.directories()?;
-    let locations = ConfigAndDataPaths { file: source.file.as_deref(), data_dir: &data_dir };
-    let mut ensemble = ensemble(values, locations, &mut list, source.own_addresses)?;
+    let mut ensemble = ensemble(values, source, &data_dir, &mut list)?;
 
     let peer_sasl = quorum_sasl::read(values, source, ensemble.as_ref())?;
     let requires_peer_sasl =
@@ -120,7 +119,7 @@ fn assemble(config: &ServerConfig) -> Result<ServerSettings, SettingError> {
         client_address: client.address,
         client_kind: client.kind,
         standalone_line: standalone_line.map(|line| line.text.clone()),
-        backlog: backlog(values)?,
+        backlog: positive(values, "clientPortListenBacklog")?.map(|length| length as i32),
         tree_memory_percent: values.int("agent.treeMemoryPercent")? as u64,
         limits: client_limits(values, source)?,
         disk: disk(values)?,
@@ -179,9 +178,9 @@ fn report_deferred(source: &SettingsSource, values: &SettingValues) -> Result<()
     Ok(())
 }
 
-fn backlog(values: &SettingValues) -> Result<Option<i32>, SettingError> {
-    let length = values.int("clientPortListenBacklog")?;
-    Ok((length > 0).then_some(length as i32))
+/// Returns an integer setting for which 0 or less means that it is not set.
+fn positive(values: &SettingValues, key: &str) -> Result<Option<i64>, SettingError> {
+    Ok(Some(values.int(key)?).filter(|number| *number > 0))
 }
 
 fn client_limits(
@@ -191,13 +190,13 @@ fn client_limits(
     // ZooKeeper has no per-address limit when it is started without a configuration file.
     let per_ip = values.int_or("maxClientCnxns", if source.file.is_some() { 60 } else { 0 })?;
     values.set_effective("maxClientCnxns", per_ip);
-    let threshold = values.int("largeRequestThreshold")?;
+    let threshold = positive(values, "largeRequestThreshold")?;
     Ok(ClientLimits {
         connections_per_ip_max: per_ip as u32,
         connections_max: values.int("maxCnxns")? as u32,
         handshake_ms: values.int("nio.sessionlessCnxnTimeout")?,
         request_bytes_max: request_bytes_max(values)?,
-        large_request_bytes: (threshold > 0).then_some(threshold as usize),
+        large_request_bytes: threshold.map(|bytes| bytes as usize),
         large_requests_bytes_max: values.int("largeRequestMaxBytes")? as usize,
         tcp_keepalive: values.flag("clientTcpKeepAlive"),
         io_threads: IoThreadCount::read(values)?,
@@ -254,7 +253,7 @@ fn is_purge_enabled(values: &SettingValues) -> Result<bool, SettingError> {
         None => Err(values.refuse(
             KEY,
             "not a duration",
-            "use a number of hours, or a value such as 30m, 12h or 1d".into(),
+            "use a number of hours, or a value such as 30m, 12h or 1d",
         )),
     }
 }
@@ -302,7 +301,7 @@ fn whitelist(values: &SettingValues) -> CommandWhitelist {
 
 fn log_level(values: &SettingValues) -> Result<log::LevelFilter, SettingError> {
     const KEY: &str = "agent.logLevel";
-    let remedy = "use off, error, warn, info, debug or trace".to_owned();
+    let remedy = "use off, error, warn, info, debug or trace";
     values.text_or_default(KEY).parse().map_err(|_| values.refuse(KEY, "unknown log level", remedy))
 }
 
@@ -310,19 +309,15 @@ fn log_level(values: &SettingValues) -> Result<log::LevelFilter, SettingError> {
 /// closed connections are dropped regardless.
 fn drops_stale_requests(values: &SettingValues) -> bool {
     const DROP: &str = "request_throttle_drop_stale";
-    let drops_stale = values.flag(DROP);
-    for (key, on) in [
-        (DROP, drops_stale),
-        ("request_stale_connection_check", values.flag("request_stale_connection_check")),
-    ] {
-        if !on {
+    for key in [DROP, "request_stale_connection_check"] {
+        if !values.flag(key) {
             values.warn(
                 key,
                 "queued requests from a closed connection are dropped regardless of this setting",
             );
         }
     }
-    drops_stale && values.flag("request_stale_latency_check")
+    values.flag(DROP) && values.flag("request_stale_latency_check")
 }
 
 /// Returns the local session mode. Local sessions are available only in an ensemble.
@@ -376,7 +371,7 @@ fn core(
         request_bytes_max: request_bytes_max(values)?,
         outstanding_max: values.int("globalOutstandingLimit")? as usize,
         audit,
-        slow_request_ms: slow_request_ms(values)?,
+        slow_request_ms: positive(values, "agent.slowRequestMs")?,
         throttle_requests_max: values.int("request_throttle_max_requests")? as usize,
         throttled_op_wait_ms: values.int("throttled_op_wait_time")?,
         throttle_drops_late: drops_stale_requests(values),
@@ -435,7 +430,7 @@ fn core(
 fn multi_read_limit(values: &SettingValues, key: &str) -> Option<usize> {
     values.text(key)?;
     let Some(limit) = values.number(key) else {
-        values.warn(key, Unused.with("has no effect: not a whole number; use digits only"));
+        values.warn_unused(key, "has no effect: not a whole number; use digits only");
         return None;
     };
     usize::try_from(limit).ok().filter(|limit| *limit > 0)
@@ -454,16 +449,10 @@ fn session_timeouts(values: &SettingValues, tick: i64) -> Result<(i64, i64), Set
     if min_ms > max_ms {
         let key = if values.has("minSessionTimeout") { "min" } else { "max" };
         let reason = format!("the minimum timeout {min_ms} is above the maximum {max_ms}");
-        let remedy = "make sure that minSessionTimeout <= maxSessionTimeout".to_owned();
+        let remedy = "make sure that minSessionTimeout <= maxSessionTimeout";
         return Err(values.refuse(&format!("{key}SessionTimeout"), &reason, remedy));
     }
     Ok((min_ms, max_ms))
-}
-
-/// Returns the threshold for slow requests, or `None` if they are not tracked.
-fn slow_request_ms(values: &SettingValues) -> Result<Option<i64>, SettingError> {
-    let ms = values.int("agent.slowRequestMs")?;
-    Ok((ms > 0).then_some(ms))
 }
 
 /// Returns how much of the log the leader may send instead of a snapshot, in thousandths of the
@@ -495,7 +484,7 @@ fn access(values: &SettingValues, credentials: Option<&Path>) -> Result<Config, 
     let algorithm = format!("{DIGEST}.digestAlg");
     let digest = digest::by_name(values.text_or_default(&algorithm));
     let digest = digest.ok_or_else(|| {
-        let remedy = "use SHA1, MD5, SHA-256, SHA-384, SHA-512 or SHA3-256".into();
+        let remedy = "use SHA1, MD5, SHA-256, SHA-384, SHA-512 or SHA3-256";
         values.refuse(&algorithm, "no such algorithm", remedy)
     })?;
     let enabled = values.flag(&format!("{DIGEST}.enabled"));
@@ -523,8 +512,7 @@ fn access(values: &SettingValues, credentials: Option<&Path>) -> Result<Config, 
         );
     }
     if credential.is_some() && super_digest.is_some() {
-        values
-            .warn(&key, Unused.with("has no effect: the superdigest credential takes precedence"));
+        values.warn_unused(&key, "has no effect: the superdigest credential takes precedence");
     }
 
     Ok(Config {
@@ -569,9 +557,7 @@ fn ensemble_names(values: &SettingValues) -> Option<Vec<String>> {
             values.warn(key, warning);
         }
     }
-    let names = values.text_or_default("ensembleAuthName").split(',').map(str::trim);
-    let names = names.filter(|name| !name.is_empty()).map(str::to_owned).collect();
-    configured.then_some(names)
+    configured.then_some(values.list("ensembleAuthName"))
 }
 
 #[cfg(test)]

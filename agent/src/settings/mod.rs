@@ -7,7 +7,6 @@
 //! No key is ignored silently. A key that cannot be applied as in ZooKeeper causes either a warning
 //! that explains why, or an error with the file, the line and a suggested fix.
 
-pub mod properties;
 pub mod four_letter;
 pub mod digest;
 pub mod effective;

@@ -12,7 +12,7 @@ use zk_config::packaged_unit::PackagedUnit;
 use zk_config::shared_options::skip_unusable;
 use zk_core::Config;
 
-use crate::settings::ensemble::{ConfigAndDataPaths, ensemble};
+use crate::settings::ensemble::ensemble;
 use crate::settings::load::read;
 use crate::settings::{
     ClientTlsSettings, PortTlsMode, SettingError, SettingsSource, client, client_tls,
@@ -51,8 +51,7 @@ fn assemble(
     let (data_dir, log_dir) = config.directories()?;
     let port = if needs_port {
         let mut list = config.members(DynamicFileLookup::Server)?;
-        let locations = ConfigAndDataPaths { file: source.file.as_deref(), data_dir: &data_dir };
-        let member = ensemble(values, locations, &mut list, source.own_addresses)?;
+        let member = ensemble(values, source, &data_dir, &mut list)?;
         let client =
             client::ports(values, source, &list, member.as_ref().map(|member| &member.line))?;
         if client.kind == PortTlsMode::Secure {

@@ -9,7 +9,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use zk_config::warning_kind::WarningKind::Unused;
 use zk_core::EnsembleMembership;
 use zk_secure::sasl::digest::DigestUsers;
 use zk_secure::sasl::gssapi::{GssapiAcceptor, GssapiInitiator, KerberosLibrary};
@@ -69,7 +68,7 @@ pub struct KerberosCredentials {
 }
 
 /// The mechanism that verifies the credentials of other members.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub enum QuorumSaslVerifier {
     /// Verifies passwords against a list of users.
     DigestMd5(Arc<DigestUsers>),
@@ -82,15 +81,6 @@ impl fmt::Debug for OutgoingCredentials {
         match self {
             OutgoingCredentials::DigestMd5(user, _) => write!(f, "DigestMd5({user:?})"),
             OutgoingCredentials::Gssapi(tickets) => write!(f, "Gssapi({:?})", tickets.service),
-        }
-    }
-}
-
-impl fmt::Debug for QuorumSaslVerifier {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            QuorumSaslVerifier::DigestMd5(users) => write!(f, "DigestMd5({users:?})"),
-            QuorumSaslVerifier::Gssapi(_) => f.write_str("Gssapi"),
         }
     }
 }
@@ -147,7 +137,6 @@ pub fn read(
     source: &SettingsSource,
     ensemble: Option<&EnsembleSettings>,
 ) -> Result<Option<QuorumSasl>, SettingError> {
-    let enabled = values.flag(ENABLED);
     let authenticates_outgoing = values.flag(LEARNER_REQUIRES_SASL);
     let requires_incoming = values.flag(SERVER_REQUIRES_SASL);
     let [learner, server, service] = [LEARNER, SERVER, SERVICE].map(|key| {
@@ -155,31 +144,27 @@ pub fn read(
         sasl::text(values, key).or_else(default).unwrap_or_default()
     });
     let Some(ensemble) = ensemble else {
-        for (key, on) in [
-            (ENABLED, enabled),
-            (LEARNER_REQUIRES_SASL, authenticates_outgoing),
-            (SERVER_REQUIRES_SASL, requires_incoming),
-        ] {
-            if on {
-                values.warn(key, Unused.with("has no effect: this server is standalone"));
+        for key in [ENABLED, LEARNER_REQUIRES_SASL, SERVER_REQUIRES_SASL] {
+            if values.flag(key) {
+                values.warn_unused(key, "has no effect: this server is standalone");
             }
         }
         return Ok(None);
     };
 
-    for (key, on, prerequisite, has_prerequisite) in [
-        (LEARNER_REQUIRES_SASL, authenticates_outgoing, ENABLED, enabled),
-        (SERVER_REQUIRES_SASL, requires_incoming, ENABLED, enabled),
-        (SERVER_REQUIRES_SASL, requires_incoming, LEARNER_REQUIRES_SASL, authenticates_outgoing),
+    for (key, prerequisite) in [
+        (LEARNER_REQUIRES_SASL, ENABLED),
+        (SERVER_REQUIRES_SASL, ENABLED),
+        (SERVER_REQUIRES_SASL, LEARNER_REQUIRES_SASL),
     ] {
-        if on && !has_prerequisite {
+        if values.flag(key) && !values.flag(prerequisite) {
             let reason = format!("{prerequisite} is not true");
             let remedy =
                 format!("set {prerequisite}=true on all servers before you enable this setting");
-            return Err(values.refuse(key, &reason, remedy));
+            return Err(values.refuse(key, &reason, &remedy));
         }
     }
-    if !enabled {
+    if !values.flag(ENABLED) {
         return Ok(None);
     }
 
@@ -196,16 +181,14 @@ pub fn read(
 fn sections(
     values: &SettingValues,
     source: &SettingsSource,
-    names: [&str; 2],
+    [learner, server]: [&str; 2],
 ) -> Result<Option<[JaasSection; 2]>, SettingError> {
     let Some(path) = sasl::jaas_file(values) else {
-        let [learner, server] = names;
         let remedy = format!("set {JAAS} to a file with the sections {learner} and {server}");
-        return Err(values.refuse(ENABLED, "no JAAS file is configured", remedy));
+        return Err(values.refuse(ENABLED, "no JAAS file is configured", &remedy));
     };
     let Some(text) = sasl::read_file(values, JAAS, &path)? else { return Ok(None) };
     let file = sasl::parse(source, &path, &text)?;
-    let [learner, server] = names;
     Ok(Some([
         find_section(values, &file, LEARNER, learner)?,
         find_section(values, &file, SERVER, server)?,
@@ -221,13 +204,11 @@ fn find_section(
     if let Some(section) = file.section(name) {
         return Ok(section.clone());
     }
-    let known: Vec<&str> = file.sections.iter().map(|section| section.name.as_str()).collect();
-    let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-    let reason = format!("the JAAS file has no section {name}; its sections are: {known}");
+    let reason = sasl::describe_missing_section(file, name);
     let remedy = format!(
         "add the section for SASL between servers, or select a different section with {key}"
     );
-    Err(values.refuse(if values.has(key) { key } else { JAAS }, &reason, remedy))
+    Err(values.refuse(if values.has(key) { key } else { JAAS }, &reason, &remedy))
 }
 
 fn logins(
@@ -236,7 +217,7 @@ fn logins(
     others: &JaasSection,
     service: &str,
 ) -> Result<Option<QuorumCredentials>, SettingError> {
-    let jaas_error = |reason: String, remedy: String| Err(values.refuse(JAAS, &reason, remedy));
+    let jaas_error = |reason: String, remedy: &str| Err(values.refuse(JAAS, &reason, remedy));
     match (own.mechanism(), others.mechanism()) {
         (Some(SaslMechanism::DigestMd5), Some(SaslMechanism::DigestMd5)) => {}
         (Some(SaslMechanism::Gssapi), Some(SaslMechanism::Gssapi)) => {
@@ -246,29 +227,29 @@ fn logins(
             let reason =
                 format!("the sections {} and {} use different mechanisms", own.name, others.name);
             let remedy = "use DigestLoginModule in both, or Krb5LoginModule in both";
-            return jaas_error(reason, remedy.to_owned());
+            return jaas_error(reason, remedy);
         }
         (own_mechanism, _) => {
             let section = if own_mechanism.is_none() { own } else { others };
             let reason = format!("the section {} has no supported login module", section.name);
-            return jaas_error(reason, "use DigestLoginModule or Krb5LoginModule".to_owned());
+            return jaas_error(reason, "use DigestLoginModule or Krb5LoginModule");
         }
     }
 
     if values.flag(FIPS) {
         let reason = "servers authenticate with DIGEST-MD5, which FIPS mode forbids";
-        let remedy = "use Kerberos (Krb5LoginModule), or remove this setting".to_owned();
+        let remedy = "use Kerberos (Krb5LoginModule), or remove this setting";
         return Err(values.refuse(FIPS, reason, remedy));
     }
     let (Some(user), Some(password)) = (own.option("username"), own.option("password")) else {
         let reason = format!("the section {} lacks the `username` or `password` option", own.name);
-        return jaas_error(reason, format!("write {DIGEST} username=\"zk\" password=\"...\";"));
+        return jaas_error(reason, &format!("write {DIGEST} username=\"zk\" password=\"...\";"));
     };
     let users = DigestUsers::from_section(others);
     if users.is_empty() {
         let reason =
             format!("the section {} has no users, so no server can authenticate", others.name);
-        return jaas_error(reason, format!("write {DIGEST} user_{user}=\"...\";"));
+        return jaas_error(reason, &format!("write {DIGEST} user_{user}=\"...\";"));
     }
     let outgoing = OutgoingCredentials::DigestMd5(user.to_owned(), password.to_owned());
     Ok(Some(QuorumCredentials {
@@ -290,15 +271,10 @@ fn kerberos(
         return Err(values.refuse(
             SERVICE,
             "the principal must have the form service/host",
-            remedy.to_owned(),
+            remedy,
         ));
     }
-    let (Some(keytab), Some(principal)) = (others.keytab(), others.option("principal")) else {
-        let reason =
-            format!("the section {} lacks the `keyTab` or `principal` option", others.name);
-        let remedy = "add keyTab=\"/path\" and principal=\"zkquorum/host@REALM\"".to_owned();
-        return Err(values.refuse(JAAS, &reason, remedy));
-    };
+    let (keytab, principal) = sasl::keytab_and_principal(values, others, "zkquorum")?;
 
     let own_keytab = own.keytab();
     let own_principal = own.option("principal");

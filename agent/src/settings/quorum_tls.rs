@@ -5,7 +5,7 @@
 
 use zk_config::names::QUORUM_MEMBERS;
 use zk_config::tls_stores::{MemberNameCheck, TlsDirection, member_name_check};
-use zk_config::warning_kind::WarningKind::{CertificateRefused, Unused};
+use zk_config::warning_kind::WarningKind::CertificateRefused;
 use zk_core::{PeerNamePolicy, host_matches_name};
 use zk_secure::certificate::{CertificateInfo, host_names, printable};
 use zk_secure::tls::{ClientCertificatePolicy, TlsClient, TlsServer, TlsStats, trial_between};
@@ -107,7 +107,7 @@ pub fn read(
         if let Some((key, _)) = values.with_prefix(FAMILY).first()
             && !admin_uses_tls(values)
         {
-            values.warn(key, Unused.with(format!("has no effect: {reason}")));
+            values.warn_unused(key, format!("has no effect: {reason}"));
         }
     };
     let Some(ensemble) = ensemble else {
@@ -231,7 +231,7 @@ fn check_stores(
             return Err(values.refuse(
                 &key,
                 "not set, but TLS between servers requires it",
-                remedy,
+                &remedy,
             ));
         }
     }
@@ -241,7 +241,7 @@ fn check_stores(
         let remedy = "remove this setting, or require SASL with \
                       quorum.auth.serverRequireSasl=true. To admit any host that can reach the \
                       port, set ssl.quorum.members=false";
-        return Err(values.refuse("ssl.quorum.clientAuth", reason, remedy.to_owned()));
+        return Err(values.refuse("ssl.quorum.clientAuth", reason, remedy));
     }
     Ok(())
 }

@@ -3,15 +3,13 @@
 //! Users are defined in a JAAS file, as in ZooKeeper, or in the file named by `sasl.users`.
 //! Passwords never appear in messages, `Debug` output or printed settings.
 
-use std::fmt;
 use std::fs::File;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nix::unistd::{User, geteuid};
 use zk_config::names;
-use zk_config::warning_kind::WarningKind::Unused;
 use zk_core::{Config, SaslConfig};
 use zk_secure::sasl::digest::DigestUsers;
 use zk_secure::sasl::gssapi::{GssapiAcceptor, KerberosLibrary};
@@ -67,7 +65,7 @@ pub struct SaslSettings {
 }
 
 /// The mechanism that verifies the SASL tokens of clients.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub enum SaslVerifier {
     /// No users are configured. ACLs may use the `sasl` scheme, but no client can authenticate.
     NoUsers,
@@ -78,17 +76,6 @@ pub enum SaslVerifier {
     DigestMd5(Arc<DigestUsers>),
     /// Verifies Kerberos tickets.
     Gssapi(GssapiAcceptor),
-}
-
-impl fmt::Debug for SaslVerifier {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            SaslVerifier::NoUsers => "NoUsers",
-            SaslVerifier::Unavailable => "Unavailable",
-            SaslVerifier::DigestMd5(_) => "DigestMd5",
-            SaslVerifier::Gssapi(_) => "Gssapi",
-        })
-    }
 }
 
 /// Reads the settings, and adds the SASL rules and the enforced schemes to the core's
@@ -118,11 +105,11 @@ pub fn read(
     if !authenticates {
         for key in DEPENDENT_KEYS {
             if values.text(key).is_some_and(|text| !text.eq_ignore_ascii_case("false")) {
-                values.warn(
+                values.warn_unused(
                     key,
-                    Unused.with(format!(
+                    format!(
                         "has no effect: no client can authenticate with SASL; {NO_USERS_REMEDY}"
-                    )),
+                    ),
                 );
             }
         }
@@ -178,7 +165,7 @@ fn verifier(values: &SettingValues, source: &SettingsSource) -> Result<SaslVerif
     let section = match &jaas {
         None if section_name.is_some() => {
             let remedy = format!("set {JAAS}=/path");
-            return Err(values.refuse(SECTION, "no JAAS file is configured", remedy));
+            return Err(values.refuse(SECTION, "no JAAS file is configured", &remedy));
         }
         None => None,
         Some(path) => match read_file(values, JAAS, path)? {
@@ -194,13 +181,13 @@ fn verifier(values: &SettingValues, source: &SettingsSource) -> Result<SaslVerif
             }
             Some(SaslMechanism::Gssapi) => {
                 let reason = "the JAAS file already configures Kerberos for clients";
-                let remedy = "remove either this setting or the Kerberos section".to_owned();
+                let remedy = "remove either this setting or the Kerberos section";
                 return Err(values.refuse(USERS, reason, remedy));
             }
             Some(SaslMechanism::DigestMd5) => {}
             None => {
                 let reason = format!("the section {} has no supported login module", section.name);
-                let remedy = "use DigestLoginModule or Krb5LoginModule".to_owned();
+                let remedy = "use DigestLoginModule or Krb5LoginModule";
                 return Err(values.refuse(JAAS, &reason, remedy));
             }
         }
@@ -246,21 +233,18 @@ pub fn read_file(
     match zk_config::text::read_lossy(path) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::InvalidData => {
-            Err(values.refuse(key, &error.to_string(), String::new()))
+            Err(values.refuse(key, &error.to_string(), ""))
         }
         Err(error) => {
-            let refusal = values.refuse(
-                key,
-                &error.to_string(),
-                "make sure that the file exists and is readable".to_owned(),
-            );
-            values.defer(
-                error_scope(path, &error),
-                SettingError { is_transient: is_transient(&error), ..refusal },
-            );
+            values.defer(error_scope(path, &error), unreadable(values, key, &error));
             Ok(None)
         }
     }
+}
+
+fn unreadable(values: &SettingValues, key: &str, error: &io::Error) -> SettingError {
+    let remedy = "make sure that the file exists and is readable";
+    values.refuse(key, &error.to_string(), remedy).transient(is_transient(error))
 }
 
 /// Builds an error about the contents of a file. `reason` should include any suggested fix.
@@ -314,14 +298,12 @@ fn find_section(
         return Ok(Some(file.sections.swap_remove(index)));
     }
 
-    let names: Vec<&str> = file.sections.iter().map(|section| section.name.as_str()).collect();
-    let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-    let reason = format!("the JAAS file has no section {name}; its sections are: {names}");
+    let reason = describe_missing_section(&file, name);
     let has_wrong_case =
         file.sections.iter().any(|section| section.name.eq_ignore_ascii_case(name));
     if section_name.is_some() || has_wrong_case {
         let key = if section_name.is_some() { SECTION } else { JAAS };
-        let remedy = "set sasl.serverconfig to the exact name of the section".to_owned();
+        let remedy = "set sasl.serverconfig to the exact name of the section";
         return Err(values.refuse(key, &reason, remedy));
     }
     if !values.flag(BETWEEN_SERVERS) {
@@ -330,15 +312,30 @@ fn find_section(
     Ok(None)
 }
 
+pub fn describe_missing_section(file: &jaas::JaasFile, name: &str) -> String {
+    let names: Vec<&str> = file.sections.iter().map(|section| section.name.as_str()).collect();
+    let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+    format!("the JAAS file has no section {name}; its sections are: {names}")
+}
+
+/// Returns the keytab and the principal of a section. The error suggests a principal for `service`.
+pub fn keytab_and_principal<'a>(
+    values: &SettingValues,
+    section: &'a JaasSection,
+    service: &str,
+) -> Result<(&'a str, &'a str), SettingError> {
+    section.keytab().zip(section.option("principal")).ok_or_else(|| {
+        let reason =
+            format!("the section {} lacks the `keyTab` or `principal` option", section.name);
+        let remedy = format!("add keyTab=\"/path\" and principal=\"{service}/host@REALM\"");
+        values.refuse(JAAS, &reason, &remedy)
+    })
+}
+
 /// Builds a Kerberos verifier and tests its keytab, so that problems are reported before the first
 /// client connects.
 fn kerberos(values: &SettingValues, section: &JaasSection) -> Result<SaslVerifier, SettingError> {
-    let (Some(keytab), Some(principal)) = (section.keytab(), section.option("principal")) else {
-        let reason =
-            format!("the section {} lacks the `keyTab` or `principal` option", section.name);
-        let remedy = "add keyTab=\"/path\" and principal=\"zookeeper/host@REALM\"".to_owned();
-        return Err(values.refuse(JAAS, &reason, remedy));
-    };
+    let (keytab, principal) = keytab_and_principal(values, section, "zookeeper")?;
     let acceptor = with_kerberos(values, &[keytab], |library| {
         let acceptor = GssapiAcceptor::new(library, keytab, principal);
         acceptor.check().map(|()| acceptor)
@@ -360,19 +357,12 @@ pub fn with_kerberos<T>(
             let scope_if_unreadable =
                 |path: &&str| Some(error_scope(Path::new(path), &File::open(path).err()?));
             let remedy =
-                "correct `keyTab` and `principal` in the JAAS section, or fix the keytab file"
-                    .to_owned();
+                "correct `keyTab` and `principal` in the JAAS section, or fix the keytab file";
             let scope = keytabs.iter().find_map(scope_if_unreadable).unwrap_or(ErrorScope::Host);
             (scope, values.refuse(JAAS, &reason, remedy))
         })
     });
-    match result {
-        Ok(value) => Some(value),
-        Err((scope, refusal)) => {
-            values.defer(scope, refusal);
-            None
-        }
-    }
+    result.map_err(|(scope, refusal)| values.defer(scope, refusal)).ok()
 }
 
 /// Points the Kerberos library at the configured `krb5.conf`.
@@ -384,12 +374,7 @@ fn use_krb5_conf(values: &SettingValues) -> Result<(), (ErrorScope, SettingError
     let Some(path) = text(values, KRB5_CONF) else { return Ok(()) };
     if let Err(error) = File::open(&path) {
         if is_transient(&error) {
-            let refusal = values.refuse(
-                KRB5_CONF,
-                &error.to_string(),
-                "make sure that the file exists and is readable".into(),
-            );
-            return Err((ErrorScope::Host, SettingError { is_transient: true, ..refusal }));
+            return Err((ErrorScope::Host, unreadable(values, KRB5_CONF, &error)));
         }
         values.warn(KRB5_CONF, format!("{error}; ${VARIABLE} or /etc/krb5.conf is used instead"));
         return Ok(());
@@ -402,7 +387,7 @@ fn use_krb5_conf(values: &SettingValues) -> Result<(), (ErrorScope, SettingError
     let remedy = format!("restart the server; if it does not start, set ${VARIABLE} to this path");
     Err((
         ErrorScope::Host,
-        values.refuse(KRB5_CONF, "changing this setting requires a restart", remedy),
+        values.refuse(KRB5_CONF, "changing this setting requires a restart", &remedy),
     ))
 }
 
@@ -414,7 +399,7 @@ fn check_digest(
 ) -> Result<(), SettingError> {
     if fips_mode {
         let reason = "clients authenticate with DIGEST-MD5, which FIPS mode forbids";
-        let remedy = "use Kerberos (Krb5LoginModule), or remove this setting".to_owned();
+        let remedy = "use Kerberos (Krb5LoginModule), or remove this setting";
         return Err(values.refuse(FIPS, reason, remedy));
     }
     if clients != PortTlsMode::Secure {
@@ -444,8 +429,7 @@ fn naming(
     let rules = text(values, RULES);
     let rules = AuthToLocalRules::parse(rules.as_deref().unwrap_or("DEFAULT"), realm.as_deref());
     Ok(PrincipalMapper {
-        rules: rules
-            .map_err(|reason| values.refuse(RULES, &reason, "correct the rule".to_owned()))?,
+        rules: rules.map_err(|reason| values.refuse(RULES, &reason, "correct the rule"))?,
         remove_host: values.flag(REMOVE_HOST),
         remove_realm: values.flag(REMOVE_REALM),
     })
@@ -460,29 +444,27 @@ fn enforced_schemes(
 ) -> Result<Vec<String>, SettingError> {
     let required = values.flag(REQUIRED);
     let enforced = values.flag(ENFORCED);
-    let schemes = values.text_or_default(SCHEMES).split(',').map(str::trim);
-    let schemes: Vec<String> =
-        schemes.filter(|scheme| !scheme.is_empty()).map(str::to_owned).collect();
+    let schemes = values.list(SCHEMES);
     if required {
         if !sasl {
             let reason = "no client can authenticate with SASL";
-            return Err(values.refuse(REQUIRED, reason, NO_USERS_REMEDY.to_owned()));
+            return Err(values.refuse(REQUIRED, reason, NO_USERS_REMEDY));
         }
-        values.warn(
+        values.warn_unused(
             SCHEMES,
-            Unused.with(format!("has no effect: {REQUIRED}=true enforces only the sasl scheme")),
+            format!("has no effect: {REQUIRED}=true enforces only the sasl scheme"),
         );
         return Ok(vec!["sasl".to_owned()]);
     }
     if !enforced {
         if !schemes.is_empty() && !values.has(ENFORCED) {
-            values.warn(SCHEMES, Unused.with(format!("has no effect without {ENFORCED}=true")));
+            values.warn_unused(SCHEMES, format!("has no effect without {ENFORCED}=true"));
         }
         return Ok(Vec::new());
     }
 
     if schemes.is_empty() {
-        let remedy = "list the schemes, as in enforce.auth.schemes=digest".to_owned();
+        let remedy = "list the schemes, as in enforce.auth.schemes=digest";
         return Err(values.refuse(ENFORCED, "no schemes are configured", remedy));
     }
     for scheme in &schemes {
@@ -497,7 +479,7 @@ fn enforced_schemes(
         };
         if !is_available {
             let reason = format!("the scheme {scheme} is not available");
-            return Err(values.refuse(SCHEMES, &reason, remedy.to_owned()));
+            return Err(values.refuse(SCHEMES, &reason, remedy));
         }
     }
     Ok(schemes)

@@ -92,31 +92,18 @@ impl TlsStores {
     pub fn read(values: &SettingValues, family: &'static str) -> Result<TlsStores, SettingError> {
         let key = |name: &str| format!("{family}{name}");
         reject_unsupported(values, family)?;
-        let add_warnings = |name: &str, warnings: Vec<String>| {
-            for text in warnings {
-                values.warn(&key(name), text);
-            }
-        };
-        let invalid_value =
-            |name: &str, reason: String| values.refuse(&key(name), &reason, String::new());
-
         let mut protocols = TlsVersions::default();
         let has_list = values.text(&key("enabledProtocols")).is_some();
         let name = if has_list { "enabledProtocols" } else { "protocol" };
         if let Some(text) = values.text(&key(name)) {
             let both = !has_list && means_both_versions(family, text);
-            let (given, warnings) = TlsVersions::parse(if both { "TLSv1.3,TLSv1.2" } else { text })
-                .map_err(|reason| invalid_value(name, reason))?;
-            add_warnings(name, warnings);
-            protocols = given;
+            let parsed = TlsVersions::parse(if both { "TLSv1.3,TLSv1.2" } else { text });
+            protocols = report_parsed(values, &key(name), parsed)?;
         }
 
         let mut ciphers = CipherSuites::default();
         if let Some(text) = values.text(&key("ciphersuites")) {
-            let (given, warnings) = CipherSuites::parse(text)
-                .map_err(|reason| invalid_value("ciphersuites", reason))?;
-            add_warnings("ciphersuites", warnings);
-            ciphers = given;
+            ciphers = report_parsed(values, &key("ciphersuites"), CipherSuites::parse(text))?;
         }
 
         let clients = match &*values.text_or_default(&key("clientAuth")).to_ascii_lowercase() {
@@ -124,7 +111,7 @@ impl TlsStores {
             "want" => ClientCertificatePolicy::Want,
             "none" => ClientCertificatePolicy::None,
             _ => {
-                let remedy = "use `need`, `want` or `none`".to_owned();
+                let remedy = "use `need`, `want` or `none`";
                 return Err(values.refuse(&key("clientAuth"), "invalid value", remedy));
             }
         };
@@ -256,15 +243,10 @@ impl TlsStores {
             tls.trusted = self.load_store(trust_store, file, &mut warnings, store::load_trusted)?;
         }
         if let Some(path) = &self.revoked {
-            let store_error = |text: String| self.store_error("crlFile", path, text);
             let bytes = read(path, store::CRL_BYTES_MAX as u64);
-            let bytes = bytes.map_err(|error| TlsStoreError {
-                is_transient: files::is_transient(&error),
-                scope: files::error_scope(path, &error),
-                ..store_error(files::describe_read_error(&error))
-            })?;
-            tls.revoked =
-                store::load_crls(&bytes).map_err(|error| store_error(error.to_string()))?;
+            let bytes = bytes.map_err(|error| self.read_error("crlFile", path, &error))?;
+            tls.revoked = store::load_crls(&bytes)
+                .map_err(|error| self.store_error("crlFile", path, error.to_string()))?;
         }
         Ok(LoadedTlsStores { tls, certificate: own, warnings })
     }
@@ -277,15 +259,8 @@ impl TlsStores {
         open: impl Fn(&[u8], &str) -> Result<LoadedStore<T>, StoreError>,
     ) -> Result<T, TlsStoreError> {
         let key = |suffix: &str| format!("{}{name}.{suffix}", self.family);
-        let read_error = |path: &Path, error: io::Error| TlsStoreError {
-            is_transient: files::is_transient(&error),
-            scope: files::error_scope(path, &error),
-            ..self.store_error(
-                &format!("{name}.location"),
-                path,
-                files::describe_read_error(&error),
-            )
-        };
+        let location = format!("{name}.location");
+        let read_error = |path: &Path, error: io::Error| self.read_error(&location, path, &error);
 
         let bytes = read(&file.path, store::BYTES_MAX as u64);
         let password = match &file.password {
@@ -310,7 +285,6 @@ impl TlsStores {
                 error,
                 StoreError::WrongPassword | StoreError::Key(store::KeyError::NoPassword)
             ) && password.is_empty();
-            let location = format!("{name}.location");
             if !is_locked {
                 return self.store_error(&location, &file.path, error.to_string());
             }
@@ -327,12 +301,16 @@ impl TlsStores {
     }
 
     fn store_error(&self, name: &str, path: &Path, text: String) -> TlsStoreError {
+        let key = format!("{}{name}", self.family);
         let text = format!("{}: {text}", path.display());
+        TlsStoreError { key, text, is_transient: false, scope: ErrorScope::Anywhere }
+    }
+
+    fn read_error(&self, name: &str, path: &Path, error: &io::Error) -> TlsStoreError {
         TlsStoreError {
-            key: format!("{}{name}", self.family),
-            text,
-            is_transient: false,
-            scope: ErrorScope::Anywhere,
+            is_transient: files::is_transient(error),
+            scope: files::error_scope(path, error),
+            ..self.store_error(name, path, files::describe_read_error(error))
         }
     }
 
@@ -390,6 +368,19 @@ fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// Attributes a parser's error or warnings to the setting `key`.
+fn report_parsed<T>(
+    values: &SettingValues,
+    key: &str,
+    parsed: Result<(T, Vec<String>), String>,
+) -> Result<T, SettingError> {
+    let (value, warnings) = parsed.map_err(|reason| values.refuse(key, &reason, ""))?;
+    for text in warnings {
+        values.warn(key, text);
+    }
+    Ok(value)
+}
+
 /// Returns whether a `protocol` value enables both TLS 1.2 and TLS 1.3.
 ///
 /// Java's generic names `TLS` and `SSL` always do. As in ZooKeeper, `TLSv1.3` also enables both
@@ -411,7 +402,7 @@ fn revoked(values: &SettingValues, family: &str) -> Result<Option<PathBuf>, Sett
         return Err(values.refuse(
             &key,
             reason,
-            format!("provide the lists in a local file with {file}=/path"),
+            &format!("provide the lists in a local file with {file}=/path"),
         ));
     }
     Ok(given)
@@ -424,13 +415,13 @@ fn reject_unsupported(values: &SettingValues, family: &str) -> Result<(), Settin
     if values.flag(&ocsp) {
         let remedy =
             format!("use a certificate revocation list instead, with {family}crlFile=/path");
-        return Err(values.refuse(&ocsp, "this server does not support OCSP", remedy));
+        return Err(values.refuse(&ocsp, "this server does not support OCSP", &remedy));
     }
     let supplier = key("context.supplier.class");
     if values.text(&supplier).is_some_and(|text| !text.is_empty()) {
         let remedy =
             format!("configure TLS with {family}keyStore.location and the related settings");
-        return Err(values.refuse(&supplier, "zk-agent cannot load a Java class", remedy));
+        return Err(values.refuse(&supplier, "zk-agent cannot load a Java class", &remedy));
     }
     Ok(())
 }

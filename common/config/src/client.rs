@@ -12,7 +12,6 @@ use zk_wire::ensemble::HostPort;
 use crate::servers::{ConfiguredMembership, ServerLine};
 use crate::source::SettingsSource;
 use crate::values::{ErrorScope, SettingError, SettingValues};
-use crate::warning_kind::WarningKind::Unused;
 use crate::{hosts, names, tls_stores};
 
 /// The client port of a server that is started without a configuration file.
@@ -145,7 +144,7 @@ pub fn ports(
             let reason = "this port is already used for plaintext clients";
             let remedy = "choose a different port, or remove this setting and set \
                           client.portUnification=true to accept both on one port";
-            return Err(values.refuse(SECURE.port, reason, remedy.to_owned()));
+            return Err(values.refuse(SECURE.port, reason, remedy));
         }
         ports.secure = Some(look_up(values, SECURE, own_line, &secure)?.0);
     } else if !unified {
@@ -156,7 +155,7 @@ pub fn ports(
 
 fn missing_port_error(values: &SettingValues, list: &ConfiguredMembership) -> SettingError {
     list.empty_file_error().unwrap_or_else(|| {
-        let remedy = "add clientPort=2181, or secureClientPort=2281 for TLS".to_owned();
+        let remedy = "add clientPort=2181, or secureClientPort=2281 for TLS";
         values.refuse(
             PLAIN.port,
             "this setting is missing, and no other client port is configured",
@@ -175,12 +174,12 @@ fn check_stores(values: &SettingValues, plain_port: u16) -> Result<(), SettingEr
             continue;
         }
         if plain_port == 0 {
-            let remedy = "set secureClientPort=2281".to_owned();
+            let remedy = "set secureClientPort=2281";
             return Err(values.refuse(key, "no client port accepts TLS", remedy));
         }
-        values.warn(
+        values.warn_unused(
             key,
-            Unused.with("has no effect: no client port accepts TLS; set secureClientPort=2281"),
+            "has no effect: no client port accepts TLS; set secureClientPort=2281",
         );
     }
     Ok(())
@@ -196,7 +195,7 @@ fn look_up(
     let remedy = "use an address of this host, or omit the address to listen on all interfaces";
     if let Some(character) = hosts::invalid_character(host) {
         let reason = format!("not a host name or address: it contains {character:?}");
-        return Err(values.refuse(keys.address, &reason, remedy.to_owned()));
+        return Err(values.refuse(keys.address, &reason, remedy));
     }
 
     let address = hosts::look_up(host, *port).first().copied();
@@ -204,9 +203,9 @@ fn look_up(
         let reason = format!("the name {host} does not resolve");
         let refusal = match line {
             Some(line) if !values.has(keys.address) => line.refuse(&reason, remedy),
-            _ => values.refuse(keys.address, &reason, remedy.to_owned()),
+            _ => values.refuse(keys.address, &reason, remedy),
         };
-        values.defer(ErrorScope::Host, SettingError { is_transient: true, ..refusal });
+        values.defer(ErrorScope::Host, refusal.transient(true));
     }
 
     let printed = address.map_or_else(|| host.clone(), |address| address.ip().to_string());

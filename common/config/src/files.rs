@@ -63,10 +63,8 @@ pub fn read_entries(path: &Path, label: &str) -> Result<Vec<PropertyEntry>, Sett
     let refuse = |reason: String, remedy: &str| refuse_file(path, label, reason, remedy);
     let read_error = |error: io::Error| match error.kind() {
         io::ErrorKind::NotFound => refuse("there is no such file".to_owned(), "correct its path"),
-        _ => SettingError {
-            is_transient: is_transient(&error),
-            ..refuse(error.to_string(), "make sure that the file exists and is readable")
-        },
+        _ => refuse(error.to_string(), "make sure that the file exists and is readable")
+            .transient(is_transient(&error)),
     };
 
     let length = fs::metadata(path).map(|meta| meta.len()).map_err(read_error)?;

@@ -70,7 +70,7 @@ pub(crate) fn configured_membership(
         return static_membership(values);
     };
     if is_server && let Some((key, _)) = static_entries(values).next() {
-        let remedy = "keep the membership in only one of the two files".into();
+        let remedy = "keep the membership in only one of the two files";
         return Err(values.refuse(key, "dynamicConfigFile is also set", remedy));
     }
 
@@ -189,7 +189,7 @@ pub fn is_ensemble(
             .refuse("the membership has observers but no voters", remedy));
     }
     if voters == 0 && !standalone_enabled {
-        let remedy = "add server.N lines, or remove this setting".into();
+        let remedy = "add server.N lines, or remove this setting";
         let refusal = values.refuse(STANDALONE_ENABLED, "there are no server lines", remedy);
         return Err(list.empty_file_error().unwrap_or(refusal));
     }
@@ -264,16 +264,15 @@ pub fn my_id(
                 Err(own_id::IdInferenceError { reason: why, is_transient }) => {
                     values.defer(
                         ErrorScope::Host,
-                        SettingError { is_transient, ..refuse("myid", why, REMEDY) },
+                        refuse("myid", why, REMEDY).transient(is_transient),
                     );
                     return Ok(None);
                 }
             }
         }
         (Err(error), _) => {
-            let is_transient = files::is_transient(&error);
             let refusal =
-                SettingError { is_transient, ..refuse("myid", error.to_string(), REMEDY) };
+                refuse("myid", error.to_string(), REMEDY).transient(files::is_transient(&error));
             values.defer(files::error_scope(&path, &error), refusal);
             return Ok(None);
         }

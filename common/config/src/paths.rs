@@ -25,8 +25,7 @@ pub fn directory(values: &SettingValues, key: &str) -> Result<Option<PathBuf>, S
             (true, true) => {
                 let reason =
                     format!("both {utf8:?} and {text:?} (the path as Java decodes it) hold data");
-                let remedy =
-                    "rename or move the directory that does not belong to this server".to_owned();
+                let remedy = "rename or move the directory that does not belong to this server";
                 return Err(values.refuse(key, &reason, remedy));
             }
             (false, true) => {
@@ -44,7 +43,7 @@ pub fn directory(values: &SettingValues, key: &str) -> Result<Option<PathBuf>, S
         // A `myid` in the directory shows that the path is intended.
         if !has_data(&text) && !Path::new(&text).join("myid").exists() {
             let reason = format!("the directory would be {text:?}: {mistake}");
-            return Err(values.refuse(key, &reason, remedy.to_owned()));
+            return Err(values.refuse(key, &reason, remedy));
         }
         values.warn(
             key,

@@ -103,7 +103,7 @@ impl ServerConfig {
     pub fn directories(&self) -> Result<(PathBuf, PathBuf), SettingError> {
         let values = &self.values;
         let Some(data) = self.data_dir()? else {
-            let remedy = "set it to the directory for snapshots and transaction logs".into();
+            let remedy = "set it to the directory for snapshots and transaction logs";
             return Err(values.refuse(names::DATA_DIR, "not set", remedy));
         };
         let log =

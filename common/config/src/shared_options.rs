@@ -92,6 +92,6 @@ pub fn hidden_directory(
         }
     }
     let hidden = hidden?;
-    values.warn(key, Unused.with(format!("has no effect: the data is in {}", hidden.display())));
+    values.warn_unused(key, format!("has no effect: the data is in {}", hidden.display()));
     Some(hidden)
 }

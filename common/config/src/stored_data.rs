@@ -55,6 +55,11 @@ pub enum DirectoryRole {
 }
 
 impl DirectoryRole {
+    /// Returns whether `directory` holds files of this role, in either format.
+    pub fn is_stored_in(self, directory: &Path) -> bool {
+        StoredDataFormat::of(self, directory) != StoredDataFormat::None
+    }
+
     /// Returns the configuration key that sets the directory.
     pub fn key(self) -> &'static str {
         match self {

@@ -155,7 +155,7 @@ pub fn member_name_check(values: &SettingValues) -> Result<MemberNameCheck, Sett
             Ok(MemberNameCheck::Ignored)
         }
         Some(_) => {
-            let remedy = "use `true`, `warn` or `false`".to_owned();
+            let remedy = "use `true`, `warn` or `false`";
             Err(values.refuse(QUORUM_MEMBERS, "invalid value", remedy))
         }
     }

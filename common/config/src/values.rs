@@ -68,6 +68,11 @@ impl SettingOrigin {
 }
 
 impl SettingError {
+    /// Sets whether a later attempt may succeed without any change to the configuration.
+    pub fn transient(self, is_transient: bool) -> SettingError {
+        SettingError { is_transient, ..self }
+    }
+
     /// Returns the key that was refused.
     pub fn key(&self) -> &str {
         self.setting.split_once('=').map_or(&self.setting, |(key, _)| key)
@@ -191,6 +196,12 @@ impl SettingValues {
         self.text(key).or(self.definition(key).default_value()).unwrap_or("")
     }
 
+    /// Returns the trimmed entries of a comma-separated list, without the empty ones.
+    pub fn list(&self, key: &str) -> Vec<String> {
+        let entries = self.text_or_default(key).split(',').map(str::trim);
+        entries.filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
+    }
+
     /// Parses the configured value of `key` as an integer, without consulting the table.
     pub fn number(&self, key: &str) -> Option<i64> {
         parse_integer(&self.configured.get(key)?.value)
@@ -278,8 +289,8 @@ impl SettingValues {
         };
         match parse_integer(text) {
             Some(number) if (min..=max).contains(&number) => Ok(number.max(floor)),
-            Some(_) => Err(self.refuse(key, "out of range", remedy())),
-            None => Err(self.refuse(key, "not a whole number", remedy())),
+            Some(_) => Err(self.refuse(key, "out of range", &remedy())),
+            None => Err(self.refuse(key, "not a whole number", &remedy())),
         }
     }
 
@@ -293,10 +304,10 @@ impl SettingValues {
         let number = self.text_or_default(key).parse().unwrap_or(f64::NAN);
         if self.definition(key).value_type == ValueType::Fraction && !(0.0..=1.0).contains(&number)
         {
-            return Err(self.refuse(key, "not a fraction", "use a number from 0 to 1".into()));
+            return Err(self.refuse(key, "not a fraction", "use a number from 0 to 1"));
         }
         if !number.is_finite() {
-            return Err(self.refuse(key, "not a number", "use a decimal such as 0.33".into()));
+            return Err(self.refuse(key, "not a number", "use a decimal such as 0.33"));
         }
         Ok(number)
     }
@@ -307,13 +318,13 @@ impl SettingValues {
     }
 
     /// Builds an error for `key`. The error includes the configured value unless it is a secret.
-    pub fn refuse(&self, key: &str, reason: &str, remedy: String) -> SettingError {
-        let (setting, origin) = match self.configured.get(key) {
-            Some(given) if is_secret(key) => (format!("{key}=..."), given.origin.clone()),
-            Some(given) => (format!("{key}={}", given.value), given.origin.clone()),
-            None => (key.to_owned(), self.origin(key)),
+    pub fn refuse(&self, key: &str, reason: &str, remedy: &str) -> SettingError {
+        let setting = match self.configured(key) {
+            Some(_) if is_secret(key) => format!("{key}=..."),
+            Some(value) => format!("{key}={value}"),
+            None => key.to_owned(),
         };
-        origin.refuse(&setting, reason, &remedy)
+        self.origin(key).refuse(&setting, reason, remedy)
     }
 
     /// Records an error and lets loading continue. The error may turn out not to matter, if the
@@ -332,6 +343,11 @@ impl SettingValues {
         if let Some(given) = self.configured.get(key) {
             self.warn_at(given.origin.clone(), key, text);
         }
+    }
+
+    /// Warns that a configured key is not used.
+    pub fn warn_unused(&self, key: &str, text: impl Into<String>) {
+        self.warn(key, Unused.with(text));
     }
 
     /// Adds a warning with an explicit origin, which may be in another file.
@@ -358,12 +374,7 @@ impl SettingValues {
             match (keys::find(name), in_correct_case(name)) {
                 // A metrics provider takes arbitrary keys, so a wrong case is rarely an error.
                 (_, Some(intended)) if intended.starts_with("metricsProvider.") => {
-                    self.check_ignored(
-                        name,
-                        &given.value,
-                        intended,
-                        format!("did you mean {intended}?"),
-                    )?;
+                    self.check_ignored(name, intended, &format!("did you mean {intended}?"))?;
                 }
                 (Some(key), _) => self.check_known(name, &given.value, key)?,
                 (None, _) => self.check_unknown(name, &given.value)?,
@@ -386,7 +397,7 @@ impl SettingValues {
             };
             if keys::is_membership_key(key) && previous.value != current.value {
                 let reason = format!("{key} is already set to {} on {location}", previous.value);
-                let remedy = "give each server, group and weight its own number".to_owned();
+                let remedy = "give each server, group and weight its own number";
                 return Err(self.refuse(key, &reason, remedy));
             }
             self.warn(key, format!("is also set on {location}; the last value applies"));
@@ -402,17 +413,17 @@ impl SettingValues {
             ValueType::Int { .. }
                 if parse_integer(value).is_none() && key.component != ServerComponent::Metrics =>
             {
-                return Err(self.refuse(name, "not a whole number", "use digits only".into()));
+                return Err(self.refuse(name, "not a whole number", "use digits only"));
             }
             ValueType::Decimal | ValueType::Fraction if value.parse::<f64>().is_err() => {
-                return Err(self.refuse(name, "not a number", "use a decimal such as 0.33".into()));
+                return Err(self.refuse(name, "not a number", "use a decimal such as 0.33"));
             }
             ValueType::Flag if !is_true && !is_false => {
-                let remedy = "use true or false".into();
+                let remedy = "use true or false";
                 return Err(self.refuse(name, "neither true nor false", remedy));
             }
             ValueType::Guard if !is_true && !is_false && !value.is_empty() => {
-                let remedy = "use true or false, and put any comment on a separate line".into();
+                let remedy = "use true or false, and put any comment on a separate line";
                 return Err(self.refuse(name, "neither true nor false", remedy));
             }
             ValueType::Switch | ValueType::Guard if !is_true && !is_false => {
@@ -427,7 +438,7 @@ impl SettingValues {
                 self.warn(name, NotImplemented.with(format!("has no effect yet: {reason}")))
             }
             SupportLevel::NoEffect(reason) if !off => {
-                self.warn(name, Unused.with(format!("has no effect: {reason}")))
+                self.warn_unused(name, format!("has no effect: {reason}"))
             }
             _ => {}
         }
@@ -436,21 +447,16 @@ impl SettingValues {
 
     /// Reports a line that was meant to set the key `intended` but does not. This is an error only
     /// if the server would otherwise run without a member or a security setting.
-    fn check_ignored(
-        &self,
-        name: &str,
-        value: &str,
-        intended: &str,
-        remedy: String,
-    ) -> Result<(), SettingError> {
+    fn check_ignored(&self, name: &str, intended: &str, remedy: &str) -> Result<(), SettingError> {
         let reason = "has no effect as written";
+        let value = &self.configured[name].value;
         // No release has ever applied such a line, so the directory that it names holds no data.
         let is_directory =
             keys::find(intended).is_some_and(|key| key.decides == Some(SettingRiskArea::Data));
         let is_already_set = self
             .configured
             .get(intended)
-            .is_some_and(|given| given.value == value || !keys::is_membership_key(intended));
+            .is_some_and(|given| given.value == *value || !keys::is_membership_key(intended));
         let is_feature_off = keys::tunes_disabled_feature(intended, |key| self.configured(key));
         if keys::is_essential(intended, value)
             && !is_feature_off
@@ -459,25 +465,22 @@ impl SettingValues {
         {
             return Err(self.refuse(name, reason, remedy));
         }
-        self.warn(name, Unused.with(format!("{reason}; {remedy}")));
+        self.warn_unused(name, format!("{reason}; {remedy}"));
         Ok(())
     }
 
     fn check_unknown(&self, name: &str, value: &str) -> Result<(), SettingError> {
         if let Some(intended) = without_stray_prefix(name) {
             let remedy = format!("begin the line with {intended}, without -D or a byte order mark");
-            return self.check_ignored(name, value, intended, remedy);
+            return self.check_ignored(name, intended, &remedy);
         }
         if let Some((reason, remedy)) = unknown_keys::rejection_reason(name, value) {
-            return Err(self.refuse(name, &reason, remedy));
+            return Err(self.refuse(name, &reason, &remedy));
         }
         if let Some(rest) = name.strip_prefix("zookeeper.")
             && keys::find(rest).is_some()
         {
-            self.warn(
-                name,
-                Unused.with(format!("has no effect; in a configuration file, write {rest}")),
-            );
+            self.warn_unused(name, format!("has no effect; in a configuration file, write {rest}"));
             return Ok(());
         }
         if let Some(intended) = keys::nearest(name) {
@@ -489,7 +492,7 @@ impl SettingValues {
                 );
                 return Ok(());
             }
-            return Err(self.refuse(name, "no such key", remedy));
+            return Err(self.refuse(name, "no such key", &remedy));
         }
 
         let text = match (name, self.origin(name)) {
@@ -567,7 +570,7 @@ mod tests {
         let mut values = SettingValues::default();
         let key = "DigestAuthenticationProvider.superDigest";
         values.set(key, "super:abc", SettingOrigin::CommandLine);
-        let refusal = values.refuse(key, "bad", "fix it".into());
+        let refusal = values.refuse(key, "bad", "fix it");
         assert!(!refusal.to_string().contains("abc"));
     }
 }

@@ -10,7 +10,6 @@ use zk_agent::net::clients::framing::{ClientInput, FrameDecoder, XidWidth};
 use zk_agent::net::clients::wide_xids::WideConnections;
 use zk_agent::net::peers::hosts::MemberHosts;
 use zk_agent::net::peers::sasl_exchange::{self, PeerSaslExchange, SaslExchangeAction, SaslPacket};
-use zk_agent::settings::properties::parse_properties;
 use zk_agent::settings::quorum_sasl::{OutgoingCredentials, QuorumCredentials, QuorumSaslVerifier};
 use zk_agent::settings::{SettingsSource, load};
 use zk_config::keys::split_arguments;
@@ -18,6 +17,7 @@ use zk_config::shell::ShellVariables;
 use zk_config::unit_syntax;
 use zk_core::PeerPort;
 use zk_secure::sasl::digest::DigestUsers;
+use zk_wire::properties::parse_bytes as parse_properties;
 
 use crate::scratch::ScratchDir;
 
