@@ -70,12 +70,10 @@ pub fn all(queries: &QueryHandle) -> Result<MetricReadings, QueryError> {
     values.extend(queries.ask(write_summaries)?);
     values.extend(PER_NAMESPACE.into_iter().zip(namespaces(queries)?));
     values.extend(quota_gauges(&quotas(queries)?));
-    values
-        .insert(Metric::open_file_descriptor_count, MetricValue::Int(limits::open_files() as i64));
-    values.insert(
-        Metric::max_file_descriptor_count,
-        MetricValue::Int(limits::open_files_max() as i64),
-    );
+    values.extend(int_values([
+        (Metric::open_file_descriptor_count, limits::open_files() as i64),
+        (Metric::max_file_descriptor_count, limits::open_files_max() as i64),
+    ]));
     Ok(metrics)
 }
 
@@ -161,7 +159,7 @@ fn all_summaries(view: &mut ServerView<'_>) -> MetricValues {
     values
 }
 
-fn int_values<const COUNT: usize>(values: [(Metric, i64); COUNT]) -> MetricValues {
+fn int_values(values: impl IntoIterator<Item = (Metric, i64)>) -> MetricValues {
     values.into_iter().map(|(name, number)| (name, MetricValue::Int(number))).collect()
 }
 
@@ -198,20 +196,16 @@ fn gauges(
         (Metric::watch_count, (status.data_watches + status.child_watches) as i64),
         (Metric::znode_count, status.znodes as i64),
     ]);
-    values.push((
-        Metric::avg_latency,
-        MetricValue::Decimal(mean(stats.total_latency_ms as f64, stats.count)),
-    ));
-    values.push((
-        Metric::connection_drop_probability,
-        MetricValue::Decimal(clients.drop_probability),
-    ));
+    let average_ms = mean(stats.total_latency_ms as f64, stats.count);
+    values.extend([
+        (Metric::avg_latency, MetricValue::Decimal(average_ms)),
+        (Metric::connection_drop_probability, MetricValue::Decimal(clients.drop_probability)),
+    ]);
 
     if let Some(info) = &info.ensemble
         && role != ServerRole::ReadOnly
     {
-        let metrics = ensemble::metrics(&role, info, now_ms);
-        values.extend(metrics.into_iter().map(|(name, number)| (name, MetricValue::Int(number))));
+        values.extend(int_values(ensemble::metrics(&role, info, now_ms)));
     }
     if role == ServerRole::Following {
         // A follower never has observers, because they always connect to the leader.
@@ -265,19 +259,14 @@ fn counters(view: &mut ServerView<'_>) -> MetricValues {
         (Metric::watch_bytes, counts.watch_bytes),
     ];
     let mut values = int_values(unlabeled.map(|(name, count)| (name, count as i64)));
-    let refusals =
-        core_metrics.quota_refusals.iter().map(|(key, count)| (key.clone(), *count as i64));
-    values
-        .push((Metric::quota_exceeded_error_per_namespace, MetricValue::Keyed(refusals.collect())));
+    let refusals = MetricValue::keyed(core_metrics.quota_refusals.clone());
+    values.push((Metric::quota_exceeded_error_per_namespace, refusals));
 
     let requests_for =
         |ops: &[Op]| ops.iter().map(|op| meters.traffic.request_count(*op)).sum::<u64>();
     let sessions = ("create_session", counts.connects - counts.resumes - counts.connects_unserved);
     let ops = OPS.iter().map(|(name, ops)| (*name, requests_for(ops))).chain([sessions]);
-    values.push((
-        Metric::zk_agent_requests_total,
-        MetricValue::Keyed(ops.map(|(op, count)| (op.to_owned(), count as i64)).collect()),
-    ));
+    values.push((Metric::zk_agent_requests_total, MetricValue::keyed(ops)));
     values
 }
 
@@ -288,7 +277,7 @@ fn agent_values(view: &mut ServerView<'_>) -> MetricValues {
     let log_queue = view.disk.queued_bytes();
     let kinds = ["znodes", "data", "index", "history", "input", "output", "log_queue"];
     let memory = kinds.iter().zip([znodes, data, index, txn_cache, input, output, log_queue]);
-    let memory = memory.map(|(kind, bytes)| ((*kind).to_owned(), bytes as i64));
+    let memory = memory.map(|(kind, bytes)| (kind, bytes as u64));
 
     let info = view.info.ensemble.as_ref();
     let mut values = int_values([
@@ -299,23 +288,21 @@ fn agent_values(view: &mut ServerView<'_>) -> MetricValues {
             Metric::zk_agent_slow_requests_total,
             (view.core.metrics().slow_writes + view.meters.slow.detected) as i64,
         ),
-        (
-            Metric::zk_agent_repairs_total,
-            view.info.ensemble.as_ref().map_or(0, |info| info.repairs),
-        ),
+        (Metric::zk_agent_repairs_total, info.map_or(0, |info| info.repairs)),
         (Metric::zk_agent_long_lists_total, view.meters.long_lists.warnings as i64),
         (Metric::zk_agent_snapshot_failures_total, view.meters.snapshots.failures as i64),
     ]);
 
-    let refusals =
-        view.clients.refusals.counts().map(|(cause, count)| (cause.to_owned(), count as i64));
-    values.push((Metric::zk_agent_client_refusals_total, MetricValue::Keyed(refusals.collect())));
-
     let counts = view.core.metrics().counts;
     let held = [("released", counts.held_released), ("closed", counts.held_closed)];
-    let held = held.map(|(result, count)| (result.to_owned(), count as i64));
-    values.push((Metric::zk_agent_held_connections_total, MetricValue::Keyed(held.into())));
-    values.push((Metric::zk_agent_memory_bytes, MetricValue::Keyed(memory.collect())));
+    values.extend([
+        (
+            Metric::zk_agent_client_refusals_total,
+            MetricValue::keyed(view.clients.refusals.counts()),
+        ),
+        (Metric::zk_agent_held_connections_total, MetricValue::keyed(held)),
+        (Metric::zk_agent_memory_bytes, MetricValue::keyed(memory)),
+    ]);
     values
 }
 
@@ -326,9 +313,7 @@ fn summaries(view: &mut ServerView<'_>) -> MetricValues {
     let startup = &meters.startup;
     let [created, deleted, changed, children] =
         core_metrics.watchers.each_ref().map(MetricValue::summary);
-    let single_sample = |value: i64| {
-        MetricValue::Summary(vec![(String::new(), HistogramSnapshot::of_one(value))], 1.0)
-    };
+    let single_sample = |value| MetricValue::unlabeled(HistogramSnapshot::of_one(value));
 
     vec![
         (Metric::dbinittime, single_sample(startup.took_ms)),

@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use zk_core::metrics::SizeStats;
 use zk_core::replica::{Replica, ServerRole, ZabPhase};
-use zk_core::{Config, EnsembleMembership, PeerPort};
+use zk_core::{Config, EnsembleConfig, EnsembleMembership, PeerPort};
 
 use crate::metrics::table::Metric;
 use crate::net::PeerConnections;
@@ -49,10 +49,8 @@ impl EnsembleInfo {
         let ensemble = core.ensemble.as_ref()?;
         let peers = peers?;
 
-        let mut limits = String::new();
-        let _ = writeln!(limits, "initLimit={}", ensemble.init_ticks);
-        let _ = writeln!(limits, "syncLimit={}", ensemble.sync_ticks);
-        limits.push_str("electionAlg=3\n");
+        let EnsembleConfig { init_ticks, sync_ticks, .. } = ensemble;
+        let limits = format!("initLimit={init_ticks}\nsyncLimit={sync_ticks}\nelectionAlg=3\n");
 
         let mut info = EnsembleInfo {
             my_id: ensemble.me,

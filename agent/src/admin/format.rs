@@ -60,12 +60,13 @@ pub fn peer(address: SocketAddr) -> String {
     }
 }
 
-/// Writes one line per connection. If `full` is set, the lines include session and TLS details.
-pub fn connections(out: &mut String, core: &Replica, clients: &ClientTable, full: bool) {
+/// Formats one line per connection. If `full` is set, the lines include session and TLS details.
+pub fn connections(core: &Replica, clients: &ClientTable, full: bool) -> String {
+    let mut out = String::new();
     for (slot, conn) in clients.iter() {
-        connection(out, conn, core.conn_status(ConnId(slot)), full);
+        connection(&mut out, conn, core.conn_status(ConnId(slot)), full);
     }
-    out.push('\n');
+    out + "\n"
 }
 
 fn connection(
@@ -88,14 +89,10 @@ fn connection(
         && let Some(ConnStatus { session, timeout_ms, stats, .. }) = status
         && session != 0
     {
-        let _ = write!(
-            out,
-            ",sid=0x{:x},lop={},est={},to={}",
-            session,
-            stats.last_op.unwrap_or("null"),
-            conn.accepted_wall_ms,
-            timeout_ms
-        );
+        let last_op = stats.last_op.unwrap_or("null");
+        let established_ms = conn.accepted_wall_ms;
+        let _ =
+            write!(out, ",sid=0x{session:x},lop={last_op},est={established_ms},to={timeout_ms}");
         if stats.last_cxid >= 0 {
             let _ = write!(out, ",lcxid=0x{:x}", stats.last_cxid);
         }
@@ -134,22 +131,26 @@ pub fn expiry_sets(out: &mut String, name: &str, now: Now, sets: &[(i64, Vec<Str
     let _ = writeln!(out, "{name} ({})/({members}):", sets.len());
     for (expiry_ms, members) in sets {
         let wall_ms = now.wall_ms + (expiry_ms - now.mono_ms);
-        let _ = writeln!(out, "{} expire at {}:", members.len(), date::format(wall_ms, date::JAVA));
-        for member in members {
-            let _ = writeln!(out, "\t{member}");
-        }
+        let time = date::format(wall_ms, date::JAVA);
+        group(out, &format!("{} expire at {time}:", members.len()), members);
     }
 }
 
-/// Writes each group as a heading followed by its indented entries, and ends with an empty line.
-pub fn groups(out: &mut String, groups: impl Iterator<Item = (String, Vec<String>)>) {
+/// Formats each group as a heading followed by its indented entries, and ends with an empty line.
+pub fn groups(groups: impl Iterator<Item = (String, Vec<String>)>) -> String {
+    let mut out = String::new();
     for (heading, members) in groups {
-        let _ = writeln!(out, "{heading}");
-        for member in members {
-            let _ = writeln!(out, "\t{member}");
-        }
+        group(&mut out, &heading, &members);
     }
-    out.push('\n');
+    out + "\n"
+}
+
+/// Writes a heading, and then each member on an indented line.
+pub fn group(out: &mut String, heading: &str, members: &[String]) {
+    let _ = writeln!(out, "{heading}");
+    for member in members {
+        let _ = writeln!(out, "\t{member}");
+    }
 }
 
 /// Formats a session ID for the output of a four-letter word.

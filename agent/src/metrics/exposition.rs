@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use super::readings::MetricValue;
 use super::table::{Metric, MetricFamily, MetricKind};
 
 /// The labels of a sample, as names and values.
@@ -53,9 +54,29 @@ impl PrometheusWriter {
     }
 
     /// Adds a counter or gauge sample to the current family.
-    pub fn sample(&mut self, labels: SampleLabels<'_>, value: f64) -> &mut PrometheusWriter {
+    pub fn sample(&mut self, labels: SampleLabels<'_>, value: f64) {
         self.write_line("", labels, None, value);
-        self
+    }
+
+    /// Writes a family that has one sample without labels.
+    pub fn single(&mut self, metric: Metric, value: f64) {
+        self.begin(metric).sample(&[], value);
+    }
+
+    /// Writes the samples of a counter or a gauge. Keys go into the family's declared label, or
+    /// into ZooKeeper's label `key` if the family is not in the table.
+    pub fn numbers(&mut self, value: &MetricValue) {
+        match value {
+            MetricValue::Int(number) => self.sample(&[], *number as f64),
+            MetricValue::Decimal(number) => self.sample(&[], *number),
+            MetricValue::Keyed(series) => {
+                let label = self.labels.and_then(<[_]>::first).unwrap_or(&"key");
+                for (key, number) in series {
+                    self.sample(&[(label, key)], *number as f64);
+                }
+            }
+            MetricValue::Summary(..) => {}
+        }
     }
 
     /// Adds the samples of a summary. `quantiles` holds each quantile and its value.

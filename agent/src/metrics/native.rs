@@ -29,7 +29,7 @@ pub fn write(out: &mut PrometheusWriter, metrics: &MetricReadings) {
     }
 
     let is_ready = metrics.checks.iter().all(|(_, passes)| *passes);
-    out.begin(Metric::zk_agent_ready).sample(&[], f64::from(is_ready));
+    out.single(Metric::zk_agent_ready, f64::from(is_ready));
     out.begin(Metric::zk_agent_check_ok);
     for (check, passes) in &metrics.checks {
         out.sample(&[("check", check)], f64::from(*passes));
@@ -43,21 +43,13 @@ pub fn write(out: &mut PrometheusWriter, metrics: &MetricReadings) {
         Metric::zk_agent_long_lists_total,
         Metric::zk_agent_repairs_total,
         Metric::zk_agent_snapshot_failures_total,
-    ] {
-        out.begin(metric).sample(&[], metrics.int(metric) as f64);
-    }
-    for metric in [
         Metric::zk_agent_memory_bytes,
         Metric::zk_agent_requests_total,
         Metric::zk_agent_client_refusals_total,
         Metric::zk_agent_held_connections_total,
     ] {
-        out.begin(metric);
-        if let Some(MetricValue::Keyed(series)) = metrics.values.get(&metric) {
-            let label = metric.family().labels[0];
-            for (key, number) in series {
-                out.sample(&[(label, key)], *number as f64);
-            }
+        if let Some(value) = metrics.values.get(&metric) {
+            out.begin(metric).numbers(value);
         }
     }
 
@@ -75,20 +67,18 @@ pub fn write(out: &mut PrometheusWriter, metrics: &MetricReadings) {
 }
 
 fn distribution(metrics: &MetricReadings, metric: Metric, key: &str) -> HistogramSnapshot {
-    let Some(MetricValue::Summary(series, _)) = metrics.values.get(&metric) else {
-        return HistogramSnapshot::default();
-    };
-    series
-        .iter()
-        .find(|(name, _)| name == key)
-        .map(|(_, values)| values.clone())
-        .unwrap_or_default()
+    if let Some(MetricValue::Summary(series, _)) = metrics.values.get(&metric)
+        && let Some((_, values)) = series.iter().find(|(name, _)| name == key)
+    {
+        return values.clone();
+    }
+    HistogramSnapshot::default()
 }
 
 fn write_latencies(out: &mut PrometheusWriter, metrics: &MetricReadings) {
     let stalls = distribution(metrics, Metric::jvm_pause_time_ms, "");
-    out.begin(Metric::zk_agent_loop_stalls_total).sample(&[], stalls.count as f64);
-    out.begin(Metric::zk_agent_loop_stall_seconds_total).sample(&[], stalls.sum as f64 / 1e3);
+    out.single(Metric::zk_agent_loop_stalls_total, stalls.count as f64);
+    out.single(Metric::zk_agent_loop_stall_seconds_total, stalls.sum as f64 / 1e3);
 
     let histogram =
         |out: &mut PrometheusWriter, labels: SampleLabels<'_>, source: Metric, key: &str| {
@@ -161,7 +151,7 @@ pub fn write_disk(
         out.sample(&[("dir", dir)], size as f64);
     }
     if let Some(modified_s) = snapshot_s {
-        out.begin(Metric::zk_agent_last_snapshot_timestamp_seconds).sample(&[], modified_s as f64);
+        out.single(Metric::zk_agent_last_snapshot_timestamp_seconds, modified_s as f64);
     }
 }
 
@@ -176,9 +166,9 @@ pub fn write_process(
     let usage = process::usage();
     let limit = memory::limit().map(|limit| limit.bytes as f64);
     if let Some(bytes) = limit {
-        out.begin(Metric::zk_agent_memory_limit_bytes).sample(&[], bytes);
+        out.single(Metric::zk_agent_memory_limit_bytes, bytes);
     }
-    out.begin(Metric::process_cpu_seconds_total).sample(&[], usage.cpu_s);
+    out.single(Metric::process_cpu_seconds_total, usage.cpu_s);
     let started_s = (clock::now().wall_ms - metrics.int(Metric::uptime)) / 1000;
     for (metric, value) in [
         (Metric::process_max_fds, metrics.int(Metric::max_file_descriptor_count)),
@@ -187,7 +177,7 @@ pub fn write_process(
         (Metric::process_virtual_memory_bytes, usage.virtual_bytes as i64),
         (Metric::process_start_time_seconds, usage.started_s.unwrap_or(started_s)),
     ] {
-        out.begin(metric).sample(&[], value as f64);
+        out.single(metric, value as f64);
     }
 
     for (used, max, excluded) in [

@@ -29,7 +29,18 @@ pub enum MetricValue {
 impl MetricValue {
     /// Creates a summary from a histogram that already uses the metric's unit.
     pub fn summary(histogram: &Histogram) -> MetricValue {
-        MetricValue::Summary(vec![(String::new(), histogram.distribution())], 1.0)
+        MetricValue::unlabeled(histogram.distribution())
+    }
+
+    /// Returns a summary with one series, which has no key.
+    pub fn unlabeled(values: HistogramSnapshot) -> MetricValue {
+        MetricValue::Summary(vec![(String::new(), values)], 1.0)
+    }
+
+    /// Returns a counter or a gauge with one series for each key.
+    pub fn keyed<K: ToString>(counts: impl IntoIterator<Item = (K, u64)>) -> MetricValue {
+        let series = counts.into_iter().map(|(key, count)| (key.to_string(), count as i64));
+        MetricValue::Keyed(series.collect())
     }
 
     /// Creates a summary in milliseconds from a histogram in microseconds.

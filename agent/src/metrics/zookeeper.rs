@@ -5,6 +5,7 @@
 //! keep working and no alerts fire. Gauges without a value are omitted.
 
 use std::collections::BTreeSet;
+use std::fmt::Write;
 
 use zk_core::histogram::HistogramSnapshot;
 
@@ -27,17 +28,15 @@ fn compatible_metrics(
             (ZooKeeperMetricType::Gauge, _) => None,
             (ZooKeeperMetricType::Counter, false) => Some(MetricValue::Int(0)),
             (_, true) => Some(MetricValue::Keyed(Vec::new())),
-            _ => {
-                Some(MetricValue::Summary(vec![(String::new(), HistogramSnapshot::default())], 1.0))
-            }
+            _ => Some(MetricValue::unlabeled(HistogramSnapshot::default())),
         };
         Some((metric, kind, metrics.values.get(&metric).cloned().or(zero)?))
     })
 }
 
 /// Returns the metric fields for the `monitor` command.
-pub fn monitor(metrics: &MetricReadings) -> Json {
-    let mut fields: Vec<(String, Json)> = Vec::new();
+pub fn monitor(metrics: &MetricReadings) -> Vec<(String, Json)> {
+    let mut fields = Vec::new();
     let keyed = |key: &str, name: &str| {
         if key.is_empty() { name.to_owned() } else { format!("{key}_{name}") }
     };
@@ -59,24 +58,19 @@ pub fn monitor(metrics: &MetricReadings) -> Json {
             }
         }
     }
-    Json::Object(fields)
+    fields
 }
 
 /// Appends the `monitor` fields that are not yet present in an `mntr` response.
 pub fn complete_mntr(text: &mut String, metrics: &MetricReadings) {
-    let Json::Object(fields) = monitor(metrics) else { return };
+    let fields = monitor(metrics);
     let existing: BTreeSet<&str> =
         text.lines().filter_map(|line| line.strip_prefix("zk_")?.split('\t').next()).collect();
     let mut extra_lines = String::new();
     for (name, value) in fields.iter().filter(|(name, _)| !existing.contains(name.as_str())) {
         // Exporters split lines at whitespace, which a namespace name may contain.
-        extra_lines.extend([
-            "zk_",
-            &name.replace(char::is_whitespace, "_"),
-            "\t",
-            &value.compact(),
-            "\n",
-        ]);
+        let name = name.replace(char::is_whitespace, "_");
+        let _ = writeln!(extra_lines, "zk_{name}\t{}", value.compact());
     }
     text.push_str(&extra_lines);
 }
@@ -118,10 +112,10 @@ pub fn write(
     };
     for (metric, kind, value) in compatible_metrics(metrics, with_pauses) {
         match kind {
-            ZooKeeperMetricType::Gauge => write_numbers(out.begin(metric), &value),
+            ZooKeeperMetricType::Gauge => out.begin(metric).numbers(&value),
             ZooKeeperMetricType::Counter | ZooKeeperMetricType::CounterOf3_10 => {
                 if naming != MetricNaming::ZooKeeper310 {
-                    write_numbers(out.begin(metric), &value);
+                    out.begin(metric).numbers(&value);
                 }
                 if naming != MetricNaming::ZooKeeper39 {
                     write_total_counter(out, metric.family().name, &value);
@@ -157,27 +151,8 @@ pub fn write(
 
 /// Writes a counter under its ZooKeeper 3.10 name, which ends in `_total`.
 fn write_total_counter(out: &mut PrometheusWriter, name: &str, value: &MetricValue) {
-    write_numbers(
-        out.family(&format!("{name}_total"), MetricKind::Counter, &format!("{name} counter")),
-        value,
-    );
-}
-
-fn write_numbers(out: &mut PrometheusWriter, value: &MetricValue) {
-    match value {
-        MetricValue::Int(number) => {
-            out.sample(&[], *number as f64);
-        }
-        MetricValue::Decimal(number) => {
-            out.sample(&[], *number);
-        }
-        MetricValue::Keyed(series) => {
-            for (key, number) in series {
-                out.sample(&[("key", key)], *number as f64);
-            }
-        }
-        MetricValue::Summary(..) => {}
-    }
+    let help = format!("{name} counter");
+    out.family(&format!("{name}_total"), MetricKind::Counter, &help).numbers(value);
 }
 
 fn write_summaries(

@@ -179,8 +179,8 @@ impl LoadedCertificates {
 
     /// Records handshakes and expiry times in `stats`.
     fn attach_stats(&mut self, stats: &Arc<TlsStats>) {
-        stats.set_expires_s(self.expires_s);
-        stats.set_revoked_until_s(self.server.stats().revoked_until_s());
+        stats.expires_s.set(self.expires_s);
+        stats.revoked_until_s.set(self.server.stats().revoked_until_s.get());
         stats.set_authorities_expire_s(self.server.stats().authorities_expire_s());
         stats.set_trust_checksum(self.server.stats().trust_checksum());
         self.server.set_stats(stats);
@@ -277,7 +277,7 @@ impl CertificateWatcher {
 
     fn watch_own(&mut self) {
         self.own = self.in_use.expires_s.map(ExpiryWarning::new);
-        self.revoked = self.in_use.server.stats().revoked_until_s().map(ExpiryWarning::new);
+        self.revoked = self.in_use.server.stats().revoked_until_s.get().map(ExpiryWarning::new);
         self.log_expiry();
     }
 

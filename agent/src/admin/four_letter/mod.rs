@@ -16,7 +16,9 @@ use zk_status::{MemberStatus, NOT_WHITELISTED, RequestLatency, ServerStatus};
 use self::caller::WordCaller;
 use crate::admin::directory_id::BackupOutcome;
 use crate::admin::ensemble::NOT_SERVING;
-use crate::admin::format::{average, connections, expiry_sets, groups, minimum, peer, session};
+use crate::admin::format::{
+    average, connections, expiry_sets, group, groups, minimum, peer, session,
+};
 use crate::admin::info::ServerInfo;
 use crate::metrics::readings;
 use crate::net::ClientTable;
@@ -68,19 +70,8 @@ pub fn answer(
     clients: &mut ClientTable,
     info: &mut ServerInfo,
 ) -> String {
-    let FourLetterRequest {
-        word,
-        caller,
-        mask,
-        whitelist,
-        now,
-        last_step_ms,
-        directory_sizes,
-        space_warning,
-        log_fault,
-        member_status,
-    } = request;
-    if !whitelist.allows(word) {
+    let FourLetterRequest { word, caller, mask, now, .. } = request;
+    if !request.whitelist.allows(word) {
         return format!("{word} {NOT_WHITELISTED}.\n");
     }
     let role = core.role();
@@ -100,22 +91,18 @@ pub fn answer(
         Word::Ruok => "imok".to_owned(),
         Word::Isro if role == ServerRole::ReadOnly => "ro".to_owned(),
         Word::Isro => "rw".to_owned(),
-        Word::Conf => conf(info, clients, role, directory_sizes()),
-        Word::Cons => {
-            let mut out = String::new();
-            connections(&mut out, core, clients, true);
-            out
-        }
+        Word::Conf => conf(info, clients, role, (request.directory_sizes)()),
+        Word::Cons => connections(core, clients, true),
         Word::Crst => {
             core.reset_conn_stats();
             clients.reset_received();
             "Connection stats reset.\n".to_owned()
         }
         Word::Dirs => {
-            let (data, log) = directory_sizes();
+            let (data, log) = (request.directory_sizes)();
             format!("datadir_size: {data}\nlogdir_size: {log}\n")
         }
-        Word::Dump => dump(core, clients, now, last_step_ms),
+        Word::Dump => dump(core, clients, now, request.last_step_ms),
         Word::Envi => environment::text(&version()),
         Word::Gtmk => info.trace_mask.to_string(),
         Word::Stmk => match mask {
@@ -132,22 +119,21 @@ pub fn answer(
             clients.reset_counters();
             "Server stats reset.\n".to_owned()
         }
-        Word::Srvr => srvr(core, server_status(core, clients, info, space_warning, log_fault, now)),
+        Word::Srvr => srvr(core, server_status(core, clients, info, request)),
         Word::Stat => {
-            let mut list = String::new();
-            if caller.may_list_clients {
-                connections(&mut list, core, clients, false);
+            let list = if caller.may_list_clients {
+                connections(core, clients, false)
             } else {
-                list.push('\n');
-            }
-            server_status(core, clients, info, space_warning, log_fault, now).to_stat(&list)
+                "\n".to_owned()
+            };
+            server_status(core, clients, info, request).to_stat(&list)
         }
         Word::Wchs => watch_counts(core, clients),
         Word::Wchc => watches_by_session(core),
         Word::Wchp => watches_by_path(core),
         Word::Itself => {
             record_backup(info, mask, now);
-            member_status.map(|status| status.to_string()).unwrap_or_default()
+            request.member_status.map(|status| status.to_string()).unwrap_or_default()
         }
         Word::Telnet => String::new(),
     }
@@ -222,21 +208,17 @@ fn conf(
 
 /// Formats the response to `srvr`. Unlike `stat`, it also reports problems with the server's data.
 fn srvr(core: &Replica, status: ServerStatus) -> String {
-    ServerStatus {
-        data_problem: core.data_problem().map(|(_, reason)| reason).or(status.data_problem),
-        ..status
-    }
-    .to_string()
+    let data_problem = core.data_problem().map(|(_, reason)| reason).or(status.data_problem);
+    ServerStatus { data_problem, ..status }.to_string()
 }
 
 fn server_status(
     core: &Replica,
     clients: &ClientTable,
     info: &ServerInfo,
-    space_warning: Option<&str>,
-    log_fault: Option<String>,
-    now: Now,
+    request: FourLetterRequest<'_>,
 ) -> ServerStatus {
+    let FourLetterRequest { space_warning, log_fault, now, .. } = request;
     let status = core.status();
     let stats = &status.stats;
     let proposal_bytes = match (core.role(), &info.ensemble) {
@@ -273,29 +255,22 @@ fn server_status(
     }
 }
 
-fn paths_by_session(core: &Replica) -> BTreeMap<i64, Vec<String>> {
+fn watches_by_session(core: &Replica) -> String {
     let mut by_session: BTreeMap<i64, Vec<String>> = BTreeMap::new();
     for (path, sessions) in core.watched_paths() {
         for id in sessions {
             by_session.entry(id).or_default().push(path.clone());
         }
     }
-    by_session
-}
-
-fn watches_by_session(core: &Replica) -> String {
-    let mut out = String::new();
-    let watches = paths_by_session(core).into_iter();
-    groups(&mut out, watches.map(|(id, paths)| (session(id), paths)));
-    out
+    groups(by_session.into_iter().map(|(id, paths)| (session(id), paths)))
 }
 
 fn watches_by_path(core: &Replica) -> String {
-    let mut out = String::new();
-    let format_ids = |ids: Vec<i64>| ids.into_iter().map(session).collect();
-    let watches = core.watched_paths().into_iter();
-    groups(&mut out, watches.map(|(path, ids)| (path, format_ids(ids))));
-    out
+    groups(core.watched_paths().into_iter().map(|(path, ids)| (path, format_ids(ids))))
+}
+
+fn format_ids(ids: Vec<i64>) -> Vec<String> {
+    ids.into_iter().map(session).collect()
 }
 
 fn hash(core: &Replica) -> String {
@@ -314,10 +289,7 @@ fn dump(core: &Replica, clients: &ClientTable, now: Now, last_step_ms: i64) -> S
     out.push_str("ephemeral nodes dump:\n");
     let _ = writeln!(out, "Sessions with Ephemerals ({}):", ephemerals.len());
     for (id, paths) in ephemerals {
-        let _ = writeln!(out, "{}:", session(id));
-        for path in paths {
-            let _ = writeln!(out, "\t{path}");
-        }
+        group(&mut out, &format!("{}:", session(id)), &paths);
     }
 
     out.push_str("Connections dump:\n");
@@ -329,7 +301,6 @@ fn dump(core: &Replica, clients: &ClientTable, now: Now, last_step_ms: i64) -> S
 ///
 /// A learner does not know when global sessions expire, so it lists their timeouts instead.
 fn dump_sessions(out: &mut String, core: &Replica, now: Now, last_step_ms: i64) {
-    let format_ids = |ids: Vec<i64>| ids.into_iter().map(session).collect();
     let format_sets = |sets: BTreeMap<i64, Vec<i64>>| -> Vec<(i64, Vec<String>)> {
         sets.into_iter().map(|(left_ms, ids)| (last_step_ms + left_ms, format_ids(ids))).collect()
     };

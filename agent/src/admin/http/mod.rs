@@ -4,10 +4,10 @@
 //! Parsing is strict: if the length of a request is ambiguous, the request is rejected and its
 //! connection is closed.
 
+pub mod response;
 pub mod request;
 pub mod connection;
 pub mod body;
-pub mod response;
 
 pub use connection::HttpConnection;
 pub use request::HttpRequest;

@@ -5,6 +5,8 @@ use std::str::FromStr;
 use httparse::Status;
 use percent_encoding::percent_decode_str;
 
+use super::response::HttpResponse;
+
 /// The maximum combined size of the request line and headers. It also bounds the number of headers.
 pub const HEAD_BYTES_MAX: usize = 8 << 10;
 
@@ -116,10 +118,11 @@ impl HttpRequest {
     /// Parses a numeric query parameter. Returns `default` if the parameter is absent.
     ///
     /// # Errors
-    /// Returns a message for the caller if the value is not a number or is out of range.
-    pub fn numeric_param<T: FromStr>(&self, name: &str, default: T) -> Result<T, String> {
+    /// Returns a 400 response if the value is not a number or is out of range.
+    pub fn numeric_param<T: FromStr>(&self, name: &str, default: T) -> Result<T, HttpResponse> {
         let Some(text) = self.query_param(name) else { return Ok(default) };
-        text.parse().map_err(|_| format!("{name}={text} is not a valid number or is out of range"))
+        let reason = || format!("{name}={text} is not a valid number or is out of range");
+        text.parse().map_err(|_| HttpResponse::error(400, reason()))
     }
 }
 

@@ -49,8 +49,10 @@ const NOT_STANDALONE: &str = "cannot restore a single member of an ensemble, bec
     diverge from the others; stop the other members, then run \
     `zkctl cluster recover HOST.. --from BACKUP` on this host with the names of all members";
 
-pub fn service_unavailable(error: QueryError) -> HttpRefusal {
-    (503, error.to_string())
+impl From<QueryError> for HttpRefusal {
+    fn from(error: QueryError) -> HttpRefusal {
+        (503, error.to_string())
+    }
 }
 
 /// The result of the `snapshot` command.
@@ -86,9 +88,9 @@ impl RestoreError {
     }
 }
 
-impl From<HttpRefusal> for RestoreError {
-    fn from(refusal: HttpRefusal) -> RestoreError {
-        RestoreError::Refused(refusal)
+impl<T: Into<HttpRefusal>> From<T> for RestoreError {
+    fn from(refusal: T) -> RestoreError {
+        RestoreError::Refused(refusal.into())
     }
 }
 
@@ -175,19 +177,17 @@ pub fn snapshot(
 ///
 /// Returns `None` if the server is in read-only mode.
 fn write_local_snapshot(shared: &AdminState) -> Result<Option<CompletedSnapshot>, HttpRefusal> {
-    let result =
-        shared.queries.ask(|view| (view.core.status().zxid, view.meters.snapshots.failures));
-    let (target_zxid, failures) = result.map_err(service_unavailable)?;
+    let (target_zxid, failures) =
+        shared.queries.ask(|view| (view.core.status().zxid, view.meters.snapshots.failures))?;
     let started = Instant::now();
     loop {
-        let result = shared.queries.ask(move |view| {
+        let (is_taken, has_failed, is_writable) = shared.queries.ask(move |view| {
             let snapshots = &view.meters.snapshots;
             let is_taken = snapshots.newest >= Some(target_zxid);
             let has_failed = snapshots.failures > failures;
             view.action = (!is_taken && !has_failed).then_some(AdminAction::Snapshot);
             (is_taken, has_failed, view.core.phase() == ZabPhase::Broadcast)
-        });
-        let (is_taken, has_failed, is_writable) = result.map_err(service_unavailable)?;
+        })?;
         if is_taken {
             break;
         }
@@ -203,7 +203,7 @@ fn write_local_snapshot(shared: &AdminState) -> Result<Option<CompletedSnapshot>
         std::thread::sleep(POLL_INTERVAL);
     }
 
-    let newest = shared.newest_snapshot().map_err(service_unavailable)?;
+    let newest = shared.newest_snapshot()?;
     let (zxid, _, bytes) = newest.ok_or((500, "the data directory cannot be read".to_owned()))?;
     Ok(Some(CompletedSnapshot { zxid, bytes, file: None }))
 }
@@ -218,7 +218,7 @@ impl Drop for ExportGuard<'_> {
 }
 
 fn export(shared: &AdminState) -> Result<CompletedSnapshot, HttpRefusal> {
-    let dir = shared.storage_dirs().map_err(service_unavailable)?.0;
+    let dir = shared.storage_dirs()?.0;
     let write_error =
         |error: io::Error| (500, format!("cannot write to {}: {error}", dir.display()));
     let mut writer = ZooKeeperSnapshotWriter::begin(scratch_file(&dir).map_err(write_error)?);
@@ -230,7 +230,7 @@ fn export(shared: &AdminState) -> Result<CompletedSnapshot, HttpRefusal> {
             let mut head = Vec::new();
             (view.core.begin_export(&mut head), head, view.is_serving())
         });
-        match result.map_err(service_unavailable)? {
+        match result? {
             (Some(state), head, _) => break (state, head),
             (None, _, true) if started.elapsed() < SNAPSHOT_TIMEOUT => {
                 std::thread::sleep(POLL_INTERVAL)
@@ -243,10 +243,9 @@ fn export(shared: &AdminState) -> Result<CompletedSnapshot, HttpRefusal> {
     while !is_last {
         writer.write_encoded(&bytes).map_err(write_error)?;
         bytes.clear();
-        let result = shared
+        let (end, slice) = shared
             .queries
-            .ask_unpaced(|view| (view.core.export_slice(SLICE_BYTES, &mut bytes), bytes));
-        let (end, slice) = result.map_err(service_unavailable)?;
+            .ask_unpaced(|view| (view.core.export_slice(SLICE_BYTES, &mut bytes), bytes))?;
         let reason = "the export was interrupted because this server changed its role, began to \
                       synchronize another member, or had no memory for the writes made \
                       meanwhile; try again, or run zk-agent backup on its host";
@@ -283,9 +282,7 @@ pub fn restore(
                 .to_owned(),
         ));
     }
-    if shared.queries.ask(|view| view.core.role()).map_err(service_unavailable)?
-        != ServerRole::Standalone
-    {
+    if shared.queries.ask(|view| view.core.role())? != ServerRole::Standalone {
         return Err((409, NOT_STANDALONE.to_owned()));
     }
 
@@ -310,11 +307,10 @@ fn replace_state(
     shared: &AdminState,
     body: &mut RequestBody<'_, HttpConnection>,
 ) -> Result<Zxid, RestoreError> {
-    let storage = shared.queries.ask(|view| {
+    let (paths, directory_id, mut retention) = shared.queries.ask(|view| {
         let dir = view.disk.dir();
         (dir.paths().clone(), dir.identity().directory_id, view.disk.retention().clone())
-    });
-    let (paths, directory_id, mut retention) = storage.map_err(service_unavailable)?;
+    })?;
     let bytes_max = retention.obtainable_bytes().map_err(|error| (500, error.to_string()))?;
     let headroom_bytes = HEADROOM_BYTES_MAX.min(bytes_max / 2);
     let (mut state, bytes) = load_upload(&shared.config, body, bytes_max - headroom_bytes)?;
@@ -340,18 +336,15 @@ fn replace_state(
         if !is_full(&error) || started.elapsed() > PURGE_TIMEOUT {
             return Err((500, format!("cannot write to {}: {error}", paths.data.display())).into());
         }
-        shared.queries.ask(|view| view.disk.request_space()).map_err(service_unavailable)?;
+        shared.queries.ask(|view| view.disk.request_space())?;
         std::thread::sleep(POLL_INTERVAL);
     }
 
     let zxid = state.tree.last_zxid();
     let action = AdminAction::Restore(Box::new(state));
-    shared
-        .queries
-        .ask_without_timeout(|view| view.action = Some(action))
-        .map_err(service_unavailable)?;
+    shared.queries.ask_without_timeout(|view| view.action = Some(action))?;
     // The event loop runs this second query only after the new state is installed on disk.
-    shared.queries.ask_without_timeout(|_| ()).map_err(service_unavailable)?;
+    shared.queries.ask_without_timeout(|_| ())?;
     Ok(zxid)
 }
 

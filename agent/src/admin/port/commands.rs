@@ -8,9 +8,8 @@ use zk_core::metrics::SizeStats;
 use zk_core::replica::ServerRole;
 
 use super::access::{AdminCaller, HttpRefusal};
-use super::backup::{self, service_unavailable};
 use super::shared::AdminState;
-use super::{ensemble, lists};
+use super::{backup, ensemble, lists};
 use crate::admin::collect;
 use crate::admin::ensemble::{NOT_SERVING, peer_state};
 use crate::admin::format::minimum;
@@ -124,7 +123,7 @@ pub fn run(
     match refusal(shared, caller, name) {
         Ok(None) => {}
         Ok(Some(refusal)) => return failure(requested, refusal),
-        Err(error) => return failure(requested, service_unavailable(error)),
+        Err(error) => return failure(requested, error.into()),
     }
     if POST_COMMANDS.contains(&name) != (request.method == "POST") {
         let allowed = if POST_COMMANDS.contains(&name) { "POST" } else { "GET, HEAD" };
@@ -142,7 +141,7 @@ pub fn run(
             backup::restore(shared, caller, body).map(|zxid| object! { "last_zxid": zxid.0 })
         }
         "shed_connections" => shed(shared, body),
-        _ => fields(caller, name, request).map_err(service_unavailable),
+        _ => fields(caller, name, request).map_err(HttpRefusal::from),
     };
     match fields {
         Ok(fields) => success(name, fields),
@@ -178,12 +177,15 @@ fn refusal(
 fn fields(caller: &AdminCaller, name: &str, request: &HttpRequest) -> Result<Json, QueryError> {
     let rights = &caller.rights;
     let shared = rights.shared();
-    let queries = &rights.shared().queries;
+    let queries = &shared.queries;
+    let given = shared.settings.masked_settings.iter();
     match name {
         "configuration" => queries.ask(configuration),
-        "connection_stat_reset" | "observer_connection_stat_reset" | "stat_reset" => {
-            reset(shared, name)
-        }
+        "connection_stat_reset" => queries.ask(|view| {
+            view.core.reset_conn_stats();
+            view.clients.reset_received();
+            object! {}
+        }),
         "connections" => lists::connections(rights, true),
         "dirs" => {
             let (data_bytes, log_bytes) = directory_sizes(shared)?;
@@ -200,11 +202,7 @@ fn fields(caller: &AdminCaller, name: &str, request: &HttpRequest) -> Result<Jso
             Ok(object! { "digests": Json::list(entries) })
         }
         "initial_configuration" => {
-            let lines = shared
-                .settings
-                .masked_settings
-                .iter()
-                .map(|(key, value)| format!("{key}={value}\n"));
+            let lines = given.map(|(key, value)| format!("{key}={value}\n"));
             // ZooKeeper reports the initial configuration only for a standalone server.
             let text = shared.config.ensemble.is_none().then(|| lines.collect::<String>());
             Ok(object! { "initial_configuration": text })
@@ -219,9 +217,19 @@ fn fields(caller: &AdminCaller, name: &str, request: &HttpRequest) -> Result<Jso
         }),
         "leader" => queries.ask(ensemble::leader),
         "monitor" => monitor(shared, caller),
+        "observer_connection_stat_reset" => queries.ask(|view| {
+            view.core.reset_observer_counts();
+            object! {}
+        }),
         "observers" => queries.ask(ensemble::observers),
         "server_stats" => server_stats(shared),
         "set_trace_mask" => set_trace_mask(shared, request.query_param("traceMask")),
+        "stat_reset" => queries.ask(|view| {
+            view.core.reset_stats();
+            view.clients.reset_counters();
+            collect::reset(view);
+            object! {}
+        }),
         "stats" if caller.may_list_clients_in_commands()? => {
             Ok(server_stats(shared)?.and(lists::connections(rights, false)?))
         }
@@ -230,11 +238,7 @@ fn fields(caller: &AdminCaller, name: &str, request: &HttpRequest) -> Result<Jso
             "secure_connections": Json::List(Vec::new()),
         })),
         "system_properties" => {
-            let given = shared
-                .settings
-                .masked_settings
-                .iter()
-                .map(|(key, value)| (format!("zookeeper.{key}"), value.as_str()));
+            let given = given.map(|(key, value)| (format!("zookeeper.{key}"), value.as_str()));
             Ok(Json::map(environment::properties(&version())).and(Json::map(given)))
         }
         "voting_view" => queries.ask(ensemble::voting_view),
@@ -261,22 +265,6 @@ fn configuration(view: &mut ServerView<'_>) -> Json {
     }
 }
 
-fn reset(shared: &AdminState, name: &str) -> Result<Json, QueryError> {
-    match name {
-        "stat_reset" => shared.queries.ask(|view| {
-            view.core.reset_stats();
-            view.clients.reset_counters();
-            collect::reset(view);
-        }),
-        "connection_stat_reset" => shared.queries.ask(|view| {
-            view.core.reset_conn_stats();
-            view.clients.reset_received();
-        }),
-        _ => shared.queries.ask(|view| view.core.reset_observer_counts()),
-    }?;
-    Ok(object! {})
-}
-
 fn directory_sizes(shared: &AdminState) -> Result<(u64, u64), QueryError> {
     shared.storage_dirs().map(|(data, log)| (dir_bytes(&data), dir_bytes(&log)))
 }
@@ -288,7 +276,7 @@ fn monitor(shared: &AdminState, caller: &AdminCaller) -> Result<Json, QueryError
     }
     let head = object! { "version": version(), "server_state": mode_name(&metrics.role) };
     let peer = Json::map(peer_state(&metrics.role).map(|state| ("peer_state", state)));
-    Ok(head.and(peer).and(zookeeper::monitor(&metrics)))
+    Ok(head.and(peer).and(Json::Object(zookeeper::monitor(&metrics))))
 }
 
 fn buffer_sizes(SizeStats { last, min, max }: SizeStats) -> Json {
@@ -389,7 +377,7 @@ fn shed(
     let percent = value.trim().parse::<u64>().ok().filter(|percent| *percent <= 100);
     let percent = percent.ok_or_else(|| bad_request("Percentage must be between 0 and 100"))?;
 
-    let closed = lists::shed(shared, percent).map_err(service_unavailable)?;
+    let closed = lists::shed(shared, percent)?;
     log::warn!("admin: connections_shed count={closed} percent={percent}");
     Ok(object! { "connections_shed": closed, "percentage_requested": percent })
 }

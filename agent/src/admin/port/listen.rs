@@ -120,11 +120,8 @@ pub fn start(
             }
         };
 
-        let mut endpoint = AdminEndpoint::new(
-            ListeningSocket::Tcp(Box::new(port.clone()), listener),
-            routes,
-            CONNECTIONS_MAX[index],
-        );
+        let socket = ListeningSocket::Tcp(Box::new(port.clone()), listener);
+        let mut endpoint = AdminEndpoint::new(socket, routes, CONNECTIONS_MAX[index]);
         if let Some(in_use) = LoadedCertificates::for_http(port) {
             if is_admin_port {
                 tls_metrics = tls_metrics.with_admin(Arc::clone(in_use.server.stats()));
@@ -184,13 +181,10 @@ impl AdminListener {
             lock(&self.shared.clients).need_certificates = rules.need_certificates;
         }
         let ports = self.certificates.iter().zip([&new.admin.port, &new.admin.metrics_port]);
-        let replace = |(old, port): (
-            &Option<Arc<Mutex<CertificateWatcher>>>,
-            &Option<HttpListenerSettings>,
-        )| {
+        let errors = ports.filter_map(|(old, port)| {
             lock(old.as_ref()?).replace(LoadedCertificates::for_http(port.as_ref()?)?).err()
-        };
-        ports.filter_map(replace).map(|error| error.to_string()).collect()
+        });
+        errors.map(|error| error.to_string()).collect()
     }
 }
 

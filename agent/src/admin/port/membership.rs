@@ -150,7 +150,7 @@ pub fn move_leader(
     request: &HttpRequest,
 ) -> HandlerResult<Json> {
     check_caller(shared, caller)?;
-    let sid = request.numeric_param("id", -1).map_err(|reason| HttpResponse::error(400, reason))?;
+    let sid = request.numeric_param("id", -1)?;
     apply_change(shared, LeaderCommand::TransferLeadership(sid), move |overview| {
         overview.leader == Some(sid)
     })

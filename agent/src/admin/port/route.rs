@@ -23,7 +23,6 @@ use crate::admin::view::ServerView;
 use crate::json::{Json, object};
 use crate::metrics::exposition::PrometheusWriter;
 use crate::metrics::table::Metric;
-use crate::metrics::tls::ClientCertificateMetrics;
 use crate::metrics::{native, zookeeper};
 use crate::service::logging;
 use crate::sys::clock;
@@ -107,7 +106,6 @@ pub fn handle_request(
     let caller = AdminCaller::authenticate(shared, request, origin);
     let command = path.strip_prefix(&shared.settings.command_path);
     let requested = command.and_then(|rest| rest.strip_prefix('/'));
-    let api_name = API_PATHS.into_iter().find(|name| *name == path);
     let (name, outcome) = match (path, routes) {
         ("/metrics", RouteSet::Metrics) => ("/metrics", metrics(shared, request, true)),
         (_, RouteSet::Metrics) => {
@@ -124,24 +122,21 @@ pub fn handle_request(
             ("/metrics", check_read_access(&caller).and_then(scrape))
         }
         (APPLIED_ZXID_PATH, _) if origin.is_socket => ("other", applied_zxid(shared, request)),
-        _ if api_name.is_some() => (
-            api_name.unwrap_or("other"),
-            api(shared, &caller, request, body).map(|json| HttpResponse::json(200, &json)),
-        ),
+        _ if let Some(name) = API_PATHS.into_iter().find(|name| *name == path) => {
+            (name, api(shared, &caller, request, body).map(|json| HttpResponse::json(200, &json)))
+        }
         _ if path.starts_with("/console") && requested.and_then(commands::find).is_none() => {
             ("/console", console(&caller, path))
         }
         _ if matches!(command, Some("" | "/")) => {
             ("list", check_read_access(&caller).map(|()| commands::list(shared)))
         }
-        _ => match requested {
-            Some(requested) => (
-                commands::find(requested).unwrap_or("other"),
-                Ok(commands::run(shared, &caller, requested, request, body)),
-            ),
-            None if path == "/" => ("/console", Ok(redirect_to_console())),
-            None => ("other", Err(not_found())),
-        },
+        _ if let Some(requested) = requested => (
+            commands::find(requested).unwrap_or("other"),
+            Ok(commands::run(shared, &caller, requested, request, body)),
+        ),
+        ("/", _) => ("/console", Ok(redirect_to_console())),
+        _ => ("other", Err(not_found())),
     };
     (name, caller.rights.check_size().and(outcome).unwrap_or_else(|refusal| refusal))
 }
@@ -290,18 +285,21 @@ fn metrics(shared: &AdminState, request: &HttpRequest, shows_namespaces: bool) -
     );
     if let Some(time_ms) = shared.queries.ask(|view| view.disk.snapshots.history_begins_ms())? {
         let history_s = clock::now().wall_ms.saturating_sub(time_ms).max(0) / 1000;
-        out.begin(Metric::zk_agent_history_seconds).sample(&[], history_s as f64);
+        out.single(Metric::zk_agent_history_seconds, history_s as f64);
     }
     if let Some(time_ms) = shared.queries.ask(|view| view.info.last_backup_ms)? {
-        out.begin(Metric::zk_agent_last_backup_timestamp_seconds)
-            .sample(&[], (time_ms / 1000) as f64);
+        out.single(Metric::zk_agent_last_backup_timestamp_seconds, (time_ms / 1000) as f64);
     }
     let has_upload_failed = shared.queries.ask(|view| view.info.has_upload_failed)?;
-    out.begin(Metric::zk_agent_backup_upload_failed).sample(&[], f64::from(has_upload_failed));
-    shared
-        .queries
-        .ask(|view| ClientCertificateMetrics::read(view.clients, view.now))?
-        .write(&mut out);
+    out.single(Metric::zk_agent_backup_upload_failed, f64::from(has_upload_failed));
+    let (earliest_expiry_s, expiring) = shared.queries.ask(|view| {
+        let certificates = &view.clients.certificates;
+        (certificates.earliest_expiry_s(), certificates.expiring_count(view.now.wall_ms / 1000))
+    })?;
+    if let Some(expires_s) = earliest_expiry_s {
+        out.single(Metric::zk_agent_tls_client_certificate_expiry_seconds, expires_s as f64);
+        out.single(Metric::zk_agent_tls_client_certificates_expiring, expiring as f64);
+    }
     native::write_process(&mut out, &metrics, settings.jvm_names.then_some(settings.naming));
     shared
         .tls_metrics

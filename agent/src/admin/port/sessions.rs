@@ -56,8 +56,7 @@ pub fn sessions(
     caller: &AdminCaller,
     request: &HttpRequest,
 ) -> HandlerResult<Json> {
-    let offset: usize =
-        request.numeric_param("offset", 0).map_err(|reason| HttpResponse::error(400, reason))?;
+    let offset: usize = request.numeric_param("offset", 0)?;
     let limit = limit_param(request)?;
     let filter = TextFilter::new(request.query_param("filter").unwrap_or(""));
     let shows_logins = caller.may_see_logins()?;

@@ -75,7 +75,7 @@ fn visible_warnings(
     let is_operator = !warnings.is_empty() && caller.may_see_logins()?;
     for recent in warnings.iter_mut().filter_map(|warning| warning.recurrence.as_mut()) {
         let paths = Vec::from_iter(recent.path.take());
-        let mut visible = visible_request_paths(shared, &caller.rights, paths, is_operator)?;
+        let mut visible = visible_paths(shared, &caller.rights, paths, is_operator)?;
         recent.path = visible.pop().flatten();
         if !is_operator {
             (recent.client, recent.detail) = (None, None);
@@ -94,11 +94,8 @@ fn event_loop_status(view: &mut ServerView<'_>) -> Json {
     let checks = health::run_checks(view).into_iter().map(|check| {
         object! { "name": check.name, "ok": check.failure.is_none(), "reason": check.failure }
     });
-    let leader_id = if view.is_serving() {
-        view.core.overview().and_then(|overview| overview.leader)
-    } else {
-        None
-    };
+    let leader_id =
+        view.core.overview().filter(|_| view.is_serving()).and_then(|overview| overview.leader);
 
     object! {
         "id": info.map_or(0, |info| info.my_id),
@@ -128,17 +125,10 @@ fn event_loop_status(view: &mut ServerView<'_>) -> Json {
 }
 
 /// Returns `paths` with `None` in place of each path that is empty or hidden from the caller.
+///
+/// The paths of missing znodes are hidden unless `shows_missing` is true, because a request may
+/// name a subtree that has been deleted since, together with its ACLs.
 pub fn visible_paths(
-    shared: &AdminState,
-    rights: &AccessRights,
-    paths: Vec<String>,
-) -> HandlerResult<Vec<Option<String>>> {
-    visible_request_paths(shared, rights, paths, true)
-}
-
-/// Works like [`visible_paths`], but hides the paths of missing znodes unless `shows_missing` is
-/// true. A request may name a subtree that has been deleted since, together with its ACLs.
-fn visible_request_paths(
     shared: &AdminState,
     rights: &AccessRights,
     paths: Vec<String>,
@@ -172,7 +162,7 @@ pub fn slow(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     })?;
     let shows_clients = caller.may_list_clients()?;
     let paths = requests.iter().map(|request| request.path.clone()).collect();
-    let paths = visible_request_paths(shared, &caller.rights, paths, shows_clients)?;
+    let paths = visible_paths(shared, &caller.rights, paths, shows_clients)?;
     let rows = requests.iter().zip(paths).map(|(request, path)| {
         let stages_ms = request.stages_us.iter().map(|(stage, us)| (stage, *us as f64 / 1000.0));
         object! {
@@ -220,7 +210,7 @@ pub fn top(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     let by_path = |hits: Vec<KeyCounts<String>>| -> HandlerResult<Json> {
         let hits = hottest(hits, TOP_MAX);
         let paths = hits.iter().map(|hit| hit.key.clone()).collect();
-        let shown = visible_request_paths(shared, &caller.rights, paths, shows_clients)?;
+        let shown = visible_paths(shared, &caller.rights, paths, shows_clients)?;
         let rows = hits.iter().zip(shown);
         Ok(Json::list(
             rows.map(|(hit, path)| object! { "path": path }.and(rates(hit.reads, hit.writes))),

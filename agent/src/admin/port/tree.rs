@@ -173,11 +173,8 @@ pub fn search(
 pub fn quotas(shared: &AdminState, caller: &AdminCaller) -> HandlerResult<Json> {
     let quotas = collect::quotas(&shared.queries)?;
     check_loaded(shared)?;
-    let paths = visible_paths(
-        shared,
-        &caller.rights,
-        quotas.iter().map(|quota| quota.0.clone()).collect(),
-    )?;
+    let paths = quotas.iter().map(|quota| quota.0.clone()).collect();
+    let paths = visible_paths(shared, &caller.rights, paths, true)?;
     let rows = quotas.iter().zip(paths).filter_map(|((_, limits, usage), path)| {
         let limit = |key: &str| Some(limits.get(key)).filter(|limit| *limit >= 0);
         Some(object! {

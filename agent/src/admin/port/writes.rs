@@ -53,8 +53,7 @@ pub fn change(
         ));
     }
 
-    let version =
-        request.numeric_param("version", -1).map_err(|reason| HttpResponse::error(400, reason))?;
+    let version = request.numeric_param("version", -1)?;
     let path = path_param(request)?;
     let mut data = Vec::new();
     let mut record = Vec::new();
@@ -68,17 +67,19 @@ pub fn change(
     })?;
 
     let op = match name {
-        "create" => Op::CREATE,
-        "set" => Op::SET_DATA,
-        _ => Op::DELETE,
-    };
-    match op {
-        Op::CREATE => {
-            encode_create(&mut record, &path, Some(&data), &parent_acl(shared, &path)?, 0, None)
+        "create" => {
+            encode_create(&mut record, &path, Some(&data), &parent_acl(shared, &path)?, 0, None);
+            Op::CREATE
         }
-        Op::SET_DATA => encode_set_data(&mut record, &path, Some(&data), version),
-        _ => encode_path_int(&mut record, &path, version),
-    }
+        "set" => {
+            encode_set_data(&mut record, &path, Some(&data), version);
+            Op::SET_DATA
+        }
+        _ => {
+            encode_path_int(&mut record, &path, version);
+            Op::DELETE
+        }
+    };
 
     let code =
         run_in_session(&mut connect(shared, caller)?, caller, op, &record).map_err(|error| {

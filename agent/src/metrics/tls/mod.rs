@@ -15,7 +15,7 @@ use zk_status::warning::{Warning, codes};
 use crate::net::certificates::days_left;
 use crate::settings::ServerSettings;
 
-pub use prometheus::{ClientCertificateMetrics, count_sasl};
+pub use prometheus::count_sasl;
 
 /// How many days before a certificate expires the status line starts to warn about it.
 const WARNING_DAYS: i64 = 30;
@@ -70,12 +70,11 @@ impl TlsMetrics {
     /// progress.
     pub fn mntr_values(&self, exceeded: u64, now: Now) -> Vec<(&'static str, i64)> {
         let mut out = Vec::new();
+        let days =
+            |name, expires_s: Option<i64>| Some((name, days_left(expires_s?, now.wall_ms / 1000)));
         let mut add_port = |stats: &Option<Arc<TlsStats>>, names: [&'static str; 3]| {
             let Some(stats) = stats else { return };
-            let days = stats
-                .expires_s()
-                .map(|expires_s| (names[0], days_left(expires_s, now.wall_ms / 1000)));
-            out.extend(days);
+            out.extend(days(names[0], stats.expires_s.get()));
             out.extend([(names[1], stats.succeeded() as i64), (names[2], stats.failed() as i64)]);
         };
 
@@ -98,11 +97,7 @@ impl TlsMetrics {
         ] {
             let Some(stats) = stats else { continue };
             out.push((refused, i64::from(stats.files_refused())));
-            out.extend(
-                stats
-                    .revoked_until_s()
-                    .map(|expires_s| (crl_days, days_left(expires_s, now.wall_ms / 1000))),
-            );
+            out.extend(days(crl_days, stats.revoked_until_s.get()));
         }
         out
     }
@@ -141,7 +136,7 @@ impl TlsMetrics {
         let ports = [("clients", &self.clients), ("servers", &self.servers)];
         ports
             .into_iter()
-            .filter_map(|(purpose, stats)| Some((purpose, stats.as_ref()?.expires_s()?)))
+            .filter_map(|(purpose, stats)| Some((purpose, stats.as_ref()?.expires_s.get()?)))
     }
 }
 
@@ -154,7 +149,7 @@ mod tests {
     /// Returns statistics for a certificate that expires at the given Unix time.
     fn expiring_at(expires_s: i64) -> Option<Arc<TlsStats>> {
         let stats = TlsStats::default();
-        stats.set_expires_s(Some(expires_s));
+        stats.expires_s.set(Some(expires_s));
         Some(Arc::new(stats))
     }
 

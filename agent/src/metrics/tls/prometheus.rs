@@ -5,13 +5,12 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use zk_core::{EnsembleMembership, Now, host_matches_name};
+use zk_core::{EnsembleMembership, host_matches_name};
 use zk_secure::tls::{Outcome, TlsStats};
 
 use super::TlsMetrics;
 use crate::metrics::exposition::PrometheusWriter;
 use crate::metrics::table::Metric;
-use crate::net::ClientTable;
 use crate::settings::sasl::SaslVerifier;
 
 /// The values of the `mechanism` label. `none` is used if the server has no SASL users.
@@ -55,35 +54,12 @@ impl TlsMetrics {
     }
 }
 
-/// The expiry of the connected clients' certificates.
-pub struct ClientCertificateMetrics {
-    earliest_expiry_s: Option<i64>,
-    expiring: usize,
-}
-
-impl ClientCertificateMetrics {
-    pub fn read(clients: &ClientTable, now: Now) -> ClientCertificateMetrics {
-        ClientCertificateMetrics {
-            earliest_expiry_s: clients.certificates.earliest_expiry_s(),
-            expiring: clients.certificates.expiring_count(now.wall_ms / 1000),
-        }
-    }
-
-    /// Writes the metrics if a client is connected with a certificate that they cover.
-    pub fn write(&self, out: &mut PrometheusWriter) {
-        let Some(expires_s) = self.earliest_expiry_s else { return };
-        out.begin(Metric::zk_agent_tls_client_certificate_expiry_seconds)
-            .sample(&[], expires_s as f64);
-        out.begin(Metric::zk_agent_tls_client_certificates_expiring)
-            .sample(&[], self.expiring as f64);
-    }
-}
-
 fn write_certificates(out: &mut PrometheusWriter, ports: &[(&str, &TlsStats)]) {
     out.begin(Metric::zk_agent_tls_certificate_expiry_seconds);
     for (port, stats) in ports {
         let [issuer, trust] = stats.authorities_expire_s();
-        for (role, expires_s) in [("leaf", stats.expires_s()), ("issuer", issuer), ("trust", trust)]
+        for (role, expires_s) in
+            [("leaf", stats.expires_s.get()), ("issuer", issuer), ("trust", trust)]
         {
             if let Some(expires_s) = expires_s {
                 out.sample(&[("use", port), ("role", role)], expires_s as f64);

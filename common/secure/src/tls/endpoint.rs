@@ -116,7 +116,7 @@ impl TlsServer {
             .revoked
             .iter()
             .filter_map(|list| certificate::CrlFields::read(list).ok()?.next_update_s);
-        stats.set_revoked_until_s(dates.min());
+        stats.revoked_until_s.set(dates.min());
         stats.set_trust_checksum(checksum(&settings.trusted));
         stats.set_authorities_expire_s([
             earliest_expiry_s(&settings.chain[1..]),

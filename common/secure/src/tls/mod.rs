@@ -31,7 +31,7 @@ pub use rustls::pki_types::CertificateDer;
 pub use settings::{
     CipherSuites, ClientCertificatePolicy, HostnameVerification, TlsConfig, TlsVersions,
 };
-pub use stats::TlsStats;
+pub use stats::{AtomicTimestamp, TlsStats};
 pub use stream::{SavedTlsBuffers, SavedTlsStream, TlsStream};
 pub use traffic_keys::SavedKeys;
 pub use trial_handshake::{trial, trial_between};

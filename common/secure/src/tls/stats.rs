@@ -28,9 +28,11 @@ pub struct TlsStats {
     /// A histogram of the durations of successful handshakes. The last bucket is unbounded.
     durations: [AtomicU64; BOUNDS_MS.len() + 1],
     durations_us: AtomicU64,
-    expires_s: AtomicTimestamp,
+    /// The expiry time of the current certificate, if it is known.
+    pub expires_s: AtomicTimestamp,
     authorities_expire_s: [AtomicTimestamp; 2],
-    revoked_until_s: AtomicTimestamp,
+    /// The earliest `nextUpdate` time of the revocation lists, if any list has one.
+    pub revoked_until_s: AtomicTimestamp,
     trust_checksum: AtomicU64,
     reloads_accepted: AtomicU64,
     reloads_refused: AtomicU64,
@@ -75,16 +77,6 @@ impl TlsStats {
         (buckets, count, self.durations_us.load(Relaxed) as f64 / 1e6)
     }
 
-    /// Returns the expiry time of the current certificate, if it is known.
-    pub fn expires_s(&self) -> Option<i64> {
-        self.expires_s.get()
-    }
-
-    /// Records the expiry of a newly loaded certificate.
-    pub fn set_expires_s(&self, expires_s: Option<i64>) {
-        self.expires_s.set(expires_s);
-    }
-
     /// Returns the earliest expiry time among the key store's issuers, followed by the earliest in
     /// the trust store.
     pub fn authorities_expire_s(&self) -> [Option<i64>; 2] {
@@ -96,16 +88,6 @@ impl TlsStats {
         for (date, unix_s) in self.authorities_expire_s.iter().zip(expire_s) {
             date.set(unix_s);
         }
-    }
-
-    /// Returns the earliest `nextUpdate` time of the revocation lists, if any list has one.
-    pub fn revoked_until_s(&self) -> Option<i64> {
-        self.revoked_until_s.get()
-    }
-
-    /// Records the earliest `nextUpdate` time of newly loaded revocation lists.
-    pub fn set_revoked_until_s(&self, until_s: Option<i64>) {
-        self.revoked_until_s.set(until_s);
     }
 
     /// Returns a checksum of the trusted certificates, for comparing the trust stores of different
@@ -125,11 +107,6 @@ impl TlsStats {
         self.files_refused.load(Relaxed)
     }
 
-    /// Records whether the last reload of the files was refused.
-    pub fn set_files_refused(&self, refused: bool) {
-        self.files_refused.store(refused, Relaxed);
-    }
-
     /// Returns the numbers of accepted and refused reloads, in that order.
     pub fn reloads(&self) -> [u64; 2] {
         [self.reloads_accepted.load(Relaxed), self.reloads_refused.load(Relaxed)]
@@ -139,7 +116,7 @@ impl TlsStats {
     pub fn count_reload(&self, is_accepted: bool) {
         let counter = if is_accepted { &self.reloads_accepted } else { &self.reloads_refused };
         counter.fetch_add(1, Relaxed);
-        self.set_files_refused(!is_accepted);
+        self.files_refused.store(!is_accepted, Relaxed);
     }
 
     /// Returns the hosts and expiry time of each certificate that another server has presented,
@@ -176,7 +153,7 @@ impl TlsStats {
 
 /// An optional Unix timestamp that can be updated atomically.
 #[derive(Debug)]
-struct AtomicTimestamp(AtomicI64);
+pub struct AtomicTimestamp(AtomicI64);
 
 impl Default for AtomicTimestamp {
     fn default() -> AtomicTimestamp {
@@ -185,14 +162,16 @@ impl Default for AtomicTimestamp {
 }
 
 impl AtomicTimestamp {
-    fn get(&self) -> Option<i64> {
+    /// Returns the timestamp, if there is one.
+    pub fn get(&self) -> Option<i64> {
         match self.0.load(Relaxed) {
             UNKNOWN_TIME => None,
             unix_s => Some(unix_s),
         }
     }
 
-    fn set(&self, unix_s: Option<i64>) {
+    /// Replaces the timestamp.
+    pub fn set(&self, unix_s: Option<i64>) {
         self.0.store(unix_s.unwrap_or(UNKNOWN_TIME), Relaxed);
     }
 }
