@@ -48,27 +48,19 @@ fn dispatch(command: AgentCommand) -> ExitCode {
         AgentCommand::Help => print(&args::help()),
         AgentCommand::Version => print(&args::version_line()),
         AgentCommand::CheckConfig { file, scope, json, overrides } => {
-            match check::run(&settings_source(Some(file), overrides), scope, json) {
-                Ok(text) => print(&text),
-                Err(message) => refuse(&message),
-            }
+            print_or_refuse(check::run(&settings_source(Some(file), overrides), scope, json))
         }
-        AgentCommand::Reload { file, pid } => match reload::run(file, pid) {
-            Ok(text) => print(&text),
-            Err(refusal) => refuse(&refusal),
-        },
+        AgentCommand::Reload { file, pid } => print_or_refuse(reload::run(file, pid)),
         AgentCommand::Container => run_in_container(),
         AgentCommand::ContainerHealth => {
             let error = container::execute_health_check(&environment());
-            logging::print_message(&format!("cannot run zkctl: {error}"));
-            ExitCode::FAILURE
+            report_error(1, &format!("cannot run zkctl: {error}"))
         }
         AgentCommand::AwaitMembership(leaving) => {
             let list = std::env::var("ZOO_SERVERS").unwrap_or_default();
-            match container::await_membership(&list, leaving.as_deref(), logging::print_message) {
-                Ok(()) => ExitCode::SUCCESS,
-                Err(message) => refuse(&message),
-            }
+            let awaited =
+                container::await_membership(&list, leaving.as_deref(), logging::print_message);
+            awaited.map_or_else(|message| refuse(&message), |()| ExitCode::SUCCESS)
         }
         AgentCommand::Run { config, overrides } => run(config, overrides),
         AgentCommand::Tool(tool, arguments) => run_tool(tool, arguments),
@@ -96,21 +88,18 @@ fn run(config: Option<PathBuf>, overrides: Vec<(String, String)>) -> ExitCode {
     match config.clone().map_or(Ok(false), container::watch_membership_file) {
         Ok(is_watched) => source.is_list_shared = is_watched,
         Err(error) => {
-            logging::print_message(&format!(
-                "cannot keep the membership in sync with $ZOO_SERVERS: {error}"
-            ));
-            return ExitCode::FAILURE;
+            let message = format!("cannot keep the membership in sync with $ZOO_SERVERS: {error}");
+            return report_error(1, &message);
         }
     }
     match start::run(&source) {
-        Ok(()) => match config {
-            Some(config) if container::is_restart_requested() => {
-                let error = container::execute_again(&config);
-                logging::print_message(&format!("cannot restart: {error}"));
-                ExitCode::FAILURE
-            }
-            _ => ExitCode::SUCCESS,
-        },
+        Ok(())
+            if let Some(config) = config
+                && container::is_restart_requested() =>
+        {
+            report_error(1, &format!("cannot restart: {}", container::execute_again(&config)))
+        }
+        Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             logging::log_failure(&failure.to_string(), failure.exit_code());
             ExitCode::from(failure.exit_code() as u8)
@@ -236,6 +225,10 @@ fn fail(failure: &ToolError) -> ExitCode {
 fn print(text: &str) -> ExitCode {
     let _ = std::io::stdout().write_all(text.as_bytes());
     ExitCode::SUCCESS
+}
+
+fn print_or_refuse(result: Result<String, String>) -> ExitCode {
+    result.map_or_else(|message| refuse(&message), |text| print(&text))
 }
 
 fn refuse(message: &str) -> ExitCode {

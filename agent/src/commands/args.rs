@@ -99,13 +99,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
         usage: &["--config FILE [--from BACKUP|-] [--epoch N] [--if-empty] [--dry-run]\n[--json]"],
         about: &["Start a new transaction history from a backup or a stopped server's data."],
         style: UsageStyle::Standard,
-        parse: |parser| {
-            job_command(
-                "recover",
-                DataDirCommand::Recover(recover::RecoverOptions::default()),
-                parser,
-            )
-        },
+        parse: |parser| job_command("recover", DataDirCommand::Recover(Default::default()), parser),
     },
     Subcommand {
         name: "set-aside",
@@ -245,15 +239,7 @@ impl UsageError {
     pub fn exit_code(&self) -> u8 {
         if self.style == UsageStyle::Zkctl { 2 } else { 78 }
     }
-}
 
-impl From<Error> for UsageError {
-    fn from(cause: Error) -> UsageError {
-        UsageError { cause, style: UsageStyle::Standard }
-    }
-}
-
-impl UsageError {
     fn hint(&self) -> String {
         if self.style == UsageStyle::Zkctl {
             String::new()
@@ -264,6 +250,12 @@ impl UsageError {
         } else {
             "; see --help".to_owned()
         }
+    }
+}
+
+impl From<Error> for UsageError {
+    fn from(cause: Error) -> UsageError {
+        UsageError { cause, style: UsageStyle::Standard }
     }
 }
 
@@ -454,6 +446,7 @@ fn backup_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
 }
 
 fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
+    use HistoryOutputFormat::{Data, Export, Json, Table, Undelete};
     let mut options = history::HistoryOptions::default();
     let history::HistoryOptions { config, data_dir, query, output } = &mut options;
     query.limit = 50;
@@ -468,16 +461,10 @@ fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
                 query.session = Some(parser.value()?.parse_with(history::parse_session_id)?)
             }
             Arg::Long("limit") | Arg::Short('n') => query.limit = parser.value()?.parse()?,
-            Arg::Long("json") if *output == HistoryOutputFormat::Table => {
-                *output = HistoryOutputFormat::Json
-            }
-            Arg::Long("data") if *output == HistoryOutputFormat::Table => {
-                *output = HistoryOutputFormat::Data
-            }
-            Arg::Long("export") if *output == HistoryOutputFormat::Table => {
-                *output = HistoryOutputFormat::Export
-            }
-            Arg::Long("for-undelete") => *output = HistoryOutputFormat::Undelete,
+            Arg::Long("json") if *output == Table => *output = Json,
+            Arg::Long("data") if *output == Table => *output = Data,
+            Arg::Long("export") if *output == Table => *output = Export,
+            Arg::Long("for-undelete") => *output = Undelete,
             Arg::Value(path) if query.path.is_empty() => {
                 query.path = path.parse_with(history::parse_znode_path)?
             }
@@ -499,9 +486,7 @@ fn history_command(parser: &mut Parser) -> Result<AgentCommand, Error> {
     if query.limit == 0 {
         return Err("-n 0: the limit must be 1 or more".into());
     }
-    if matches!(*output, HistoryOutputFormat::Data | HistoryOutputFormat::Export)
-        && query.before.is_none()
-    {
+    if matches!(*output, Data | Export) && query.before.is_none() {
         return Err("--data and --export need --before MOMENT".into());
     }
     Ok(AgentCommand::History(options))

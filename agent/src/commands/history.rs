@@ -65,13 +65,10 @@ pub fn run(options: &HistoryOptions, settings: &OfflineToolSettings) -> Result<(
     }
 
     let out = &mut BufWriter::new(stdout().lock());
-    match options.output {
-        HistoryOutputFormat::Table | HistoryOutputFormat::Json => {
-            print_changes(options, settings, out)
-        }
-        HistoryOutputFormat::Data | HistoryOutputFormat::Export | HistoryOutputFormat::Undelete => {
-            print_state(options, settings, out)
-        }
+    if matches!(options.output, HistoryOutputFormat::Table | HistoryOutputFormat::Json) {
+        print_changes(options, settings, out)
+    } else {
+        print_state(options, settings, out)
     }
 }
 

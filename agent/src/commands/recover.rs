@@ -177,12 +177,11 @@ fn check_epoch(paths: &DataPaths, epoch: i64, new_epoch: i64) -> Result<()> {
     if (minimum..EPOCH_MAX).contains(&new_epoch) {
         return Ok(());
     }
-    Err(DiskError::Refused {
-        detail: format!(
-            "epoch {new_epoch} cannot follow epoch {epoch}, the highest epoch known to this server"
-        ),
-        remedy: format!("choose an --epoch from {minimum} to {}", EPOCH_MAX - 1),
-    })
+    let detail = format!(
+        "epoch {new_epoch} cannot follow epoch {epoch}, the highest epoch known to this server"
+    );
+    let remedy = format!("choose an --epoch from {minimum} to {}", EPOCH_MAX - 1);
+    Err(DiskError::Refused { detail, remedy })
 }
 
 /// Returns the stored membership and ensemble ID. Missing or unreadable files yield default values.
@@ -194,10 +193,9 @@ fn membership(paths: &DataPaths) -> (Option<String>, EnsembleId) {
 }
 
 fn load(configured: &DataPaths, config: &Config, options: &RecoverOptions) -> Result<StoredState> {
-    let no_data_error = |dir: &Path| DiskError::Refused {
-        detail: format!("{} holds no data", dir.display()),
-        remedy: "specify a backup with --from, or start empty after `zk-agent set-aside`".into(),
-    };
+    let remedy = "specify a backup with --from, or start empty after `zk-agent set-aside`";
+    let no_data_error =
+        |dir: &Path| DiskError::refused(format!("{} holds no data", dir.display()), remedy);
     let Some(from) = options.from.as_deref().map(stored_state::newest_backup) else {
         completeness::check_directories(configured)?;
         if !options.dry_run && !has_data(configured)? {

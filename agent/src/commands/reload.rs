@@ -48,14 +48,12 @@ fn signal_and_wait(pid: i32) -> Result<String, String> {
 
     let deadline = Instant::now() + RELOAD_TIMEOUT;
     loop {
-        match read(pid) {
-            Some(result) if result.count > previous_count && result.succeeded => {
-                return Ok(result.text);
-            }
-            Some(result) if result.count > previous_count => {
-                return Err(result.text.trim_end().to_owned());
-            }
-            _ => {}
+        if let Some(result) = read(pid).filter(|result| result.count > previous_count) {
+            return if result.succeeded {
+                Ok(result.text)
+            } else {
+                Err(result.text.trim_end().to_owned())
+            };
         }
         if Instant::now() >= deadline {
             return Err(format!(

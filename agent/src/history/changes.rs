@@ -49,14 +49,8 @@ pub fn for_each_change<'t>(txn: &'t Txn<'_>, mut visit: impl FnMut(&'t str, Reco
             let is_expiry =
                 by_server() && list.iter().all(|(_, body)| matches!(body, TxnBody::Delete(_)));
             for (path, change) in list.iter().filter_map(|(_, body)| single_change(body)) {
-                visit(
-                    path,
-                    if is_expiry {
-                        RecordedChange { kind: ChangeKind::Expired, ..change }
-                    } else {
-                        change
-                    },
-                );
+                let kind = if is_expiry { ChangeKind::Expired } else { change.kind };
+                visit(path, RecordedChange { kind, ..change });
             }
         }
         TxnBody::CloseSession(paths) => {

@@ -53,10 +53,6 @@ fn next_zxid(zxid: Zxid) -> Zxid {
     zxid.next().unwrap_or(zxid)
 }
 
-fn refusal(detail: String, remedy: &str) -> HistoryError {
-    DiskError::Refused { detail, remedy: remedy.to_owned() }.into()
-}
-
 impl HistorySearch<'_> {
     /// Runs `work`, and retries after a disk error in case the server changed the files during the
     /// search. An error that occurs twice in a row is considered permanent.
@@ -77,12 +73,16 @@ impl<'a> HistoryReader<'a> {
         let dir = paths.data_dir.display();
         let Some(identity) = DirectoryIdentity::load(&paths.identity_path())? else {
             let remedy = "specify the server's configuration file with --config";
-            return Err(refusal(format!("{dir} contains no zk-agent data"), remedy));
+            return Err(
+                DiskError::refused(format!("{dir} contains no zk-agent data"), remedy).into()
+            );
         };
         completeness::check_directories(paths)?;
         if exists(&paths.data.join("rewrite"))? {
             let detail = format!("the data in {dir} is being truncated or replaced");
-            return Err(refusal(detail, "try again when the server is serving clients"));
+            return Err(
+                DiskError::refused(detail, "try again when the server is serving clients").into()
+            );
         }
 
         let files = HistoryFiles::list(paths, identity.directory_id)?;
@@ -162,7 +162,7 @@ impl<'a> HistoryReader<'a> {
     /// Fails if damage to older files has shortened the history.
     pub(super) fn check_beginning(&self) -> Result<()> {
         match &self.damage {
-            Some(detail) => Err(refusal(detail.clone(), "ask another member")),
+            Some(detail) => Err(DiskError::refused(detail.clone(), "ask another member").into()),
             None => Ok(()),
         }
     }

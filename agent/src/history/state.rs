@@ -23,10 +23,7 @@ pub fn load_before(
     zxid: Zxid,
     config: &Config,
 ) -> Result<(LoadedState, Option<Vec<u8>>)> {
-    let mut load = LoaderReplayTarget {
-        newest_txn: Some(Vec::new()),
-        ..LoaderReplayTarget::new(config, None)
-    };
+    let mut load = LoaderReplayTarget::keeping_newest_txn(config);
     let base = load_base(history, zxid, &mut load)?;
     if let Some(gap) = history.gaps.iter().find(|gap| gap.overlaps(&(Zxid(base.0 + 1)..zxid))) {
         return Err(HistoryError::InGap(*gap));

@@ -30,9 +30,8 @@ pub struct ConfigWithJavaOptions {
 impl ConfigWithJavaOptions {
     /// Parses a configuration file. Returns `None` if the server would reject it at startup.
     pub fn of(text: &[u8], variables: &EnvVariables) -> Option<ConfigWithJavaOptions> {
-        Some(ConfigWithJavaOptions {
-            config: ServerConfig::parse(&java_options(variables), text).ok()?,
-        })
+        let config = ServerConfig::parse(&java_options(variables), text).ok()?;
+        Some(ConfigWithJavaOptions { config })
     }
 
     /// Reads a configuration file. Returns `None` if it is unreadable or invalid.

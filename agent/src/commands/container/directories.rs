@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
 
+use super::conflict_error;
 use super::image_variables::EnvironmentSettings;
 use super::secure::value;
 use super::volumes::{LAYOUTS, MountedVolumes, variable_suffix};
@@ -66,15 +67,9 @@ pub fn choose_one(
         match (value(&requested.variables, &official)?, value(&requested.variables, &confluent)?) {
             (Some(own), Some(other)) if own != other => {
                 let reason = format!("${official} is {own}");
-                if stored(&own) == StoredDataFormat::None
-                    && stored(&other) != StoredDataFormat::None
-                {
+                if !role.is_stored_in(Path::new(&own)) && role.is_stored_in(Path::new(&other)) {
                     let reason = format!("this directory holds data, but {reason}");
-                    return Err(variable_error(
-                        &format!("{confluent}={other}"),
-                        &reason,
-                        "remove one of the two variables",
-                    ));
+                    return Err(conflict_error(&format!("{confluent}={other}"), &reason));
                 }
                 requested.warn_ignored(&confluent, &reason);
                 (format!("{official}_FILE"), own)
@@ -117,9 +112,7 @@ pub fn choose_one(
 /// Refuses to start with an empty data directory if another image's volume contains data. The
 /// server would otherwise appear to have lost everything.
 pub fn check_other_volumes(data: &Path, others: &[&Path]) -> Result<(), String> {
-    let has_data = |directory: &Path| {
-        StoredDataFormat::of(DirectoryRole::Data, directory) != StoredDataFormat::None
-    };
+    let has_data = |directory: &Path| DirectoryRole::Data.is_stored_in(directory);
     let Some(other) = others.iter().find(|other| has_data(other) && !has_data(data)) else {
         return Ok(());
     };

@@ -6,9 +6,10 @@
 
 use std::path::Path;
 
+use super::conflict_error;
 use super::secure::{self, is_on, value};
 use super::variables::is_service_link;
-use super::{EnvVarSetting, EnvVariables, membership_file, servers, variable_error};
+use super::{EnvVarSetting, EnvVariables, membership_file, servers};
 use crate::settings::keys::{self, SettingRiskArea, key_from_option};
 use crate::settings::unknown_keys::is_member_address;
 
@@ -149,11 +150,8 @@ impl EnvironmentSettings {
 
         for (name, key) in OFFICIAL_KEYS.into_iter().chain(BITNAMI_KEYS) {
             if let Some(value) = requested.optional_value(name) {
-                requested.set(
-                    key,
-                    if name == "ZOO_LOG_LEVEL" { log_level(&value) } else { &value },
-                    name,
-                )?;
+                let value = if name == "ZOO_LOG_LEVEL" { log_level(&value) } else { &value };
+                requested.set(key, value, name)?;
             }
         }
         for (name, key, [yes, no]) in SWITCHES {
@@ -191,9 +189,8 @@ impl EnvironmentSettings {
             if requested.is_confluent {
                 requested.take_options(name, options);
             } else {
-                requested
-                    .warnings
-                    .push(format!("${name} has no effect without ${CONFLUENT_PREFIX}*"));
+                let warning = format!("${name} has no effect without ${CONFLUENT_PREFIX}*");
+                requested.warnings.push(warning);
                 for option in &keys::JavaOptions::of_variable(name, options).properties {
                     requested.unused.push(EnvVarSetting::new(option.key(), &option.value, name));
                 }
@@ -292,11 +289,7 @@ impl EnvironmentSettings {
                 check_client_auth(other, &setting)?;
                 let reason = format!("${} sets {key} to a different value", other.variable);
                 if is_indispensable(key, value) {
-                    return Err(variable_error(
-                        variable,
-                        &reason,
-                        "remove one of the two variables",
-                    ));
+                    return Err(conflict_error(variable, &reason));
                 }
                 self.warn_ignored(variable, &reason);
                 return Ok(());
@@ -418,7 +411,7 @@ fn check_client_auth(applied: &EnvVarSetting, ignored: &EnvVarSetting) -> Result
         && strictness(&ignored.value) > strictness(&applied.value)
     {
         let reason = format!("${} gives {} a stricter value", ignored.variable, ignored.key);
-        return Err(variable_error(&applied.variable, &reason, "remove one of the two variables"));
+        return Err(conflict_error(&applied.variable, &reason));
     }
     Ok(())
 }
@@ -460,19 +453,14 @@ pub fn normalize_name(name: &str) -> String {
 fn key_of(rest: &str) -> Option<String> {
     // Confluent's image misspells OCSP as OCPS.
     let normalized = normalize_name(rest).replace("OCPS", "OCSP");
-    let (exact_keys, key_families): (Vec<_>, Vec<_>) =
-        keys::all().partition(|key| key.prefix().is_none());
-    let exact = exact_keys
-        .iter()
-        .find(|key| normalize_name(key.name) == normalized)
-        .map(|key| key.name.to_owned());
-    exact.or_else(|| {
+    let mut exact_keys = keys::all().filter(|key| key.prefix().is_none());
+    let exact = exact_keys.find(|key| normalize_name(key.name) == normalized);
+    exact.map(|key| key.name.to_owned()).or_else(|| {
         // For example, `AUTH_PROVIDER_SASL` becomes `authProvider.sasl`.
         let (family, last) = rest.rsplit_once('_')?;
-        let is_family = |key: &&keys::SettingKey| {
-            normalize_name(key.prefix().unwrap_or("")) == normalize_name(family)
-        };
-        let prefix = key_families.iter().find(is_family)?.prefix()?.trim_end_matches('.');
+        let is_family = |prefix: &&str| normalize_name(prefix) == normalize_name(family);
+        let prefix =
+            keys::all().filter_map(|key| key.prefix()).find(is_family)?.trim_end_matches('.');
         // Other families need a numeric suffix, so `SERVER_PORT` and `SUPER_USER_NAME` do not
         // match.
         let allows_any_suffix = ["authProvider", "metricsProvider"].contains(&prefix);

@@ -112,13 +112,8 @@ impl ContainerHost {
     /// Returns the name, addresses and volumes of the local host.
     pub fn current() -> ContainerHost {
         let name = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
-        let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
-        let addresses = interfaces.filter_map(|interface| {
-            let address = interface.address?;
-            let v4 = address.as_sockaddr_in().map(|socket| std::net::IpAddr::V4(socket.ip()));
-            v4.or_else(|| address.as_sockaddr_in6().map(|socket| std::net::IpAddr::V6(socket.ip())))
-        });
-        let addresses = addresses.filter(|ip| !ip.is_loopback()).collect();
+        let addresses =
+            zk_config::own_id::own_addresses().into_iter().filter(|ip| !ip.is_loopback()).collect();
         let volumes = unused_data::volumes(&volumes::read_mountinfo().unwrap_or_default());
         ContainerHost { name, addresses, volumes }
     }
@@ -211,6 +206,11 @@ fn variable_error(variable: &str, reason: &str, remedy: &str) -> String {
     format!("${variable}: {reason}; {remedy}")
 }
 
+/// Returns the error for a variable that contradicts another.
+fn conflict_error(variable: &str, reason: &str) -> String {
+    variable_error(variable, reason, "remove one of the two variables")
+}
+
 fn path_error(path: &Path, variable: &str, error: &std::io::Error) -> String {
     let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
     let for_owner = if is_denied { ownership::remedy(path) } else { None };
@@ -228,7 +228,7 @@ fn generate(
 ) -> Result<PreparedConfig, String> {
     let mut requested = EnvironmentSettings::from_variables(given, rejected)?;
     let variables = &requested.variables.clone();
-    let get = |name: &str| variables.get(name).map(|value| value.trim());
+    let get = |name| variables::get(variables, name);
     let [data, log] = directories::choose(&mut requested)?;
     if let Some(reason) = unusable_confluent_id(given, &requested, &data) {
         let mut reduced = given.clone();
@@ -387,12 +387,12 @@ fn write_text(path: &Path, text: &str) -> io::Result<()> {
 
 /// Makes an error point to the responsible variable instead of a line in the generated file.
 fn attribute_to_variable(refusal: SettingError, lines: &ConfigLines) -> SettingError {
-    let origin = match &refusal.origin {
-        SettingOrigin::File(_, line) => lines.variable(*line).map(SettingOrigin::Environment),
-        _ => None,
-    };
-    let origin = origin.unwrap_or(refusal.origin.clone());
-    SettingError { origin, ..refusal }
+    match refusal.origin {
+        SettingOrigin::File(_, line) if let Some(variable) = lines.variable(line) => {
+            SettingError { origin: SettingOrigin::Environment(variable), ..refusal }
+        }
+        _ => refusal,
+    }
 }
 
 /// Determines this server's ID. The sources, in order of precedence, are `myid` on the volume,
@@ -440,18 +440,10 @@ fn determine_id(
     }
 
     let by_ordinal = host.ordinal().map(|ordinal| ordinal + 1);
-    match by_ordinal.filter(|id| members.iter().any(|member| member.id == *id)) {
-        Some(id) => Ok(id),
-        None => {
-            let reason =
-                format!("not set, and no server in $ZOO_SERVERS matches host {}", host.name);
-            Err(variable_error(
-                "ZOO_MY_ID",
-                &reason,
-                "set it to the N of this server's server.N line",
-            ))
-        }
-    }
+    by_ordinal.filter(|id| members.iter().any(|member| member.id == *id)).ok_or_else(|| {
+        let reason = format!("not set, and no server in $ZOO_SERVERS matches host {}", host.name);
+        variable_error("ZOO_MY_ID", &reason, variables::ID_REMEDY)
+    })
 }
 
 fn config_lines(

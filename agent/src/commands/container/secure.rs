@@ -288,11 +288,10 @@ impl SecuritySettings {
 pub fn remove_password_files(conf: &Path) -> Result<(), String> {
     let names = STORE_SECRETS.iter().map(|(_, name)| *name).chain([USERS_SECRET, QUORUM_SECRET]);
     for path in names.map(|name| conf.join(name)) {
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                return Err(path_error(&path, "ZOO_DATA_DIR", &error));
-            }
-            _ => {}
+        if let Err(error) = fs::remove_file(&path)
+            && error.kind() != ErrorKind::NotFound
+        {
+            return Err(path_error(&path, "ZOO_DATA_DIR", &error));
         }
     }
     Ok(())

@@ -7,7 +7,7 @@
 use std::path::Path;
 
 use zk_config::names;
-use zk_config::stored_data::{DirectoryRole, StoredDataFormat};
+use zk_config::stored_data::DirectoryRole;
 
 use super::applied_settings::ConfigWithJavaOptions;
 use super::image_variables::{EnvironmentSettings, normalize_name};
@@ -34,7 +34,7 @@ pub fn check(
     is_mounted: bool,
 ) -> Result<(), String> {
     let data_dir = Path::new(applied.value("dataDir").unwrap_or_default());
-    let is_new = StoredDataFormat::of(DirectoryRole::Data, data_dir) == StoredDataFormat::None;
+    let is_new = !DirectoryRole::Data.is_stored_in(data_dir);
     let has_members = if is_mounted { applied.has_members() } else { requested.has_members() };
 
     for (name, value) in &requested.unknown {

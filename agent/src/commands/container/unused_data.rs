@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use zk_config::stored_data::{DirectoryRole, StoredDataFormat, ZOOKEEPER_SUBDIRECTORY};
+use zk_config::stored_data::{DirectoryRole, ZOOKEEPER_SUBDIRECTORY};
 
 use super::volumes::mount_points;
 use crate::disk::directory::paths::DataPaths;
@@ -30,9 +30,7 @@ pub fn check(
     volumes: &[PathBuf],
     is_explicit: bool,
 ) -> Result<Option<String>, String> {
-    if StoredDataFormat::of(DirectoryRole::Data, data) != StoredDataFormat::None
-        || StoredDataFormat::of(DirectoryRole::Log, log) != StoredDataFormat::None
-    {
+    if DirectoryRole::Data.is_stored_in(data) || DirectoryRole::Log.is_stored_in(log) {
         return Ok(None);
     }
     let found = find(volumes);

@@ -2,7 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{CONF_DIR, EnvVariables};
+use super::{CONF_DIR, EnvVariables, conflict_error, variable_error};
+
+pub const ID_REMEDY: &str = "set it to the N of this server's server.N line";
 
 /// Returns the trimmed value of a variable, unless it is empty.
 pub fn get<'a>(variables: &'a EnvVariables, name: &str) -> Option<&'a str> {
@@ -42,27 +44,18 @@ pub fn is_service_link(name: &str, value: &str) -> bool {
 /// # Errors
 /// Fails if a value is not a whole number, or if both are set and differ.
 pub fn id(official: Option<&str>, other: Option<&str>) -> Result<Option<i64>, String> {
-    const REMEDY: &str = "set it to the N of this server's server.N line";
-    let parse = |name: &str, text: Option<&str>| match text {
-        None => Ok(None),
-        Some(text) => {
-            let id = text.parse::<i64>().map(Some);
-            id.map_err(|_| {
-                super::variable_error(&format!("{name}={text}"), "not a whole number", REMEDY)
-            })
-        }
+    let parse = |name: &str, text: Option<&str>| {
+        let Some(text) = text else { return Ok(None) };
+        let refuse = |_| variable_error(&format!("{name}={text}"), "not a whole number", ID_REMEDY);
+        text.parse::<i64>().map(Some).map_err(refuse)
     };
     let official = parse("ZOO_MY_ID", official)?;
     let other = parse("ZOO_SERVER_ID", other)?;
     match (official, other) {
-        (Some(my_id), Some(server_id)) if my_id != server_id => {
-            let reason = format!("$ZOO_MY_ID is {my_id}");
-            Err(super::variable_error(
-                &format!("ZOO_SERVER_ID={server_id}"),
-                &reason,
-                "remove one of the two variables",
-            ))
-        }
+        (Some(my_id), Some(server_id)) if my_id != server_id => Err(conflict_error(
+            &format!("ZOO_SERVER_ID={server_id}"),
+            &format!("$ZOO_MY_ID is {my_id}"),
+        )),
         _ => Ok(official.or(other)),
     }
 }

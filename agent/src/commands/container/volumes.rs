@@ -165,7 +165,7 @@ fn stored(directory: &Path) -> StoredDataFormat {
 }
 
 fn has_log(directory: &Path) -> bool {
-    StoredDataFormat::of(DirectoryRole::Log, directory) != StoredDataFormat::None
+    DirectoryRole::Log.is_stored_in(directory)
 }
 
 /// Returns the zxids of the ZooKeeper snapshots in `data`, unless it also holds a log.

@@ -206,16 +206,12 @@ fn check_copy(
         |state: LoadedState| (state.tree.digest(), state.tree.len(), state.sessions.len());
     let expected = summary(original);
     if summary(load()?) != expected {
-        return Err(refusal(
+        return Err(DiskError::refused(
             format!("the backup in {} does not match the source data", dir.display()),
             "check the backup disk; older backups are unchanged",
         ));
     }
     Ok(())
-}
-
-fn refusal(detail: String, remedy: &str) -> DiskError {
-    DiskError::Refused { detail, remedy: remedy.to_owned() }
 }
 
 /// Returns the state to back up, and the server's ID if it is an ensemble member.
@@ -226,7 +222,7 @@ fn load_source(
 ) -> Result<(StoredState, Option<i64>)> {
     let paths = DataPaths::new(options.data_dir, Some(options.log_dir));
     let Some(identity) = DirectoryIdentity::load(&paths.identity_path())? else {
-        return Err(refusal(
+        return Err(DiskError::refused(
             format!("{} contains no zk-agent data", options.data_dir.display()),
             "specify the configuration file of a server that has been started before",
         ));
@@ -252,7 +248,7 @@ fn check_caught_up(state: &LoadedState) -> Result<()> {
     if is_from_standalone || !has_never_caught_up(state.epochs, last) {
         return Ok(());
     }
-    Err(refusal(
+    Err(DiskError::refused(
         "this member has never caught up with a leader, so its data is empty or incomplete".into(),
         "back up another member, or try again when this one has joined a quorum",
     ))

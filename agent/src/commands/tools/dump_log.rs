@@ -209,8 +209,7 @@ fn find_log_files(path: &Path) -> Result<(bool, Vec<PathBuf>)> {
 }
 
 fn no_log_error(detail: String) -> DiskError {
-    let remedy = "specify a log file, a dataDir, or a version-2 directory".into();
-    DiskError::Refused { detail, remedy }
+    DiskError::refused(detail, "specify a log file, a dataDir, or a version-2 directory")
 }
 
 fn is_native_segment(path: &Path) -> io::Result<bool> {
@@ -415,13 +414,13 @@ impl LogPrinter<'_> {
         let reader = ZooKeeperLogReader::new(&file).context("read", path)?;
         let is_named_log =
             path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log"));
-        let mut reader = match reader {
-            Ok(reader) => reader,
-            Err(detail) if is_named_log => return Err(corrupt(0, last, detail)),
-            Err(_) => {
-                return Err(no_log_error(format!("{} is not a transaction log", path.display())));
+        let mut reader = reader.map_err(|detail| {
+            if is_named_log {
+                corrupt(0, last, detail)
+            } else {
+                no_log_error(format!("{} is not a transaction log", path.display()))
             }
-        };
+        })?;
 
         loop {
             let offset = reader.progress().0;

@@ -141,33 +141,27 @@ pub fn run(
     let input = path.ok_or_else(|| usage("no data directory was specified"));
     let config = Config::default();
     match tool {
-        FileTool::Log => match arguments.cut {
-            Some(offset) => {
-                let file =
-                    arguments.path.ok_or_else(|| usage("--cut needs the path of a log segment"))?;
-                let aside = truncate_segment(&file, offset)?;
-                for path in aside {
-                    print_notice(&format!("set aside as {}", path.display()));
-                }
-                write_output(out, &format!("{} ends at offset {offset} now\n", file.display()))
+        FileTool::Log if let Some(offset) = arguments.cut => {
+            let file =
+                arguments.path.ok_or_else(|| usage("--cut needs the path of a log segment"))?;
+            let aside = truncate_segment(&file, offset)?;
+            for path in aside {
+                print_notice(&format!("set aside as {}", path.display()));
             }
-            None => {
-                let from = arguments.from.unwrap_or(Zxid(i64::MIN));
-                let to = arguments.to.unwrap_or(Zxid(i64::MAX));
-                let options =
-                    DumpOptions { json: arguments.json, data, from, to, filter: arguments.filter };
-                let summary = dump(
-                    &input?,
-                    &options,
-                    &mut BufWriter::new(out),
-                    &mut progress_reporter(print_notice),
-                )?;
-                for warning in summary.warnings {
-                    print_notice(&format!("warning: {warning}"));
-                }
-                Ok(())
+            write_output(out, &format!("{} ends at offset {offset} now\n", file.display()))
+        }
+        FileTool::Log => {
+            let from = arguments.from.unwrap_or(Zxid(i64::MIN));
+            let to = arguments.to.unwrap_or(Zxid(i64::MAX));
+            let options =
+                DumpOptions { json: arguments.json, data, from, to, filter: arguments.filter };
+            let out = &mut BufWriter::new(out);
+            let summary = dump(&input?, &options, out, &mut progress_reporter(print_notice))?;
+            for warning in summary.warnings {
+                print_notice(&format!("warning: {warning}"));
             }
-        },
+            Ok(())
+        }
         FileTool::Snapshot if arguments.export => {
             let input = stored_state::newest_backup(&input?);
             let tree = load_snapshot(&input, &config)?.tree;
@@ -182,8 +176,7 @@ pub fn run(
             let path = arguments.filter.path.as_deref().unwrap_or("/");
             let missing = || ToolError::NoZnode(format!("{path} is not in this snapshot"));
             let root = tree.find(path).ok_or_else(missing)?;
-            write_subtree(&tree, root, &mut BufWriter::new(out))
-                .map_err(|error| write_error(&error))
+            write_subtree(&tree, root, &mut BufWriter::new(out)).map_err(write_error)
         }
         FileTool::Snapshot => {
             let view = if arguments.json {
@@ -193,10 +186,8 @@ pub fn run(
             } else {
                 SnapshotOutputFormat::Summary
             };
-            let input = input?;
-            let state = load_snapshot(&input, &config)?;
-            print_state(&state, view, data, &mut BufWriter::new(out))
-                .map_err(|error| write_error(&error))
+            let state = load_snapshot(&input?, &config)?;
+            print_state(&state, view, data, &mut BufWriter::new(out)).map_err(write_error)
         }
         FileTool::Verify if arguments.path.as_deref().is_some_and(is_file) => {
             verify_file(&input?, &config, arguments.json, out)
@@ -308,8 +299,7 @@ fn verify_file(
         Err(error @ DiskError::Replay { .. }) => (FileVerdict::Bad, error.to_string()),
         Err(error) => return Err(error.into()),
     };
-    let finding = VerifyFinding { verdict, line, summary: None, subject: FindingSubject::File };
-    write_findings(&[finding], json, out)?;
+    write_findings(&[VerifyFinding::new(verdict, line)], json, out)?;
     if verdict == FileVerdict::Good { Ok(()) } else { Err(ToolError::DamageFound) }
 }
 
@@ -351,9 +341,9 @@ fn progress_reporter<'s>(print_notice: &'s mut dyn FnMut(&str)) -> impl FnMut(u6
 }
 
 fn write_output(out: &mut dyn Write, text: &str) -> Result<(), ToolError> {
-    out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|error| write_error(&error))
+    out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(write_error)
 }
 
-fn write_error(error: &std::io::Error) -> ToolError {
+fn write_error(error: std::io::Error) -> ToolError {
     ToolError::Usage(format!("cannot write the output: {error}"))
 }

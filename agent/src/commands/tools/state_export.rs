@@ -90,12 +90,9 @@ pub(crate) fn newest_snapshot(dir: &Path) -> Result<std::path::PathBuf> {
             return Ok(path);
         }
     }
-    Err(DiskError::Refused {
-        detail: format!("{} holds no snapshot", dir.display()),
-        remedy: "specify a snapshot file, a dataDir, or a version-2 directory; if the server has \
-                 no snapshot yet, create one with zk-agent backup"
-            .into(),
-    })
+    let remedy = "specify a snapshot file, a dataDir, or a version-2 directory; if the server has \
+                  no snapshot yet, create one with zk-agent backup";
+    Err(DiskError::refused(format!("{} holds no snapshot", dir.display()), remedy))
 }
 
 /// The output format of `zk-agent snapshot`.
@@ -126,7 +123,9 @@ pub fn print_state(
         writeln!(out, "digest={:#x}", tree.digest())?;
         return out.flush();
     }
-    walk(tree, &mut |number, depth| {
+    // The znodes are printed depth first, with the children of each in the order of their names.
+    let mut stack = vec![(ROOT, 0)];
+    while let Some((number, depth)) = stack.pop() {
         let line = if view == SnapshotOutputFormat::Json {
             znode_json(tree, number, data)
         } else {
@@ -134,22 +133,12 @@ pub fn print_state(
             let bytes = tree.data(number).map_or(0, <[u8]>::len);
             format!("{:width$}{} {bytes}", "", name.escape_debug(), width = depth * 2)
         };
-        writeln!(out, "{line}")
-    })?;
-    out.flush()
-}
-
-/// Calls `visit` with every znode and its depth. Parents come first, and siblings are sorted by
-/// name.
-fn walk(tree: &DataTree, visit: &mut dyn FnMut(u32, usize) -> io::Result<()>) -> io::Result<()> {
-    let mut stack = vec![(ROOT, 0)];
-    while let Some((number, depth)) = stack.pop() {
-        visit(number, depth)?;
+        writeln!(out, "{line}")?;
         let start = stack.len();
         stack.extend(tree.children(number).map(|child| (child, depth + 1)));
         stack[start..].sort_by(|a, b| tree.name(b.0).cmp(tree.name(a.0)));
     }
-    Ok(())
+    out.flush()
 }
 
 fn znode_json(tree: &DataTree, number: u32, data: DataDisplayFormat) -> String {
@@ -217,10 +206,9 @@ pub fn export(source: ExportSource<'_>, config: &Config, out: &Path) -> Result<E
     let ExportSource { data_dir, log_dir, keeps_ttls } = source;
     let identity = data_dir.join("zk-agent/identity");
     let Some(identity) = DirectoryIdentity::load(&identity)? else {
-        return Err(DiskError::Refused {
-            detail: format!("{} contains no zk-agent data", data_dir.display()),
-            remedy: "specify the dataDir of a server that has been started before".into(),
-        });
+        let remedy = "specify the dataDir of a server that has been started before";
+        let detail = format!("{} contains no zk-agent data", data_dir.display());
+        return Err(DiskError::refused(detail, remedy));
     };
 
     let mut dir = DataDir::open(data_dir, log_dir, identity.server_id, identity.created_ms)?;
@@ -229,12 +217,9 @@ pub fn export(source: ExportSource<'_>, config: &Config, out: &Path) -> Result<E
     let state = load.loader.finish();
 
     if !keeps_ttls && let Some(detail) = describe_ttl_znodes(&state.tree) {
-        return Err(DiskError::Refused {
-            detail: format!("nothing was exported: {detail}"),
-            remedy: "run ZooKeeper with -Dzookeeper.extendedTypesEnabled=true and confirm this \
-                     with --extended-types, or delete these znodes first"
-                .into(),
-        });
+        let remedy = "run ZooKeeper with -Dzookeeper.extendedTypesEnabled=true and confirm this \
+                      with --extended-types, or delete these znodes first";
+        return Err(DiskError::refused(format!("nothing was exported: {detail}"), remedy));
     }
     let limits = state.tree.limits_that_crash_zookeeper();
     if !limits.is_empty() {

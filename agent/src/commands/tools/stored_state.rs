@@ -34,10 +34,7 @@ pub struct StoredState {
 impl StoredState {
     /// Returns the state if it is complete, and an error if any stored data is missing.
     pub(crate) fn require_complete(mut self) -> Result<StoredState> {
-        match self.startup_error.take() {
-            Some(error) => Err(error),
-            None => Ok(self),
-        }
+        self.startup_error.take().map_or(Ok(self), Err)
     }
 }
 
@@ -81,10 +78,7 @@ pub fn load_last_complete(paths: &DataPaths, config: &Config) -> Result<StoredSt
         }
         other => return other,
     };
-    let mut load = LoaderReplayTarget {
-        newest_txn: Some(Vec::new()),
-        ..LoaderReplayTarget::new(config, None)
-    };
+    let mut load = LoaderReplayTarget::keeping_newest_txn(config);
     salvage::salvage(paths, &mut load)?;
     // The epoch file is optional here, because recovery chooses an epoch far above that of the last
     // transaction anyway.
@@ -94,10 +88,7 @@ pub fn load_last_complete(paths: &DataPaths, config: &Config) -> Result<StoredSt
 
 fn read(paths: &DataPaths, through: Option<Zxid>, config: &Config) -> Result<StoredState> {
     let stored = completeness::stored_zxid(paths)?;
-    let mut load = LoaderReplayTarget {
-        newest_txn: Some(Vec::new()),
-        ..LoaderReplayTarget::new(config, None)
-    };
+    let mut load = LoaderReplayTarget::keeping_newest_txn(config);
     let (zxid, epochs) = recover::read(paths, through, &mut load)?;
     // The first zxid of an epoch has no transaction, so the log may end before it.
     if through.is_some_and(|through| zxid < through && through.counter() != 0) {

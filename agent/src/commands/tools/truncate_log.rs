@@ -24,9 +24,8 @@ use crate::sys::file::{sync_dir, try_lock};
 /// Returns [`DiskError::Locked`] if a server is running, and [`DiskError::Refused`] if the file is
 /// not a zk-agent segment or no record can start at `offset`.
 pub fn truncate_segment(path: &Path, offset: u64) -> Result<Vec<PathBuf>> {
-    let refuse = |detail: String| DiskError::Refused {
-        detail,
-        remedy: "use the file and offset from the server's error message".into(),
+    let refuse = |detail| {
+        DiskError::refused(detail, "use the file and offset from the server's error message")
     };
     let path = path.canonicalize().context("find", path)?;
     let dir = path.parent().ok_or_else(|| refuse(format!("{} is not a file", path.display())))?;

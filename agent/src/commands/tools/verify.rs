@@ -50,6 +50,13 @@ pub struct VerifyFinding {
     pub subject: FindingSubject,
 }
 
+impl VerifyFinding {
+    /// Returns a finding about a file, without a summary.
+    pub fn new(verdict: FileVerdict, line: String) -> VerifyFinding {
+        VerifyFinding { verdict, line, summary: None, subject: FindingSubject::File }
+    }
+}
+
 /// What a finding is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FindingSubject {
@@ -95,12 +102,7 @@ impl DirectoryVerifier<'_> {
     fn report(&mut self, is_good: bool, line: String) {
         self.is_good &= is_good;
         let verdict = if is_good { FileVerdict::Good } else { FileVerdict::Bad };
-        (self.on_finding)(VerifyFinding {
-            verdict,
-            line,
-            summary: None,
-            subject: FindingSubject::File,
-        });
+        (self.on_finding)(VerifyFinding::new(verdict, line));
     }
 
     /// Reports an intact file, and optionally what it contains.
@@ -110,12 +112,8 @@ impl DirectoryVerifier<'_> {
             Some(contents) => (format!("{path}: good, {contents}"), format!("{path}: {contents}")),
             None => (format!("{path}: good"), path.to_string()),
         };
-        (self.on_finding)(VerifyFinding {
-            subject: FindingSubject::File,
-            verdict: FileVerdict::Good,
-            line,
-            summary: Some(summary),
-        });
+        let finding = VerifyFinding::new(FileVerdict::Good, line);
+        (self.on_finding)(VerifyFinding { summary: Some(summary), ..finding });
     }
 
     /// Reports damaged files. They count as failures only if they are `needed` at startup.
@@ -125,25 +123,17 @@ impl DirectoryVerifier<'_> {
                 self.report(false, line);
             } else {
                 let line = format!("{line}; not needed, a start skips it");
-                (self.on_finding)(VerifyFinding {
-                    subject: FindingSubject::File,
-                    verdict: FileVerdict::Skipped,
-                    line,
-                    summary: None,
-                });
+                (self.on_finding)(VerifyFinding::new(FileVerdict::Skipped, line));
             }
         }
     }
 
     fn add_to_total<'p>(&mut self, paths: impl Iterator<Item = &'p PathBuf>) {
-        self.total_bytes += paths
-            .filter_map(|path| path.metadata().ok())
-            .map(|metadata| metadata.len())
-            .sum::<u64>();
+        self.total_bytes += paths.map(|path| file_bytes(path)).sum::<u64>();
     }
 
     fn file_done(&mut self, path: &Path) {
-        self.done_bytes += path.metadata().map_or(0, |meta| meta.len());
+        self.done_bytes += file_bytes(path);
         (self.progress)(self.done_bytes, self.total_bytes);
     }
 
@@ -323,8 +313,10 @@ impl DirectoryVerifier<'_> {
                 self.report_damaged(false, damaged);
                 let Some(imported) = imported else { return Ok(()) };
                 let mut report = |subject, line| {
-                    let verdict = FileVerdict::Good;
-                    (self.on_finding)(VerifyFinding { verdict, line, summary: None, subject });
+                    (self.on_finding)(VerifyFinding {
+                        subject,
+                        ..VerifyFinding::new(FileVerdict::Good, line)
+                    })
                 };
                 for (index, note) in imported.notes.into_iter().enumerate() {
                     let is_skipped = imported.skipped_snapshots.contains(&index);
@@ -366,6 +358,10 @@ impl DirectoryVerifier<'_> {
             }
         }
     }
+}
+
+fn file_bytes(path: &Path) -> u64 {
+    path.metadata().map_or(0, |metadata| metadata.len())
 }
 
 /// Returns the error that the server would report for these files at startup, if any. If the server
