@@ -151,10 +151,6 @@ pub(super) fn answer_word(
     mask: Option<i64>,
 ) -> String {
     let disk = view.disk;
-    let now = view.now;
-    let last_step_ms = view.last_step_ms;
-    let space_warning = disk.snapshots.last_purge().obstacles.as_deref();
-    let directory_sizes = &|| disk.sizes();
     let caller = WordCaller::new(view.core, conn);
 
     let request = FourLetterRequest {
@@ -162,10 +158,10 @@ pub(super) fn answer_word(
         caller,
         mask,
         whitelist,
-        now,
-        last_step_ms,
-        directory_sizes,
-        space_warning,
+        now: view.now,
+        last_step_ms: view.last_step_ms,
+        directory_sizes: &|| disk.sizes(),
+        space_warning: disk.snapshots.last_purge().obstacles.as_deref(),
         log_fault: disk.log_fault(),
         member_status: (word == Word::Itself).then(|| admin::member_status::from_view(view)),
     };

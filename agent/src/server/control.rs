@@ -49,7 +49,7 @@ impl RunningServer {
     }
 
     pub(super) fn take_signals(&mut self) {
-        while let Some(request) = self.lifecycle.next_request() {
+        while let Some(request) = self.lifecycle.signals.next_request() {
             match request {
                 SignalRequest::Reload => self.reload(),
                 SignalRequest::Stop if self.lifecycle.is_stop_requested() => {
@@ -196,8 +196,7 @@ impl RunningServer {
         if self.lifecycle.is_stopping() || !self.lifecycle.systemd.wants_status(self.now.mono_ms) {
             return;
         }
-        let memory_percent = self.memory.high_usage_percent();
-        let (line, lacks_quorum) = status_line(&self.view(), memory_percent);
+        let (line, lacks_quorum) = status_line(&self.view());
         self.lifecycle.systemd.status(&line);
         if lacks_quorum {
             self.lifecycle.systemd.refresh_status_soon(self.now.mono_ms);

@@ -17,13 +17,13 @@ use crate::net::{ClientListeners, PeerConnections};
 use crate::service::audit::AuditLog;
 use crate::service::memory::tree_warning;
 use crate::service::systemd::SystemdNotifier;
-use crate::sys::signal::{SignalReceiver, SignalRequest};
+use crate::sys::signal::SignalReceiver;
 
 /// The server's lifecycle state and its interface to the service manager.
 pub struct ServiceLifecycle {
     pub(super) systemd: SystemdNotifier,
     pub(super) audit: AuditLog,
-    signals: SignalReceiver,
+    pub(super) signals: SignalReceiver,
     phase: LifecyclePhase,
 }
 
@@ -58,15 +58,6 @@ impl ServiceLifecycle {
 
     pub(super) fn deadline_ms(&self) -> i64 {
         self.systemd.deadline_ms().min(self.stop_at_ms().unwrap_or(i64::MAX))
-    }
-
-    pub(super) fn next_request(&mut self) -> Option<SignalRequest> {
-        self.signals.next_request()
-    }
-
-    /// Returns whether the last attempt to read signals failed and must be retried.
-    pub(super) fn signals_failed(&self) -> bool {
-        self.signals.failed()
     }
 
     pub(super) fn on_ready(&mut self) {
@@ -141,9 +132,7 @@ pub fn store_listeners(
 }
 
 /// Returns the line for `systemctl status`, and whether the server lacks a quorum.
-///
-/// `memory_percent` is the percentage of the memory limit in use, if memory is running low.
-pub(super) fn status_line(view: &ServerView<'_>, memory_percent: Option<u64>) -> (String, bool) {
+pub(super) fn status_line(view: &ServerView<'_>) -> (String, bool) {
     let ServerView { core, clients, info, peers, now, .. } = view;
     let status = core.status();
     let role = core.role();
@@ -173,7 +162,7 @@ pub(super) fn status_line(view: &ServerView<'_>, memory_percent: Option<u64>) ->
         )
     };
 
-    let memory_warning = match memory_percent {
+    let memory_warning = match view.high_memory_percent {
         Some(percent) => Some(format!("MEMORY {percent} % of the limit")),
         None => tree_warning(core).as_ref().map(ToString::to_string),
     };

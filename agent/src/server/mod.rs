@@ -239,7 +239,7 @@ impl RunningServer {
             }
         }
 
-        if self.lifecycle.signals_failed() {
+        if self.lifecycle.signals.failed() {
             self.take_signals();
         }
         if self.core.is_after_stall() && events.is_empty() && !interrupted && self.has_read_all() {
@@ -361,7 +361,7 @@ impl RunningServer {
             self.flush_peers();
             self.clients.table.flush_all();
             if let Some(peers) = &mut self.peers {
-                peers.close();
+                peers.members.close();
             }
             if hands_over {
                 self.hand_over(stopping_ms);

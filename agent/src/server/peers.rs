@@ -14,7 +14,7 @@ use crate::settings::{PeerSettings, PortTlsMode};
 /// The components that only an ensemble member needs.
 pub struct PeerFrontend {
     pub(super) links: Box<PeerConnections>,
-    members: MembershipUpdater,
+    pub(super) members: MembershipUpdater,
     /// Whether the client port has moved since this flag was last read.
     has_moved: bool,
 }
@@ -124,10 +124,6 @@ impl PeerFrontend {
         {
             changes.push(error.to_string());
         }
-    }
-
-    pub(super) fn close(&mut self) {
-        self.members.close();
     }
 
     /// Adds the peer's address to a log line whose first field is `peer`. The core cannot do this,

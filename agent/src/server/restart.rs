@@ -110,7 +110,6 @@ impl RunningServer {
         let accepted_wall_ms = conn.accepted_wall_ms;
         let received = conn.frames_received;
         let DetachedClient { socket, input, output, tls } = table.take_for_handover(slot)?;
-        let logins = self.clients.sasl.logins(slot);
         let saved = SavedConnection {
             due_ms,
             peer,
@@ -120,7 +119,7 @@ impl RunningServer {
             output,
             core,
             tls,
-            logins,
+            logins: self.clients.sasl.logins(slot),
             xid_aliases: self.clients.wide.remove(slot),
         };
         Ok((saved, socket))

@@ -26,7 +26,6 @@ const TOKEN_BYTES_MAX: usize = 64 << 10;
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
 /// The SASL authentication state of all clients.
-#[derive(Debug)]
 pub struct SaslAuthenticator {
     settings: Option<SaslSettings>,
     /// The exchanges, keyed by connection slot.
@@ -43,36 +42,23 @@ pub struct SaslAuthenticator {
     logins: HashMap<u32, SaslLogins>,
 }
 
-#[derive(Debug)]
 struct ClientSaslExchange {
     number: u64,
-    state: SaslMechanismState,
+    /// `None` if the exchange has ended, or if a worker thread currently owns its state.
+    state: Option<SaslMechanismState>,
 }
 
 /// The server's side of an exchange.
 enum SaslMechanismState {
     DigestMd5(digest::DigestServer),
     Gssapi(Box<gssapi::GssapiServer>),
-    /// The exchange has ended, or a worker thread currently owns its state.
-    None,
-}
-
-impl std::fmt::Debug for SaslMechanismState {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            SaslMechanismState::DigestMd5(..) => "DigestMd5",
-            SaslMechanismState::Gssapi(_) => "Gssapi",
-            SaslMechanismState::None => "None",
-        })
-    }
 }
 
 /// The result of verifying one token.
-#[derive(Debug)]
 struct TokenVerification {
     slot: u32,
     number: u64,
-    state: SaslMechanismState,
+    state: Option<SaslMechanismState>,
     step: SaslServerStep,
 }
 
@@ -148,34 +134,22 @@ impl SaslAuthenticator {
 
     /// Returns whether the server is waiting for the client's next token.
     pub fn is_in_exchange(&self, slot: u32) -> bool {
-        self.exchanges
-            .get(&slot)
-            .is_some_and(|exchange| !matches!(exchange.state, SaslMechanismState::None))
+        self.exchanges.get(&slot).is_some_and(|exchange| exchange.state.is_some())
     }
 
     /// Starts verifying a client's token. [`Self::next_verified`] returns the result once it is
     /// ready.
     pub fn verify(&mut self, slot: u32, token: &[u8]) {
         let (number, mechanism) = match self.exchanges.get_mut(&slot) {
-            Some(exchange) => {
-                (exchange.number, std::mem::replace(&mut exchange.state, SaslMechanismState::None))
-            }
+            Some(exchange) => (exchange.number, exchange.state.take()),
             None => {
                 self.exchange_count += 1;
-                self.exchanges.insert(
-                    slot,
-                    ClientSaslExchange {
-                        number: self.exchange_count,
-                        state: SaslMechanismState::None,
-                    },
-                );
-                match self.begin() {
-                    Ok(mechanism) => (self.exchange_count, mechanism),
-                    Err(reason) => {
-                        self.refuse(slot, self.exchange_count, reason);
-                        return;
-                    }
-                }
+                let number = self.exchange_count;
+                self.exchanges.insert(slot, ClientSaslExchange { number, state: None });
+                let Some(mechanism) = self.begin() else {
+                    return self.refuse(slot, number, "no users are set up for SASL".to_owned());
+                };
+                (number, Some(mechanism))
             }
         };
         if token.len() > TOKEN_BYTES_MAX {
@@ -185,15 +159,15 @@ impl SaslAuthenticator {
         }
 
         match mechanism {
-            SaslMechanismState::DigestMd5(mut server) => {
+            Some(SaslMechanismState::DigestMd5(mut server)) => {
                 let step = self.verify_password(slot, &mut server, token);
-                let state = SaslMechanismState::DigestMd5(server);
+                let state = Some(SaslMechanismState::DigestMd5(server));
                 self.verified.push(TokenVerification { slot, number, state, step });
             }
-            SaslMechanismState::Gssapi(server) => {
+            Some(SaslMechanismState::Gssapi(server)) => {
                 self.verify_on_worker(slot, number, server, token.to_vec())
             }
-            SaslMechanismState::None => {
+            None => {
                 let reason =
                     "the client tried to authenticate a second time; it must reconnect first";
                 self.refuse(slot, number, reason.to_owned());
@@ -217,10 +191,8 @@ impl SaslAuthenticator {
 
         let work = move || {
             let step = server.step(&token);
-            (
-                bytes,
-                TokenVerification { slot, number, state: SaslMechanismState::Gssapi(server), step },
-            )
+            let state = Some(SaslMechanismState::Gssapi(server));
+            (bytes, TokenVerification { slot, number, state, step })
         };
         match self.workers.run(work) {
             Ok(()) => self.waiting_bytes += bytes,
@@ -237,24 +209,18 @@ impl SaslAuthenticator {
     }
 
     fn refuse(&mut self, slot: u32, number: u64, reason: String) {
-        self.verified.push(TokenVerification {
-            slot,
-            number,
-            state: SaslMechanismState::None,
-            step: SaslServerStep::Refused(reason),
-        });
+        let step = SaslServerStep::Refused(reason);
+        self.verified.push(TokenVerification { slot, number, state: None, step });
     }
 
-    fn begin(&self) -> Result<SaslMechanismState, String> {
-        match self.settings.as_ref().map(|settings| &settings.verifier) {
-            Some(SaslVerifier::DigestMd5(_)) => {
-                Ok(SaslMechanismState::DigestMd5(digest::DigestServer::new(random_bytes())))
+    fn begin(&self) -> Option<SaslMechanismState> {
+        Some(match &self.settings.as_ref()?.verifier {
+            SaslVerifier::DigestMd5(_) => {
+                SaslMechanismState::DigestMd5(digest::DigestServer::new(random_bytes()))
             }
-            Some(SaslVerifier::Gssapi(acceptor)) => {
-                Ok(SaslMechanismState::Gssapi(Box::new(acceptor.open())))
-            }
-            _ => Err("no users are set up for SASL".to_owned()),
-        }
+            SaslVerifier::Gssapi(acceptor) => SaslMechanismState::Gssapi(Box::new(acceptor.open())),
+            _ => return None,
+        })
     }
 
     /// Returns the next result and its client's slot. Results for closed connections are dropped.

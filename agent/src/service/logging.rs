@@ -163,9 +163,7 @@ pub fn print_message(line: &str) {
 /// Makes a panic log its location, call `before`, and abort the process.
 pub fn abort_on_panic(before: fn()) {
     std::panic::set_hook(Box::new(move |panic| {
-        let payload = panic.payload();
-        let text = payload.downcast_ref::<&str>().map(|text| (*text).to_owned());
-        let text = text.or_else(|| payload.downcast_ref::<String>().cloned()).unwrap_or_default();
+        let text = panic.payload_as_str().unwrap_or_default();
         let location = panic.location().map(ToString::to_string).unwrap_or_default();
         log::error!("{PANIC}={location} reason={text:?}");
         before();

@@ -11,7 +11,7 @@ use crate::log_events::WATCHDOG_WITHHELD;
 use crate::sys::clock;
 
 /// A handle for sending notifications to the service manager.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct SystemdNotifier {
     is_enabled: bool,
     /// The interval between watchdog pings, or `None` if the watchdog is disabled.
@@ -34,25 +34,7 @@ impl SystemdNotifier {
         let watchdog_ms = sd_notify::watchdog_enabled()
             .map(|timeout| i64::try_from(timeout.as_millis() / 2).unwrap_or(i64::MAX).max(1));
         let is_enabled = std::env::var_os("NOTIFY_SOCKET").is_some();
-        SystemdNotifier {
-            is_enabled,
-            watchdog_ms,
-            next_ping_ms: 0,
-            next_status_ms: 0,
-            withheld: false,
-        }
-    }
-
-    /// Returns a notifier that sends nothing.
-    #[cfg(test)]
-    fn absent() -> SystemdNotifier {
-        SystemdNotifier {
-            is_enabled: false,
-            watchdog_ms: None,
-            next_ping_ms: 0,
-            next_status_ms: 0,
-            withheld: false,
-        }
+        SystemdNotifier { is_enabled, watchdog_ms, ..SystemdNotifier::default() }
     }
 
     /// Returns whether a service manager is available to store file descriptors. Container runtimes
@@ -251,7 +233,7 @@ mod tests {
 
     #[test]
     fn a_thread_that_hangs_holds_signs_of_life_back() {
-        let mut systemd = SystemdNotifier { watchdog_ms: Some(10), ..SystemdNotifier::absent() };
+        let mut systemd = SystemdNotifier { watchdog_ms: Some(10), ..SystemdNotifier::default() };
         systemd.after_turn(100, || Some(7));
         assert!(systemd.withheld);
         assert_eq!(systemd.deadline_ms(), 110, "another check should be scheduled");
@@ -262,7 +244,7 @@ mod tests {
 
     #[test]
     fn a_long_load_is_told_from_time_to_time() {
-        let systemd = SystemdNotifier::absent();
+        let systemd = SystemdNotifier::default();
         let mut progress = systemd.progress(0);
         progress.add(1 << 20);
         assert_eq!((progress.bytes, progress.notified_ms), (1 << 20, 0));

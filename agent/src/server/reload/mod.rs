@@ -48,18 +48,13 @@ impl SettingsReloader {
         wake: &WakeFn,
     ) -> SettingsReloader {
         let source = settings.source_for_reloads(source);
-        let pool = ThreadPool::new("reload", 1, wake);
-        let users = UsersFileWatcher::new(source.clone(), wake);
-        let current = settings.to_string();
-        let active = ActiveSettings::of(settings);
-        let admission = AdmissionFingerprint::of(settings);
         SettingsReloader {
-            users,
+            users: UsersFileWatcher::new(source.clone(), wake),
             source,
-            current,
-            active,
-            admission,
-            pool,
+            current: settings.to_string(),
+            active: ActiveSettings::of(settings),
+            admission: AdmissionFingerprint::of(settings),
+            pool: ThreadPool::new("reload", 1, wake),
             is_reload_queued: false,
             count: 0,
         }

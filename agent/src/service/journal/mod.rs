@@ -136,11 +136,7 @@ pub fn encode_entry(record: &Record<'_>, line: &str, priority: u8) -> Vec<u8> {
 }
 
 fn truncate(text: &str, bytes_max: usize) -> &str {
-    let mut end = bytes_max.min(text.len());
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    &text[..end]
+    &text[..text.floor_char_boundary(bytes_max)]
 }
 
 /// Extracts fields from a `module: event key=value` line, keeping the first value of each.
