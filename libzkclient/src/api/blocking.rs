@@ -361,14 +361,8 @@ pub(super) fn remove_server_watch(
     let body = |out: &mut Vec<u8>| encode_path_int(out, server_path, watcher_type as i32);
     // The watcher is already gone, so the caller could not retry if a full queue rejected this.
     let limits = QueueLimitPolicy::Exempt;
-    let submitted = session.submit_with(
-        now_ms,
-        Op::REMOVE_WATCHES,
-        body,
-        RequestOptions::default(),
-        limits,
-        done,
-    );
+    let options = RequestOptions::default();
+    let submitted = session.submit_with(now_ms, Op::REMOVE_WATCHES, body, options, limits, done);
     submitted.map_err(|(error, _)| error)
 }
 

@@ -255,9 +255,7 @@ pub fn get(path: &str, watch: bool) -> Call<'_, Data, impl Encode> {
 
 /// Builds a `getData` call for `/zookeeper/config`, ignoring the chroot.
 pub fn get_config(watch: bool) -> Call<'static, Data, impl Encode> {
-    let mut call = get("/zookeeper/config", watch);
-    call.absolute = true;
-    call
+    Call { absolute: true, ..get("/zookeeper/config", watch) }
 }
 
 /// Builds a `setData` call, which replaces the data of a znode and returns the new stat.

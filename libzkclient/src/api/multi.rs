@@ -284,9 +284,8 @@ pub fn outcomes(body: &[u8]) -> Result<Vec<Outcome>> {
             Op::GET_CHILDREN => Outcome::Children(decode_names(&mut reader)?),
             Op::ERROR => Outcome::Failed(Code(reader.int("ErrorResponse.err")?)),
             other => {
-                return Err(Error::Protocol(format!(
-                    "{other:?} is not a valid result type in a multi"
-                )));
+                let reason = format!("{other:?} is not a valid result type in a multi");
+                return Err(Error::Protocol(reason));
             }
         });
     }

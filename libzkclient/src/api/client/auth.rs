@@ -20,13 +20,9 @@ impl Client {
         self.check_may_block()?;
         let wait = Arc::new(ReplyWaiter::default());
         self.add_auth(scheme, auth, Some(ReplyHandler::Wait(wait.clone())))?;
-        match wait.take(deadline(self.call_timeout_ms())) {
-            Some(answer) => answer.map(|_| ()),
-            None => {
-                let waited_ms = self.call_timeout_ms();
-                Err(Error::Timeout { waited_ms, maybe_executed: true })
-            }
-        }
+        let waited_ms = self.call_timeout_ms();
+        let answer = wait.take(deadline(waited_ms));
+        answer.unwrap_or(Err(Error::Timeout { waited_ms, maybe_executed: true })).map(drop)
     }
 
     /// Adds credentials like [`Client::auth`], but passes the result to `then` instead of blocking.

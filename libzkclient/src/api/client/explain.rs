@@ -102,9 +102,6 @@ impl Client {
 impl WeakClient {
     /// Formats an error like [`Client::explain`], but omits the cause if the client was dropped.
     pub fn explain(&self, error: &Error) -> String {
-        match self.upgrade() {
-            Some(client) => client.explain(error),
-            None => error.to_string(),
-        }
+        self.upgrade().map_or_else(|| error.to_string(), |client| client.explain(error))
     }
 }

@@ -94,10 +94,7 @@ impl WeakClient {
 
     /// Returns the session state, or `Closed` if the client was dropped.
     pub fn state(&self) -> State {
-        match self.upgrade() {
-            Some(client) => client.state(),
-            None => State::Closed,
-        }
+        self.upgrade().map_or(State::Closed, |client| client.state())
     }
 }
 
@@ -148,13 +145,10 @@ impl Client {
                 }
                 _ => {}
             }
-            state = match wait(&kind.state_changed, state, until) {
-                Some(state) => state,
-                None => {
-                    let timeout = Error::Timeout { waited_ms: wait_ms, maybe_executed: false };
-                    return Err(self.with_security_failure(timeout));
-                }
-            };
+            state = wait(&kind.state_changed, state, until).ok_or_else(|| {
+                let timeout = Error::Timeout { waited_ms: wait_ms, maybe_executed: false };
+                self.with_security_failure(timeout)
+            })?;
         }
     }
 
@@ -242,9 +236,8 @@ impl Client {
         if !parsed.chroot.is_empty() {
             return Err(Error::argument("servers", "a chroot cannot be changed; omit the chroot"));
         }
-        self.shared
-            .handle
-            .set_servers(parsed.hosts.into_iter().map(ResolvedServer::new).collect(), false);
+        let servers = parsed.hosts.into_iter().map(ResolvedServer::new).collect();
+        self.handle().set_servers(servers, false);
         Ok(())
     }
 

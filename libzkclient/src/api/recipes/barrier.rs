@@ -16,7 +16,7 @@ use crate::api::convenience::none_if_missing;
 use crate::coordination::lock_queue::format_id;
 use crate::error::{Error, Result};
 use crate::runtime::clock::random_id;
-use crate::runtime::sync::{Mutex, MutexGuard};
+use crate::runtime::sync::{Mutex, locked};
 
 /// A barrier that blocks clients for as long as its znode exists.
 ///
@@ -166,7 +166,7 @@ impl DoubleBarrier {
     fn join_and_wait(&self, deadline: RetryDeadline) -> Result<bool> {
         // In an outage, this fails before there is anything to clean up.
         create_container(&self.client, &self.dir, deadline)?;
-        *lock_flag(&self.needs_cleanup) = true;
+        *locked(&self.needs_cleanup) = true;
         // The names are fixed, so a retry after a lost reply finds its own znode.
         ensure_znode(&self.client, &self.own, Mode::Ephemeral, deadline)?;
         let ready = self.ready_path();
@@ -215,7 +215,7 @@ impl DoubleBarrier {
     /// Deletes this participant's znode in the background. This happens once per entry, so that a
     /// caller that retries on a full queue cannot grow the queue without limit.
     fn clean_up_later(&self) {
-        if std::mem::take(&mut *lock_flag(&self.needs_cleanup)) {
+        if std::mem::take(&mut *locked(&self.needs_cleanup)) {
             delete_unless_reentered(&self.client, &self.own, &self.needs_cleanup);
         }
     }
@@ -253,7 +253,7 @@ impl DoubleBarrier {
 /// because they would delete the new entry.
 fn delete_unless_reentered(client: &Client, path: &str, needs_cleanup: &Arc<Mutex<bool>>) {
     // The flag stays locked until the request is queued, so a later create follows the delete.
-    let has_reentered = lock_flag(needs_cleanup);
+    let has_reentered = locked(needs_cleanup);
     if *has_reentered {
         return;
     }
@@ -265,8 +265,4 @@ fn delete_unless_reentered(client: &Client, path: &str, needs_cleanup: &Arc<Mute
             delete_unless_reentered(&retry_client, &retry_path, &needs_cleanup);
         }
     });
-}
-
-fn lock_flag(flag: &Mutex<bool>) -> MutexGuard<'_, bool> {
-    flag.lock().expect("the barrier lock should not be poisoned")
 }

@@ -309,10 +309,8 @@ impl Cache {
         let CacheShared { client, root, .. } = &*self.shared;
         client.server_path(path, false)?;
         if !zk_wire::path::is_inside(root, path) {
-            return Err(Error::argument(
-                "path",
-                format!("{path:?} is outside the cache of {root}"),
-            ));
+            let reason = format!("{path:?} is outside the cache of {root}");
+            return Err(Error::argument("path", reason));
         }
         Ok(())
     }
