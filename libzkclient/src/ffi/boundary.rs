@@ -30,10 +30,7 @@ pub(super) fn catch_panic(body: impl FnOnce() -> i32) -> i32 {
 /// `text` must be NULL, or a NUL-terminated string that is valid for `'a`.
 pub(super) unsafe fn str_arg<'a>(name: &'static str, text: *const c_char) -> Result<&'a str> {
     // SAFETY: `optional_str` has the same requirements as this function.
-    match unsafe { optional_str(name, text) }? {
-        Some(text) => Ok(text),
-        None => Err(Error::argument(name, "NULL is not allowed")),
-    }
+    unsafe { optional_str(name, text) }?.ok_or_else(|| Error::argument(name, "NULL is not allowed"))
 }
 
 /// Borrows a string argument that may be NULL. Fails if it is not valid UTF-8.
@@ -63,18 +60,12 @@ pub(super) unsafe fn bytes_arg<'a>(
     length: usize,
 ) -> Result<Option<&'a [u8]>> {
     if data.is_null() {
-        return match length {
-            0 => Ok(None),
-            length => {
-                Err(Error::argument(name, format!("NULL requires a length of 0, not {length}")))
-            }
-        };
+        let reason = || format!("NULL requires a length of 0, not {length}");
+        return if length == 0 { Ok(None) } else { Err(Error::argument(name, reason())) };
     }
     if length > i32::MAX as usize {
-        return Err(Error::argument(
-            name,
-            format!("{length} bytes exceeds the protocol's limit of 2 GiB"),
-        ));
+        let reason = format!("{length} bytes exceeds the protocol's limit of 2 GiB");
+        return Err(Error::argument(name, reason));
     }
 
     // SAFETY: the pointer is not NULL, the length is within the limit for slices, and the caller
@@ -95,10 +86,8 @@ pub(super) unsafe fn array_arg<'a, T>(
         return Ok(&[]);
     }
     if list.is_null() || count > isize::MAX as usize / size_of::<T>().max(1) {
-        return Err(Error::argument(
-            name,
-            format!("the array is NULL, or its count of {count} is too large"),
-        ));
+        let reason = format!("the array is NULL, or its count of {count} is too large");
+        return Err(Error::argument(name, reason));
     }
     // SAFETY: the pointer is not NULL, the length is within the limit for slices, and the caller
     // guarantees that the memory stays valid for `'a`.
@@ -136,6 +125,17 @@ pub(super) unsafe fn read_sized<T: Copy>(
         std::ptr::copy_nonoverlapping(source.cast::<u8>(), target, common_size);
     }
     Ok(value)
+}
+
+/// Stores `value` in an optional output parameter, or discards it if `out` is NULL.
+///
+/// # Safety
+/// `out` must be writable or NULL.
+pub(super) unsafe fn write_output<T>(out: *mut T, value: T) {
+    if !out.is_null() {
+        // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
+        unsafe { out.write(value) };
+    }
 }
 
 /// An owned pointer to the application's callback data.

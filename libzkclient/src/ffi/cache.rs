@@ -4,7 +4,7 @@ use std::ffi::{CString, c_char, c_void};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::boundary::{UserData, ffi_guard, str_arg};
+use super::boundary::{UserData, ffi_guard, str_arg, write_output};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_NOTHING};
 use super::failure::{record_error, record_message};
 use super::objects::{free_object, name_failure, parse_wait, return_object, wait_result_code};
@@ -241,10 +241,8 @@ pub unsafe extern "C" fn zkc_cache_get(
     out: *mut *mut zkc_result_t,
 ) -> i32 {
     with_cache(cache, |cache| {
-        if !out.is_null() {
-            // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
-            unsafe { out.write(std::ptr::null_mut()) };
-        }
+        // SAFETY: the C API requires `out` to be writable or NULL.
+        unsafe { write_output(out, std::ptr::null_mut()) };
         // SAFETY: the C API requires every pointer argument to be valid or NULL.
         let found = match unsafe { str_arg("path", path) }? {
             // A listener may look up the path of every event, including `ZKC_EVENT_SESSION`.

@@ -2,7 +2,8 @@
 
 use std::ffi::{CString, c_char, c_void};
 
-use super::boundary::{UserData, ffi_guard, read_sized, str_arg};
+use super::boundary::{UserData, ffi_guard, read_sized, str_arg, write_output};
+use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_NOTHING, ZKC_OK};
 use super::failure::{record_client_error, record_error};
 use super::registry::{self, ClientEntry, zkc_client_t};
 use super::result::zkc_result_t;
@@ -22,7 +23,7 @@ pub type zkc_completion_fn =
 ///
 /// If you pass NULL instead, the call blocks, uses the handle's timeout, and sets no watch.
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct zkc_call_t {
     /// The size of this struct, which `zkc_call_init` sets.
     pub size: usize,
@@ -50,17 +51,7 @@ pub struct zkc_call_t {
 
 impl zkc_call_t {
     fn defaults() -> zkc_call_t {
-        zkc_call_t {
-            size: size_of::<zkc_call_t>(),
-            timeout_ms: 0,
-            completion: None,
-            user_data: std::ptr::null_mut(),
-            drop: None,
-            watcher: None,
-            watcher_data: std::ptr::null_mut(),
-            watcher_drop: None,
-            ticket: std::ptr::null_mut(),
-        }
+        zkc_call_t { size: size_of::<zkc_call_t>(), ..zkc_call_t::default() }
     }
 }
 
@@ -82,7 +73,7 @@ pub unsafe extern "C" fn zkc_call_init(call: *mut zkc_call_t, size: usize) -> i3
 /// `target` must be NULL or point to `size` writable bytes.
 pub(super) unsafe fn init_sized<T: Copy>(target: *mut T, size: usize, value: T) -> i32 {
     if target.is_null() || size < size_of::<usize>() || size > 4096 {
-        return super::codes::ZKC_BAD_ARGUMENTS;
+        return ZKC_BAD_ARGUMENTS;
     }
 
     let common_size = size.min(size_of::<T>());
@@ -96,7 +87,7 @@ pub(super) unsafe fn init_sized<T: Copy>(target: *mut T, size: usize, value: T) 
         );
         target.cast::<usize>().write(size);
     }
-    super::codes::ZKC_OK
+    ZKC_OK
 }
 
 /// Returns whether an unsigned timeout was computed from a deadline that has passed. The value -1
@@ -141,8 +132,8 @@ pub(super) unsafe fn run_request<'a, R: 'static, E: Encode>(
     handle: *mut zkc_client_t,
     options: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
-    build_call: impl FnOnce(&ClientEntry, bool) -> Result<Call<'a, R, E>>,
     build_result: impl FnOnce(R) -> zkc_result_t + Send + 'static,
+    build_call: impl FnOnce(&ClientEntry, bool) -> Result<Call<'a, R, E>>,
 ) -> i32 {
     let run = |options: &zkc_call_t, owned| {
         let entry = registry::get(handle)?;
@@ -169,7 +160,7 @@ pub(super) unsafe fn run_on_path<'a, R: 'static, E: Encode>(
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
     unsafe {
         let build_call = |_: &ClientEntry, watch| Ok(build_call(str_arg("path", path)?, watch));
-        run_request(handle, options, out, build_call, build_result)
+        run_request(handle, options, out, build_result, build_call)
     }
 }
 
@@ -184,16 +175,14 @@ pub(super) unsafe fn run_with_options(
     run: impl FnOnce(&zkc_call_t, CallUserData) -> Result<Option<zkc_result_t>>,
 ) -> i32 {
     ffi_guard(|| {
-        if !out.is_null() {
-            // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
-            unsafe { out.write(std::ptr::null_mut()) };
-        }
+        // SAFETY: the caller guarantees that `out` is writable or NULL.
+        unsafe { write_output(out, std::ptr::null_mut()) };
 
         // SAFETY: the caller guarantees that each pointer is valid or NULL.
         let options = unsafe { read_sized("call", options, zkc_call_t::defaults()) };
         // Take ownership before anything can fail, so that the user data is also freed on errors.
         match options.and_then(|options| run(&options, CallUserData::new(&options))) {
-            Ok(None) => super::codes::ZKC_OK,
+            Ok(None) => ZKC_OK,
             // SAFETY: the caller guarantees that `out` is writable or NULL.
             Ok(Some(result)) => unsafe { result.return_to_c(out) },
             // SAFETY: the caller guarantees that `out` is writable or NULL.
@@ -280,10 +269,8 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
         // SAFETY: the application provided the callback, and `data` keeps its user data alive.
         unsafe { completion(&result, data.get()) };
     })?;
-    if !options.ticket.is_null() {
-        // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
-        unsafe { options.ticket.write(number) };
-    }
+    // SAFETY: the caller guarantees that `options.ticket` is writable or NULL.
+    unsafe { write_output(options.ticket, number) };
     Ok(None)
 }
 
@@ -293,8 +280,8 @@ unsafe fn start_or_run<R: 'static, E: Encode>(
 pub unsafe extern "C" fn zkc_cancel(client: *mut zkc_client_t, ticket: u64) -> i32 {
     ffi_guard(|| {
         match registry::get(client).and_then(|entry| entry.client.cancel(Ticket(ticket))) {
-            Ok(true) => super::codes::ZKC_OK,
-            Ok(false) => super::codes::ZKC_NOTHING,
+            Ok(true) => ZKC_OK,
+            Ok(false) => ZKC_NOTHING,
             Err(error) => record_error(&error),
         }
     })

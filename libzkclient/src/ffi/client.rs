@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use zk_wire::connect::PASSWORD_BYTES;
 
-use super::boundary::{UserData, catch_panic, ffi_guard, read_sized, str_arg};
+use super::boundary::{UserData, catch_panic, ffi_guard, read_sized, str_arg, write_output};
 use super::call::{has_passed, init_sized, wrap_watcher};
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_INVALID_STATE, ZKC_OK};
 use super::failure::{record_error, truncate};
@@ -28,10 +28,8 @@ unsafe fn open(
     out: *mut *mut zkc_client_t,
     wait: bool,
 ) -> Result<()> {
-    if !out.is_null() {
-        // SAFETY: the pointer is not NULL, so the caller guarantees that it is writable.
-        unsafe { out.write(std::ptr::null_mut()) };
-    }
+    // SAFETY: the caller guarantees that `out` is writable or NULL.
+    unsafe { write_output(out, std::ptr::null_mut()) };
 
     // SAFETY: the caller guarantees that each pointer is valid or NULL.
     let options = unsafe { read_sized("options", options, zkc_options_t::defaults()) }?;
@@ -73,10 +71,8 @@ unsafe fn open(
     let entry = if options.flags & ZKC_OPEN_LOOP == 0 {
         ClientEntry { client: builder.open()?, driver: None }
     } else if wait {
-        return Err(Error::argument(
-            "options.flags",
-            "zkc_connect does not support ZKC_OPEN_LOOP; use zkc_open instead",
-        ));
+        let reason = "zkc_connect does not support ZKC_OPEN_LOOP; use zkc_open instead";
+        return Err(Error::argument("options.flags", reason));
     } else {
         let driver = builder.open_driver()?;
         ClientEntry { client: driver.client().clone(), driver: Some(Mutex::new(driver)) }
@@ -251,19 +247,15 @@ pub unsafe extern "C" fn zkc_session(
 ) -> i32 {
     with_entry(client, |entry| {
         let identity = entry.client.identity();
-        if !id.is_null() {
-            // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
-            unsafe { id.write(identity.id) };
-        }
+        // SAFETY: the C API requires `id` to be writable or NULL.
+        unsafe { write_output(id, identity.id) };
         if !password.is_null() {
             let bytes = identity.password.len().min(PASSWORD_BYTES);
             // SAFETY: `password` is not NULL, so the C API requires it to have 16 writable bytes.
             unsafe { std::ptr::copy_nonoverlapping(identity.password.as_ptr(), password, bytes) };
         }
-        if !timeout_ms.is_null() {
-            // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
-            unsafe { timeout_ms.write(entry.client.session_timeout_ms()) };
-        }
+        // SAFETY: the C API requires `timeout_ms` to be writable or NULL.
+        unsafe { write_output(timeout_ms, entry.client.session_timeout_ms()) };
         ZKC_OK
     })
 }

@@ -77,9 +77,8 @@ pub unsafe extern "C" fn zkc_contender_on_change(
             let chroot = recipe.client().chroot().to_owned();
             recipe.listen(None, move |status| {
                 let message = status.failure_message();
-                report(ContenderState::new(status, &chroot))
-                    .explained(message)
-                    .deliver(callback, &data);
+                let state = ContenderState::new(status, &chroot);
+                report(state).explained(message).deliver(callback, &data);
             })
         })
     }
@@ -133,28 +132,18 @@ pub extern "C" fn zkc_recipe_state_name(state: i32) -> *const c_char {
 /// After a session expiry, this fails unless the handle uses `ZKC_OPEN_RECREATE`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_contender_rejoin(contender: *const zkc_contender_t) -> i32 {
+    let step = |zkc_contender_t(_, path): &_| format!("rejoin {path}");
     // SAFETY: the C API requires the pointer to be NULL or to refer to a live object.
-    unsafe {
-        with_named_object(
-            contender,
-            |zkc_contender_t(_, path)| format!("rejoin {path}"),
-            |contender| contender.0.rejoin(),
-        )
-    }
+    unsafe { with_named_object(contender, step, |contender| contender.0.rejoin()) }
 }
 
 /// Frees the contender like `zkc_contender_free`, but blocks until the server has confirmed the
 /// deletion of its znode. The contender is freed even on failure.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_contender_release(contender: *mut zkc_contender_t) -> i32 {
+    let step = |zkc_contender_t(_, path): &_| format!("release {path}");
     // SAFETY: the C API requires the pointer to be NULL or an object that is freed only once.
-    unsafe {
-        close_named_object(
-            contender,
-            |zkc_contender_t(_, path)| format!("release {path}"),
-            |contender| contender.0.recipe.close(),
-        )
-    }
+    unsafe { close_named_object(contender, step, |contender| contender.0.recipe.close()) }
 }
 
 /// Frees the contender, and leaves the queue or releases the lock in the background. Does nothing

@@ -65,27 +65,16 @@ pub unsafe extern "C" fn zkc_create(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    let mut entries = Vec::new();
+    let entries = &mut Vec::new();
     // SAFETY: the C API requires every pointer argument to be valid or NULL. The request is encoded
     // before this function returns, so no borrow outlives the call.
     unsafe {
-        let entries: &mut Vec<_> = &mut entries;
-        run_request(
-            client,
-            call,
-            out,
-            |entry, _| {
-                *entries = parse_acl(acl, acl_count, entry.client.default_acl())?;
-                let mode = parse_mode(mode, ttl_ms)?;
-                Ok(calls::create(
-                    str_arg("path", path)?,
-                    bytes_arg("data", data, length)?,
-                    entries,
-                    mode,
-                ))
-            },
-            zkc_result_t::with_path,
-        )
+        run_request(client, call, out, zkc_result_t::with_path, |entry, _| {
+            *entries = parse_acl(acl, acl_count, entry.client.default_acl())?;
+            let mode = parse_mode(mode, ttl_ms)?;
+            let path = str_arg("path", path)?;
+            Ok(calls::create(path, bytes_arg("data", data, length)?, entries, mode))
+        })
     }
 }
 
@@ -165,15 +154,9 @@ pub unsafe extern "C" fn zkc_set(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, _| {
-                Ok(calls::set(str_arg("path", path)?, bytes_arg("data", data, length)?, version))
-            },
-            zkc_result_t::with_stat,
-        )
+        run_request(client, call, out, zkc_result_t::with_stat, |_, _| {
+            Ok(calls::set(str_arg("path", path)?, bytes_arg("data", data, length)?, version))
+        })
     }
 }
 
@@ -217,21 +200,14 @@ pub unsafe extern "C" fn zkc_set_acl(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    let mut entries = Vec::new();
+    let entries = &mut Vec::new();
     // SAFETY: the C API requires every pointer argument to be valid or NULL. The request is encoded
     // before this function returns, so no borrow outlives the call.
     unsafe {
-        let entries: &mut Vec<_> = &mut entries;
-        run_request(
-            client,
-            call,
-            out,
-            |entry, _| {
-                *entries = parse_acl(acl, acl_count, entry.client.default_acl())?;
-                Ok(calls::set_acl(str_arg("path", path)?, entries, version))
-            },
-            zkc_result_t::with_stat,
-        )
+        run_request(client, call, out, zkc_result_t::with_stat, |entry, _| {
+            *entries = parse_acl(acl, acl_count, entry.client.default_acl())?;
+            Ok(calls::set_acl(str_arg("path", path)?, entries, version))
+        })
     }
 }
 
@@ -259,13 +235,9 @@ pub unsafe extern "C" fn zkc_ephemerals(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, _| Ok(calls::ephemerals(str_arg("prefix", prefix)?)),
-            zkc_result_t::with_strings,
-        )
+        run_request(client, call, out, zkc_result_t::with_strings, |_, _| {
+            Ok(calls::ephemerals(str_arg("prefix", prefix)?))
+        })
     }
 }
 
@@ -291,7 +263,7 @@ pub unsafe extern "C" fn zkc_who_am_i(
     out: *mut *mut zkc_result_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    unsafe { run_request(client, call, out, |_, _| Ok(calls::who_am_i()), zkc_result_t::with_ids) }
+    unsafe { run_request(client, call, out, zkc_result_t::with_ids, |_, _| Ok(calls::who_am_i())) }
 }
 
 /// Reads the ensemble's membership from `/zookeeper/config`, regardless of the chroot. Use
@@ -304,13 +276,9 @@ pub unsafe extern "C" fn zkc_get_config(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, watch| Ok(calls::get_config(watch)),
-            zkc_result_t::with_data,
-        )
+        run_request(client, call, out, zkc_result_t::with_data, |_, watch| {
+            Ok(calls::get_config(watch))
+        })
     }
 }
 
@@ -329,26 +297,19 @@ pub unsafe extern "C" fn zkc_reconfig(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    let mut request = None;
+    let request: &mut Option<ReconfigRequest<'_>> = &mut None;
     // SAFETY: the C API requires every pointer argument to be valid or NULL. The request is encoded
     // before this function returns, so no borrow outlives the call.
     unsafe {
-        let request: &mut Option<ReconfigRequest<'_>> = &mut request;
-        run_request(
-            client,
-            call,
-            out,
-            |_, _| {
-                let request = request.insert(ReconfigRequest {
-                    joining: optional_str("joining", joining)?.map(Into::into),
-                    leaving: optional_str("leaving", leaving)?.map(Into::into),
-                    members: optional_str("members", members)?.map(Into::into),
-                    config_id: version,
-                });
-                Ok(calls::reconfig(request))
-            },
-            zkc_result_t::with_data,
-        )
+        run_request(client, call, out, zkc_result_t::with_data, |_, _| {
+            let request = request.insert(ReconfigRequest {
+                joining: optional_str("joining", joining)?.map(Into::into),
+                leaving: optional_str("leaving", leaving)?.map(Into::into),
+                members: optional_str("members", members)?.map(Into::into),
+                config_id: version,
+            });
+            Ok(calls::reconfig(request))
+        })
     }
 }
 

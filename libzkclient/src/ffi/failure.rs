@@ -65,8 +65,7 @@ pub(super) fn with_last_error(call: impl FnOnce() -> i32) -> i32 {
 
 /// Truncates `text` to at most `bytes_max` bytes without splitting a character.
 pub(super) fn truncate(text: &str, bytes_max: usize) -> &str {
-    let end = (0..=bytes_max.min(text.len())).rfind(|end| text.is_char_boundary(*end));
-    &text[..end.unwrap_or(0)]
+    &text[..text.floor_char_boundary(bytes_max)]
 }
 
 /// Returns a detailed message for the most recent failed call on this thread. For example, it names

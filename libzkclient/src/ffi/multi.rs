@@ -70,10 +70,8 @@ unsafe fn parse_write<'a>(op: &zkc_op_t, acl: &'a [Acl]) -> Result<Write<'a>> {
         ZKC_OP_SET => Write::Set(path, data()?, op.version),
         ZKC_OP_CHECK => Write::Check(path, op.version),
         other => {
-            return Err(Error::argument(
-                "op.op",
-                format!("zkc_multi does not support operation {other}"),
-            ));
+            let reason = format!("zkc_multi does not support operation {other}");
+            return Err(Error::argument("op.op", reason));
         }
     })
 }
@@ -120,28 +118,20 @@ pub unsafe extern "C" fn zkc_multi(
     // SAFETY: the C API requires every pointer argument to be valid or NULL. The request is encoded
     // before this function returns, so no borrow outlives the call.
     unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |entry, _| {
-                let ops = array_arg("ops", ops, count)?;
-                for op in ops {
-                    let is_create = op.op == ZKC_OP_CREATE;
-                    acls.push(if is_create {
-                        parse_acl(op.acl, op.acl_count, entry.client.default_acl())?
-                    } else {
-                        Vec::new()
-                    });
-                }
-                for (op, acl) in ops.iter().zip(acls.iter()) {
-                    writes.push(parse_write(op, acl)?);
-                }
-                check_writes(&entry.client, writes)?;
-                Ok(multi(writes))
-            },
-            result_builder(ops, count),
-        )
+        run_request(client, call, out, result_builder(ops, count), |entry, _| {
+            let ops = array_arg("ops", ops, count)?;
+            for op in ops {
+                acls.push(match op.op {
+                    ZKC_OP_CREATE => parse_acl(op.acl, op.acl_count, entry.client.default_acl())?,
+                    _ => Vec::new(),
+                });
+            }
+            for (op, acl) in ops.iter().zip(acls.iter()) {
+                writes.push(parse_write(op, acl)?);
+            }
+            check_writes(&entry.client, writes)?;
+            Ok(multi(writes))
+        })
     }
 }
 
@@ -154,32 +144,24 @@ pub unsafe extern "C" fn zkc_multi_read(
     call: *const zkc_call_t,
     out: *mut *mut zkc_result_t,
 ) -> i32 {
-    let mut reads = Vec::new();
-    let reads: &mut Vec<Read<'_>> = &mut reads;
+    let reads: &mut Vec<Read<'_>> = &mut Vec::new();
     // SAFETY: the C API requires every pointer argument to be valid or NULL. The request is encoded
     // before this function returns, so no borrow outlives the call.
     unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |entry, _| {
-                for op in array_arg("ops", ops, count)? {
-                    let path = str_arg("op.path", op.path)?;
-                    reads.push(match op.op {
-                        ZKC_OP_GET => Read::Get(path),
-                        ZKC_OP_CHILDREN => Read::Children(path),
-                        other => {
-                            let reason =
-                                format!("zkc_multi_read does not support operation {other}");
-                            return Err(Error::argument("op.op", reason));
-                        }
-                    });
-                }
-                check_reads(&entry.client, reads)?;
-                Ok(multi_read(reads))
-            },
-            result_builder(ops, count),
-        )
+        run_request(client, call, out, result_builder(ops, count), |entry, _| {
+            for op in array_arg("ops", ops, count)? {
+                let path = str_arg("op.path", op.path)?;
+                reads.push(match op.op {
+                    ZKC_OP_GET => Read::Get(path),
+                    ZKC_OP_CHILDREN => Read::Children(path),
+                    other => {
+                        let reason = format!("zkc_multi_read does not support operation {other}");
+                        return Err(Error::argument("op.op", reason));
+                    }
+                });
+            }
+            check_reads(&entry.client, reads)?;
+            Ok(multi_read(reads))
+        })
     }
 }

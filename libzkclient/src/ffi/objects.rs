@@ -14,10 +14,8 @@ use crate::error::{Error, Result};
 pub(super) fn parse_wait(wait_ms: i64) -> Result<Option<Duration>> {
     match wait_ms {
         -1 => Ok(None),
-        ms => match u64::try_from(ms) {
-            Ok(ms) => Ok(Some(Duration::from_millis(ms))),
-            Err(_) => Err(Error::argument("wait_ms", format!("must be -1 or more, not {ms}"))),
-        },
+        0.. => Ok(Some(Duration::from_millis(wait_ms.cast_unsigned()))),
+        _ => Err(Error::argument("wait_ms", format!("must be -1 or more, not {wait_ms}"))),
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::ffi::{c_char, c_void};
 
-use zk_wire::connect::PASSWORD_BYTES;
 use zk_wire::{Acl, Zxid};
 
 use super::boundary::{ffi_guard, optional_str};
@@ -30,7 +29,7 @@ pub const ZKC_OPEN_ANY_NAME: u32 = 16;
 /// The options for opening a handle. Initialize this struct with `zkc_options_init`. The library
 /// copies its contents, so you do not need to keep it.
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct zkc_options_t {
     /// The size of this struct, which `zkc_options_init` sets.
     pub size: usize,
@@ -107,31 +106,9 @@ impl zkc_options_t {
         let defaults = Settings::default();
         zkc_options_t {
             size: size_of::<zkc_options_t>(),
-            servers: std::ptr::null(),
             session_timeout_ms: defaults.session_timeout_ms,
-            flags: 0,
             call_timeout_ms: defaults.call_timeout_ms,
-            pending_max: 0,
-            queued_bytes_max: 0,
-            session_id: 0,
-            session_password: [0; PASSWORD_BYTES],
-            watcher: None,
-            user_data: std::ptr::null_mut(),
-            drop: None,
-            tls_ca: std::ptr::null(),
-            tls_certificate: std::ptr::null(),
-            tls_key: std::ptr::null(),
-            tls_password: std::ptr::null(),
-            tls_ca_password: std::ptr::null(),
-            sasl_user: std::ptr::null(),
-            sasl_password: std::ptr::null(),
-            kerberos_service: std::ptr::null(),
-            kerberos_keytab: std::ptr::null(),
-            kerberos_principal: std::ptr::null(),
-            default_acl: std::ptr::null(),
-            default_acl_count: 0,
-            connect_timeout_ms: 0,
-            give_up_after_ms: 0,
+            ..zkc_options_t::default()
         }
     }
 }
@@ -223,10 +200,8 @@ unsafe fn read_tls(options: &zkc_options_t) -> Result<Option<Tls>> {
     let source = |name, text| read(name, text).map(|text| text.map(Source::of));
     let Some(ca) = source("options.tls_ca", options.tls_ca)? else {
         if !options.tls_certificate.is_null() || !options.tls_key.is_null() {
-            return Err(Error::argument(
-                "options.tls_ca",
-                "required when a client certificate or key is set",
-            ));
+            let reason = "required when a client certificate or key is set";
+            return Err(Error::argument("options.tls_ca", reason));
         }
         return Ok(None);
     };

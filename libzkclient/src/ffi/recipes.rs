@@ -6,7 +6,7 @@
 use std::ffi::{CString, c_char, c_void};
 use std::time::Duration;
 
-use super::boundary::{UserData, bytes_arg, ffi_guard, str_arg};
+use super::boundary::{UserData, bytes_arg, ffi_guard, str_arg, write_output};
 use super::call::run_blocking;
 use super::codes::{ZKC_BAD_ARGUMENTS, ZKC_OK};
 use super::failure::{record_error, record_failed_step};
@@ -243,14 +243,9 @@ pub unsafe extern "C" fn zkc_held_on_change(
 /// is NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_release(held: *mut zkc_held_t) -> i32 {
+    let step = |held: &zkc_held_t| format!("delete {}", held.lock.path());
     // SAFETY: the C API requires the pointer to be NULL or an object that is freed only once.
-    unsafe {
-        close_named_object(
-            held,
-            |held| format!("delete {}", held.lock.path()),
-            |held| held.lock.recipe.close(),
-        )
-    }
+    unsafe { close_named_object(held, step, |held| held.lock.recipe.close()) }
 }
 
 /// Releases and frees `held` like `zkc_release`, but never waits for a connection. Outside a
@@ -354,10 +349,8 @@ pub unsafe extern "C" fn zkc_claim_data(
 ) -> *const c_void {
     // SAFETY: the C API requires `claim` to be NULL or a claim that has not been freed.
     let data = unsafe { claim.as_ref() }.map(|claim| claim.0.data());
-    if !length.is_null() {
-        // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
-        unsafe { length.write(data.map_or(0, <[u8]>::len)) };
-    }
+    // SAFETY: the C API requires `length` to be writable or NULL.
+    unsafe { write_output(length, data.map_or(0, <[u8]>::len)) };
     data.map_or(std::ptr::null(), |data| data.as_ptr().cast())
 }
 
@@ -408,10 +401,8 @@ pub unsafe extern "C" fn zkc_counter_add(
         let path = unsafe { str_arg("path", path) }?;
         let counter = Counter::new(client, path);
         let sum = if difference == 0 { counter.get()? } else { counter.add(difference)? };
-        if !value.is_null() {
-            // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
-            unsafe { value.write(sum) };
-        }
+        // SAFETY: the C API requires `value` to be writable or NULL.
+        unsafe { write_output(value, sum) };
         Ok(ZKC_OK)
     });
     // SAFETY: the C API requires every pointer argument to be valid or NULL.

@@ -98,15 +98,12 @@ pub unsafe extern "C" fn zkc_registration_set_data(
     data: *const c_void,
     length: usize,
 ) -> i32 {
+    let step = |zkc_registration_t(_, path): &_| format!("set {path}");
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        with_named_object(
-            registration,
-            |zkc_registration_t(_, path)| format!("set {path}"),
-            |registration| {
-                registration.0.set_data(bytes_arg("data", data, length)?.unwrap_or_default())
-            },
-        )
+        with_named_object(registration, step, |registration| {
+            registration.0.set_data(bytes_arg("data", data, length)?.unwrap_or_default())
+        })
     }
 }
 
@@ -114,14 +111,9 @@ pub unsafe extern "C" fn zkc_registration_set_data(
 /// the deletion of its znode. The registration is freed even on failure.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_registration_close(registration: *mut zkc_registration_t) -> i32 {
+    let step = |zkc_registration_t(_, path): &_| format!("delete {path}");
     // SAFETY: the C API requires the pointer to be NULL or an object that is freed only once.
-    unsafe {
-        close_named_object(
-            registration,
-            |zkc_registration_t(_, path)| format!("delete {path}"),
-            |registration| registration.0.recipe.close(),
-        )
-    }
+    unsafe { close_named_object(registration, step, |registration| registration.0.recipe.close()) }
 }
 
 /// Frees the registration, and deletes its znode in the background. Does nothing if `registration`

@@ -4,10 +4,11 @@ use std::ffi::{CString, c_char, c_void};
 
 use zk_wire::{Acl, Op, Stat};
 
+use super::boundary::write_output;
 use super::codes::{self, ZKC_OK, ZKC_RUNTIME_INCONSISTENCY, zkc_strerror};
 use super::failure::record_message;
 use super::string_list::CStringList;
-use super::types::zkc_stat_t;
+use super::types::{zkc_acl_t, zkc_stat_t};
 use crate::api::calls::Data;
 use crate::api::client::WeakClient;
 use crate::api::multi::Outcome;
@@ -200,13 +201,8 @@ pub unsafe extern "C" fn zkc_result_code(result: *const zkc_result_t) -> i32 {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zkc_result_message(result: *const zkc_result_t) -> *const c_char {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
-    match unsafe { result.as_ref() } {
-        Some(result) => match &result.message {
-            Some(message) => message.as_ptr(),
-            None => zkc_strerror(result.code),
-        },
-        None => c"no result".as_ptr(),
-    }
+    let Some(result) = (unsafe { result.as_ref() }) else { return c"no result".as_ptr() };
+    result.message.as_ref().map_or_else(|| zkc_strerror(result.code), |message| message.as_ptr())
 }
 
 /// Returns 1 if the call failed but the server may still have executed it, and 0 otherwise.
@@ -234,10 +230,8 @@ pub unsafe extern "C" fn zkc_result_data(
 ) -> *const c_void {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     let data = unsafe { result.as_ref() }.and_then(|result| result.data.as_ref());
-    if !length.is_null() {
-        // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
-        unsafe { length.write(data.map_or(0, Vec::len)) };
-    }
+    // SAFETY: the C API requires `length` to be writable or NULL.
+    unsafe { write_output(length, data.map_or(0, Vec::len)) };
     data.map_or(std::ptr::null(), |data| data.as_ptr().cast())
 }
 
@@ -273,14 +267,13 @@ pub unsafe extern "C" fn zkc_result_string(
 pub unsafe extern "C" fn zkc_result_acl(
     result: *const zkc_result_t,
     index: usize,
-    out: *mut super::types::zkc_acl_t,
+    out: *mut zkc_acl_t,
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     let entry = unsafe { result.as_ref() }.and_then(|result| result.acl.get(index));
     match entry {
         Some((perms, scheme, id)) if !out.is_null() => {
-            let entry =
-                super::types::zkc_acl_t { perms: *perms, scheme: scheme.as_ptr(), id: id.as_ptr() };
+            let entry = zkc_acl_t { perms: *perms, scheme: scheme.as_ptr(), id: id.as_ptr() };
             // SAFETY: the pointer is not NULL, so the C API requires it to be writable.
             unsafe { out.write(entry) };
             ZKC_OK

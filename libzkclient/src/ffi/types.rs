@@ -175,14 +175,10 @@ pub(super) unsafe fn parse_acl(
         return Err(Error::argument("acl", "must not be empty; pass NULL to use the default ACL"));
     }
 
-    entries
-        .iter()
-        .map(|entry| {
-            // SAFETY: the caller guarantees that each pointer is valid or NULL.
-            let scheme = unsafe { boundary::str_arg("acl.scheme", entry.scheme) }?;
-            // SAFETY: the caller guarantees that each pointer is valid or NULL.
-            let id = unsafe { boundary::str_arg("acl.id", entry.id) }?;
-            Ok(Acl::new(entry.perms, scheme, id))
-        })
-        .collect()
+    // SAFETY: the caller guarantees that each pointer is valid or NULL.
+    let read = |name, text: *const c_char| unsafe { boundary::str_arg(name, text) };
+    let parse = |&zkc_acl_t { perms, scheme, id }| {
+        Ok(Acl::new(perms, read("acl.scheme", scheme)?, read("acl.id", id)?))
+    };
+    entries.iter().map(parse).collect()
 }

@@ -37,26 +37,20 @@ pub unsafe extern "C" fn zkc_add_watch(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, has_watcher| {
-                if !has_watcher {
-                    return Err(Error::argument(
-                        "call.watcher",
-                        "a watcher is required to add a watch",
-                    ));
-                }
-                let mode = match mode {
-                    ZKC_WATCH_PERSISTENT => AddWatchMode::Persistent,
-                    ZKC_WATCH_RECURSIVE => AddWatchMode::PersistentRecursive,
-                    other => return Err(Error::argument("mode", format!("unknown value {other}"))),
-                };
-                Ok(calls::add_watch(str_arg("path", path)?, mode))
-            },
-            zkc_result_t::empty,
-        )
+        run_request(client, call, out, zkc_result_t::empty, |_, has_watcher| {
+            if !has_watcher {
+                return Err(Error::argument(
+                    "call.watcher",
+                    "a watcher is required to add a watch",
+                ));
+            }
+            let mode = match mode {
+                ZKC_WATCH_PERSISTENT => AddWatchMode::Persistent,
+                ZKC_WATCH_RECURSIVE => AddWatchMode::PersistentRecursive,
+                other => return Err(Error::argument("mode", format!("unknown value {other}"))),
+            };
+            Ok(calls::add_watch(str_arg("path", path)?, mode))
+        })
     }
 }
 
@@ -86,13 +80,9 @@ pub unsafe extern "C" fn zkc_remove_watches(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, _| Ok(calls::remove_watches(str_arg("path", path)?, parse_watcher_type(kind)?)),
-            zkc_result_t::empty,
-        )
+        run_request(client, call, out, zkc_result_t::empty, |_, _| {
+            Ok(calls::remove_watches(str_arg("path", path)?, parse_watcher_type(kind)?))
+        })
     }
 }
 
@@ -108,12 +98,8 @@ pub unsafe extern "C" fn zkc_check_watches(
 ) -> i32 {
     // SAFETY: the C API requires every pointer argument to be valid or NULL.
     unsafe {
-        run_request(
-            client,
-            call,
-            out,
-            |_, _| Ok(calls::check_watches(str_arg("path", path)?, parse_watcher_type(kind)?)),
-            zkc_result_t::empty,
-        )
+        run_request(client, call, out, zkc_result_t::empty, |_, _| {
+            Ok(calls::check_watches(str_arg("path", path)?, parse_watcher_type(kind)?))
+        })
     }
 }
