@@ -39,8 +39,7 @@ export! {
         completion: Option<StringFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        let value = (value, length);
-        let create = CreateArgs { path, value, acl, mode, ttl: -1, wants_stat: false };
+        let create = CreateArgs { path, value, length, acl, mode, ttl: -1, wants_stat: false };
         call(zh, completion, data, CompletionFn::String, |zoo| request::create(zoo, &create))
     }
 
@@ -56,8 +55,7 @@ export! {
         completion: Option<StringFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        let value = (value, length);
-        let create = CreateArgs { path, value, acl, mode, ttl, wants_stat: false };
+        let create = CreateArgs { path, value, length, acl, mode, ttl, wants_stat: false };
         call(zh, completion, data, CompletionFn::String, |zoo| request::create(zoo, &create))
     }
 
@@ -72,8 +70,7 @@ export! {
         completion: Option<StringStatFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        let value = (value, length);
-        let create = CreateArgs { path, value, acl, mode, ttl: -1, wants_stat: true };
+        let create = CreateArgs { path, value, length, acl, mode, ttl: -1, wants_stat: true };
         call(zh, completion, data, CompletionFn::StringStat, |zoo| request::create(zoo, &create))
     }
 
@@ -89,8 +86,7 @@ export! {
         completion: Option<StringStatFn>,
         data: *const c_void,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        let value = (value, length);
-        let create = CreateArgs { path, value, acl, mode, ttl, wants_stat: true };
+        let create = CreateArgs { path, value, length, acl, mode, ttl, wants_stat: true };
         call(zh, completion, data, CompletionFn::StringStat, |zoo| request::create(zoo, &create))
     }
 

@@ -132,8 +132,7 @@ export! {
         buffer: *mut c_char,
         size: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        let value = (value, length);
-        let args = CreateArgs { path, value, acl, mode, ttl: -1, wants_stat: false };
+        let args = CreateArgs { path, value, length, acl, mode, ttl: -1, wants_stat: false };
         create(zh, &args, (buffer, size), std::ptr::null_mut())
     }
 
@@ -149,8 +148,7 @@ export! {
         buffer: *mut c_char,
         size: c_int,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        let value = (value, length);
-        let args = CreateArgs { path, value, acl, mode, ttl, wants_stat: false };
+        let args = CreateArgs { path, value, length, acl, mode, ttl, wants_stat: false };
         create(zh, &args, (buffer, size), std::ptr::null_mut())
     }
 
@@ -166,8 +164,7 @@ export! {
         size: c_int,
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        let value = (value, length);
-        let args = CreateArgs { path, value, acl, mode, ttl: -1, wants_stat: true };
+        let args = CreateArgs { path, value, length, acl, mode, ttl: -1, wants_stat: true };
         create(zh, &args, (buffer, size), stat)
     }
 
@@ -184,8 +181,7 @@ export! {
         size: c_int,
         stat: *mut Stat,
     ) -> c_int [rc::SYSTEM_ERROR] {
-        let value = (value, length);
-        let args = CreateArgs { path, value, acl, mode, ttl, wants_stat: true };
+        let args = CreateArgs { path, value, length, acl, mode, ttl, wants_stat: true };
         create(zh, &args, (buffer, size), stat)
     }
 

@@ -153,9 +153,7 @@ pub fn deliver(handle: *const ZHandle, chroot: &[u8], job: CallbackJob) {
                 (watcher.function)(handle, kind, state, path.as_ptr(), watcher.context);
             }
         }
-        CallbackJob::Completion { call, rc, body } => {
-            complete(chroot, call, rc, &body);
-        }
+        CallbackJob::Completion { call, rc, body } => complete(chroot, call, rc, &body),
     }
 }
 
@@ -197,18 +195,9 @@ fn complete(chroot: &[u8], call: CompletionCallback, rc: c_int, body: &[u8]) {
                 Err(rc) => function(rc, null(), null(), data),
             }
         }
-        CompletionFn::Strings(_) | CompletionFn::StringsStat(_) | CompletionFn::Acl(_) => {
-            complete_vector(call, rc, &mut reader);
-        }
-    }
-}
 
-/// Invokes a completion that takes a string vector or an ACL vector, and then frees the vector.
-fn complete_vector(call: CompletionCallback, rc: c_int, reader: &mut Reader<'_>) {
-    let data = call.data;
-    match call.function {
         CompletionFn::Strings(function) => {
-            match decode_reply(rc, || memory::decode_string_vector(reader)) {
+            match decode_reply(rc, || memory::decode_string_vector(&mut reader)) {
                 Ok(mut strings) => {
                     function(rc, &strings, data);
                     memory::free_strings(&mut strings);
@@ -217,9 +206,9 @@ fn complete_vector(call: CompletionCallback, rc: c_int, reader: &mut Reader<'_>)
             }
         }
         CompletionFn::StringsStat(function) => {
-            match decode_reply(rc, || memory::decode_string_vector(reader)) {
+            match decode_reply(rc, || memory::decode_string_vector(&mut reader)) {
                 Ok(mut strings) => {
-                    match memory::decode_stat(reader) {
+                    match memory::decode_stat(&mut reader) {
                         Some(stat) => function(rc, &strings, &stat, data),
                         None => function(rc::MARSHALLING_ERROR, null(), null(), data),
                     }
@@ -228,18 +217,18 @@ fn complete_vector(call: CompletionCallback, rc: c_int, reader: &mut Reader<'_>)
                 Err(rc) => function(rc, null(), null(), data),
             }
         }
-        CompletionFn::Acl(function) => match decode_reply(rc, || memory::decode_acl_vector(reader))
-        {
-            Ok(mut acl) => {
-                match memory::decode_stat(reader) {
-                    Some(mut stat) => function(rc, &mut acl, &mut stat, data),
-                    None => function(rc::MARSHALLING_ERROR, null_mut(), null_mut(), data),
+        CompletionFn::Acl(function) => {
+            match decode_reply(rc, || memory::decode_acl_vector(&mut reader)) {
+                Ok(mut acl) => {
+                    match memory::decode_stat(&mut reader) {
+                        Some(mut stat) => function(rc, &mut acl, &mut stat, data),
+                        None => function(rc::MARSHALLING_ERROR, null_mut(), null_mut(), data),
+                    }
+                    memory::free_acl(&mut acl);
                 }
-                memory::free_acl(&mut acl);
+                Err(rc) => function(rc, null_mut(), null_mut(), data),
             }
-            Err(rc) => function(rc, null_mut(), null_mut(), data),
-        },
-        _ => {}
+        }
     }
 }
 

@@ -73,26 +73,13 @@ pub fn stream() -> *mut libc::FILE {
     unsafe { stderr }
 }
 
-/// A log message that is deferred until no lock is held, because a log callback may call back into
-/// the library.
-#[derive(Debug)]
-pub struct LogLine {
-    /// The log level, such as [`ERROR`].
-    pub level: c_int,
-    /// The source line that produced the message.
-    pub line: u32,
-    /// The function that produced the message, using its C name if it has one.
-    pub function: &'static str,
-    /// The message, without the timestamp and other prefixes.
-    pub text: String,
-}
-
-/// Writes deferred messages to `callback`, or to the log stream if there is no callback.
-pub fn write_all(callback: Option<LogFn>, lines: Vec<LogLine>) {
-    for line in lines {
-        let text = line.text.as_bytes();
-        write(callback, line.level, line.line as c_int, line.function.as_bytes(), text);
-    }
+/// Writes one of the library's own messages. `function` names the function of ZooKeeper's client
+/// that logs the same event.
+///
+/// The message is written regardless of the log level. Call this only while no lock is held,
+/// because a log callback may call back into the library.
+pub fn message(callback: Option<LogFn>, level: c_int, line: u32, function: &str, text: &str) {
+    write(callback, level, line as c_int, function.as_bytes(), text.as_bytes());
 }
 
 /// Writes a line, regardless of the log level.
@@ -127,8 +114,7 @@ fn write_stream(line: Vec<u8>) {
 fn write_prefix(out: &mut Vec<u8>, level: c_int, line: c_int, function: &[u8]) {
     use std::io::Write as _;
 
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    let now = now.unwrap_or_default();
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
     let seconds = now.as_secs() as libc::time_t;
     // SAFETY: an all-zero `tm` is valid.
     let mut time: libc::tm = unsafe { std::mem::zeroed() };

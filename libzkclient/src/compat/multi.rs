@@ -6,18 +6,11 @@ use std::ffi::{c_char, c_int};
 use std::ptr::null_mut;
 
 use zk_wire::multi::{encode_end, encode_header};
-use zk_wire::{Reader, Writer};
+use zk_wire::{Op, Reader, Writer};
 
 use super::abi::*;
 use super::memory;
 use super::paths;
-
-const CREATE: c_int = 1;
-const DELETE: c_int = 2;
-const SET_DATA: c_int = 5;
-const CHECK: c_int = 13;
-const CREATE2: c_int = 15;
-const CREATE_CONTAINER: c_int = 19;
 
 /// The application's output buffer for one operation.
 #[derive(Clone, Copy, Debug)]
@@ -57,8 +50,8 @@ pub fn encode(
 }
 
 fn encode_operation(chroot: &[u8], op: &ZooOp, out: &mut Vec<u8>) -> Result<OpOutput, c_int> {
-    match op.kind {
-        CREATE | CREATE_CONTAINER => {
+    match Op(op.kind) {
+        Op::CREATE | Op::CREATE_CONTAINER => {
             // SAFETY: `op.kind` selects this union member, and every bit pattern is valid for it.
             let op = unsafe { op.branch.create };
             let path = paths::server_path(chroot, memory::c_str(op.path), is_sequential(op.flags))?;
@@ -68,14 +61,14 @@ fn encode_operation(chroot: &[u8], op: &ZooOp, out: &mut Vec<u8>) -> Result<OpOu
             out.put_int(op.flags);
             Ok(OpOutput::Path(op.buf, op.buflen))
         }
-        DELETE | CHECK => {
+        Op::DELETE | Op::CHECK => {
             // SAFETY: `op.kind` selects this union member, and every bit pattern is valid for it.
             let op = unsafe { op.branch.version };
             out.put_buffer(Some(&paths::server_path(chroot, memory::c_str(op.path), false)?));
             out.put_int(op.version);
             Ok(OpOutput::Nothing)
         }
-        SET_DATA => {
+        Op::SET_DATA => {
             // SAFETY: `op.kind` selects this union member, and every bit pattern is valid for it.
             let op = unsafe { op.branch.set };
             out.put_buffer(Some(&paths::server_path(chroot, memory::c_str(op.path), false)?));
@@ -119,10 +112,10 @@ fn write_results(multi: &MultiOutputs, chroot: &[u8], body: &[u8]) -> Option<c_i
     let mut reader = Reader::new(body);
     let mut first_error = rc::OK;
     for (index, target) in multi.targets.iter().enumerate() {
-        let kind = reader.int("type").ok()?;
+        let kind = Op(reader.int("type").ok()?);
         let _done = reader.boolean("done").ok()?;
         let _err = reader.int("err").ok()?;
-        if kind == -1 {
+        if kind == Op::ERROR {
             let err = reader.int("error").ok()?;
             write_error(multi, index, err);
             if first_error == rc::OK && err != rc::OK && err != rc::RUNTIME_INCONSISTENCY {
@@ -134,21 +127,21 @@ fn write_results(multi: &MultiOutputs, chroot: &[u8], body: &[u8]) -> Option<c_i
         let mut result =
             ZooOpResult { err: rc::OK, value: null_mut(), valuelen: 0, stat: null_mut() };
         match (kind, target) {
-            (CREATE | CREATE2 | CREATE_CONTAINER, OpOutput::Path(buffer, size)) => {
+            (Op::CREATE | Op::CREATE2 | Op::CREATE_CONTAINER, OpOutput::Path(buffer, size)) => {
                 let path = paths::decode(chroot, &mut reader)?;
                 // Servers reply to `createContainer` with a `create2` result.
-                if kind == CREATE2 {
+                if kind == Op::CREATE2 {
                     memory::decode_stat(&mut reader)?;
                 }
                 memory::put_text(*buffer, *size, path.as_bytes());
                 result.value = *buffer;
                 result.valuelen = *size;
             }
-            (SET_DATA, OpOutput::Stat(stat)) => {
+            (Op::SET_DATA, OpOutput::Stat(stat)) => {
                 memory::put(*stat, memory::decode_stat(&mut reader)?);
                 result.stat = *stat;
             }
-            (DELETE | CHECK, OpOutput::Nothing) => {}
+            (Op::DELETE | Op::CHECK, OpOutput::Nothing) => {}
             _ => return None,
         }
         memory::put(multi.results.wrapping_add(index), result);

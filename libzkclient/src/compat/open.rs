@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use zk_wire::Zxid;
 
 use super::abi::{self, ClientId, LogFn, WatcherFn};
-use super::log::{self, LogLine};
+use super::log::{self};
 use super::secure::{self, SaslParameters};
 use crate::runtime::resolver::{self, ResolvedServer};
 use crate::runtime::security::ClientSecurity;
@@ -58,9 +58,7 @@ pub fn security(settings: &InitArguments<'_>) -> Result<ClientSecurity, c_int> {
         ClientSecurity::open(tls.as_ref(), sasl.as_ref()).map_err(|error| error.to_string())
     });
     opened.map_err(|text| {
-        let function = "zookeeper_init_internal";
-        let line = LogLine { level: log::ERROR, line: line!(), function, text };
-        log::write_all(settings.log, vec![line]);
+        log::message(settings.log, log::ERROR, line!(), "zookeeper_init_internal", &text);
         libc::EINVAL
     })
 }
@@ -73,8 +71,7 @@ pub fn config(settings: &InitArguments<'_>) -> SessionConfig {
             Identity { id: id.client_id, password: id.passwd.to_vec(), last_zxid: Zxid::ZERO }
         }
     };
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    let now = now.unwrap_or_default();
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
     SessionConfig {
         timeout_ms: settings.timeout_ms,
         identity,
@@ -127,13 +124,9 @@ pub fn say_hello(settings: &InitArguments<'_>, host: &[u8]) {
         return;
     }
 
-    let mut lines = Vec::new();
-    let mut add_line = |function, text| {
-        lines.push(LogLine { level: log::INFO, line: line!(), function, text });
-    };
     if settings.flags & abi::FLAG_NO_LOG_CLIENTENV == 0 {
         for text in log::environment() {
-            add_line("log_env", text.clone());
+            log::message(settings.log, log::INFO, line!(), "log_env", text);
         }
     }
 
@@ -141,13 +134,10 @@ pub fn say_hello(settings: &InitArguments<'_>, host: &[u8]) {
     let password = if settings.id.is_some() { "<hidden>" } else { "<null>" };
     let watcher = settings.watcher.map_or(0, |watcher| watcher as usize);
     let host = String::from_utf8_lossy(host);
-    add_line(
-        "zookeeper_init_internal",
-        format!(
-            "Initiating client connection, host={host} sessionTimeout={} watcher={watcher:#x} \
+    let text = format!(
+        "Initiating client connection, host={host} sessionTimeout={} watcher={watcher:#x} \
              sessionId={id:#x} sessionPasswd={password} context={:p} flags={}",
-            settings.timeout_ms, settings.context, settings.flags
-        ),
+        settings.timeout_ms, settings.context, settings.flags
     );
-    log::write_all(settings.log, lines);
+    log::message(settings.log, log::INFO, line!(), "zookeeper_init_internal", &text);
 }

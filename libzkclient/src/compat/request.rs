@@ -55,10 +55,8 @@ impl EncodedRequest {
         function: CompletionFn,
         data: *const c_void,
     ) -> c_int {
-        match self.send(zoo, ReplyRecipient::Callback(CompletionCallback { function, data })) {
-            Ok(()) => rc::OK,
-            Err(code) => code,
-        }
+        let recipient = ReplyRecipient::Callback(CompletionCallback { function, data });
+        self.send(zoo, recipient).err().unwrap_or(rc::OK)
     }
 
     /// Sends the request and blocks until the reply arrives. Returns its result code and body.
@@ -90,7 +88,7 @@ impl EncodedRequest {
         let body = self.body;
         if log::enabled(log::DEBUG) {
             let text = format!("Sending a request of {} bytes", body.len());
-            zoo.say(log::DEBUG, line!(), c_function_name(self.op), text);
+            log::message(zoo.log(), log::DEBUG, line!(), c_function_name(self.op), &text);
         }
 
         match zoo.core().submit(self.op, |out| out.extend_from_slice(&body), options, done) {
@@ -137,7 +135,8 @@ pub fn default_watcher(zoo: &CompatClient, watch: c_int) -> Option<WatcherCallba
 pub struct CreateArgs {
     pub path: *const c_char,
     /// The data and its size in bytes. A size of -1 means null data.
-    pub value: (*const c_char, c_int),
+    pub value: *const c_char,
+    pub length: c_int,
     pub acl: *const AclVector,
     /// The create mode, such as `ZOO_EPHEMERAL`.
     pub mode: c_int,
@@ -167,7 +166,7 @@ pub fn create(zoo: &CompatClient, create: &CreateArgs) -> EncodeResult {
     };
 
     let mut request = EncodedRequest::of_path(op, &path);
-    request.body.put_buffer(memory::bytes(create.value.0, create.value.1));
+    request.body.put_buffer(memory::bytes(create.value, create.length));
     memory::encode_acl(create.acl, &mut request.body);
     request.body.put_int(create.mode);
     if has_ttl {

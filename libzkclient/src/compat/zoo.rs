@@ -17,7 +17,7 @@ use super::completion::{
     ReplyRecipient, WatchSelector, WatcherCallback,
 };
 use super::engine::{ExternalLoop, IoEngine};
-use super::log::{self, LogLine};
+use super::log::{self};
 use super::open::{self, InitArguments};
 use super::paths;
 use crate::error::Error;
@@ -76,7 +76,7 @@ impl ApiFrontend for CompatFrontend {
         if let Some(zoo) = self.zoo.upgrade()
             && log::enabled(log::WARN)
         {
-            zoo.say(log::WARN, line!(), "check_events", reason.to_owned());
+            log::message(zoo.log(), log::WARN, line!(), "check_events", reason);
         }
     }
 
@@ -286,11 +286,6 @@ impl CompatClient {
         })
     }
 
-    /// Writes a message to the handle's log, regardless of the log level.
-    pub fn say(&self, level: c_int, line: u32, function: &'static str, text: String) {
-        log::write_all(self.log(), vec![LogLine { level, line, function, text }]);
-    }
-
     /// Delivers replies and events. Blocked callers are woken immediately, and callbacks are
     /// queued.
     fn deliver(
@@ -377,12 +372,8 @@ impl CompatClient {
         let default = self.default_watcher();
         watchers.retain(|watcher| *watcher != default);
         watchers.push(default);
-        Some(CallbackJob::Event {
-            kind: abi::SESSION_EVENT,
-            state: state as c_int,
-            path: CString::default(),
-            watchers,
-        })
+        let path = CString::default();
+        Some(CallbackJob::Event { kind: abi::SESSION_EVENT, state: state as c_int, path, watchers })
     }
 
     fn log_state(&self, state: State) {
@@ -403,16 +394,13 @@ impl CompatClient {
             State::Connecting => "connection to the server is lost".to_owned(),
             state => format!("session {id:#x}: {state}"),
         };
-        self.say(level, line!(), "check_events", text);
+        log::message(self.log(), level, line!(), "check_events", &text);
     }
 
     /// Queues a completion that needs no reply from the server.
     pub fn call_later(self: &Arc<CompatClient>, function: CompletionFn, data: *const c_void) {
-        let job = CallbackJob::Completion {
-            call: CompletionCallback { function, data },
-            rc: rc::OK,
-            body: Vec::new(),
-        };
+        let call = CompletionCallback { function, data };
+        let job = CallbackJob::Completion { call, rc: rc::OK, body: Vec::new() };
         match &self.engine {
             IoEngine::Threads { lane, .. } => {
                 let zoo = self.clone();
@@ -461,7 +449,8 @@ impl CompatClient {
 
         if log::enabled(log::DEBUG) {
             let id = zoo.core().with(|session| session.identity().id);
-            zoo.say(log::DEBUG, line!(), "zookeeper_close", format!("Closing session {id:#x}"));
+            let text = format!("Closing session {id:#x}");
+            log::message(zoo.log(), log::DEBUG, line!(), "zookeeper_close", &text);
         }
         match &zoo.engine {
             IoEngine::Threads { .. } if zoo.in_callback() => zoo.end_session(),
