@@ -88,12 +88,8 @@ pub struct WorkspaceBuilder {
 impl WorkspaceBuilder {
     /// Returns the builder for this machine.
     pub fn host(root: &Path, target: &Path) -> WorkspaceBuilder {
-        WorkspaceBuilder {
-            root: root.to_owned(),
-            target: target.to_owned(),
-            toolchain: Toolchain::Host,
-            no_build: false,
-        }
+        let (root, target) = (root.to_owned(), target.to_owned());
+        WorkspaceBuilder { root, target, toolchain: Toolchain::Host, no_build: false }
     }
 
     /// Builds and checks the packaged programs, and returns their directory.

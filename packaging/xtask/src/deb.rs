@@ -41,7 +41,7 @@ pub fn make(
 fn prepare(builder: &WorkspaceBuilder, changelog: &Changelog, source: &Path) -> Result<(), String> {
     let root = &builder.root;
     let debian = source.join("debian");
-    for file in stage::files(&root.join("packaging/deb"))? {
+    for file in host::files(&root.join("packaging/deb"))? {
         let to = debian.join(file.file_name().unwrap_or_default());
         host::copy(&file, &to)?;
     }
@@ -56,11 +56,9 @@ fn prepare(builder: &WorkspaceBuilder, changelog: &Changelog, source: &Path) -> 
     let copyright = host::read(&debian.join("copyright"))?;
     let linked = crates::linked([builder])?;
     for (package, name) in crates::by_package(DEVELOPMENT_PACKAGE) {
-        let third_party_notice = licences::third_party_notice(&linked, name, true)?;
-        host::write(
-            &debian.join(format!("{package}.copyright")),
-            &format!("{copyright}\n{third_party_notice}"),
-        )?;
+        let notice = licences::third_party_notice(&linked, name, true)?;
+        let file = debian.join(format!("{package}.copyright"));
+        host::write(&file, &format!("{copyright}\n{notice}"))?;
     }
     let multiarch = match builder.toolchain.release_architecture() {
         Some(architecture) => architecture.multiarch(),

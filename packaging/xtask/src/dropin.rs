@@ -97,11 +97,8 @@ fn compile(
 
 /// Returns the symbols to export. The single-threaded library has no blocking calls.
 fn exported(symbols: &str, threads: bool) -> Vec<&str> {
-    let lines = library::parse_symbols(symbols).into_iter();
-    lines
-        .filter_map(|line| match line.strip_prefix("mt ") {
-            Some(name) => threads.then_some(name),
-            None => Some(line),
-        })
-        .collect()
+    let lines = library::parse_symbols(symbols)
+        .into_iter()
+        .filter(|line| threads || !line.starts_with("mt "));
+    lines.map(|line| line.strip_prefix("mt ").unwrap_or(line)).collect()
 }

@@ -87,11 +87,8 @@ pub fn check_baseline(file: &Path) -> Result<(), String> {
     if missing.is_empty() {
         return Ok(());
     }
-    Err(format!(
-        "{} must run with glibc {GLIBC_BASELINE}, but needs {}",
-        file.display(),
-        missing.join(", ")
-    ))
+    let missing = missing.join(", ");
+    Err(format!("{} must run with glibc {GLIBC_BASELINE}, but needs {missing}", file.display()))
 }
 
 /// Returns the ELF files below a directory, without following symbolic links.

@@ -75,6 +75,22 @@ pub fn absolute(path: &Path) -> Result<PathBuf, String> {
     std::path::absolute(path).map_err(|error| format!("{}: {error}", path.display()))
 }
 
+/// Returns the regular files in a directory, sorted by name.
+pub fn files(folder: &Path) -> Result<Vec<PathBuf>, String> {
+    let entries = std::fs::read_dir(folder).map_err(|e| format!("{}: {e}", folder.display()))?;
+    let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
+    files.retain(|file| file.is_file());
+    files.sort();
+    Ok(files)
+}
+
+/// Returns the files in a directory that have the extension `kind`, sorted by name.
+pub fn files_of_kind(folder: &Path, kind: &str) -> Result<Vec<PathBuf>, String> {
+    let mut found = files(folder)?;
+    found.retain(|file| file.extension().is_some_and(|extension| extension == kind));
+    Ok(found)
+}
+
 /// Returns everything below a directory in sorted order, without following symbolic links.
 pub fn entries_below(directory: &Path) -> Result<Vec<PathBuf>, String> {
     let describe = |error| format!("{}: {error}", directory.display());

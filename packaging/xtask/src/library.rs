@@ -75,9 +75,8 @@ impl LibrarySpec<'_> {
         let library = out.join(format!("lib{}.a", self.name));
         // `ar` would add to an existing archive.
         let _ = std::fs::remove_file(&library);
-        host::run(
-            Command::new(self.toolchain.c_tool("ar")).arg("rcsD").arg(&library).arg(&combined),
-        )
+        let mut ar = Command::new(self.toolchain.c_tool("ar"));
+        host::run(ar.arg("rcsD").arg(&library).arg(&combined))
     }
 
     /// Returns the linker version script that limits the exported symbols.

@@ -82,12 +82,10 @@ fn source_directory(linked: &LinkedCrate) -> Result<PathBuf, String> {
 
 /// Returns the license texts in a crate's directory, preferring MIT if the crate offers a choice.
 fn license_texts(folder: &Path, omit_apache: bool) -> Result<Vec<String>, String> {
-    let entries = std::fs::read_dir(folder).map_err(|e| format!("{}: {e}", folder.display()))?;
-    let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
-    files.sort();
+    let mut files = host::files(folder)?;
     let name_contains = |words: &[&str], file: &Path| {
         let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-        words.iter().any(|word| name.contains(word)) && file.is_file()
+        words.iter().any(|word| name.contains(word))
     };
     let all = ["license", "licence", "copying", "unlicense", "copyright", "notice"];
     files.retain(|file| name_contains(&all, file));

@@ -113,12 +113,9 @@ fn target(root: &Path) -> PathBuf {
 }
 
 fn sim(count: u64, first: u64, builder: &WorkspaceBuilder) -> Result<(), String> {
-    run(builder
-        .toolchain
-        .cargo("run")
-        .args(["--quiet", "--profile", "sim", "-p", "zk-tests", "--", "sim"])
-        .args(["-j", "2", &first.to_string(), &count.to_string()])
-        .current_dir(&builder.root))
+    let mut cargo = builder.toolchain.cargo("run");
+    cargo.args(["--quiet", "--profile", "sim", "-p", "zk-tests", "--", "sim"]);
+    run(cargo.args(["-j", "2", &first.to_string(), &count.to_string()]).current_dir(&builder.root))
 }
 
 fn faults(arguments: &[String], builder: &WorkspaceBuilder) -> Result<(), String> {
@@ -135,11 +132,8 @@ const ENSEMBLE_ZNODES_MAX: u64 = 100_000;
 
 fn soak(seconds: u64, znodes: u64, builder: &WorkspaceBuilder) -> Result<(), String> {
     let built = builder.programs()?;
-    run(builder
-        .toolchain
-        .cargo("build")
-        .args(["--quiet", "-p", "zk-tests"])
-        .current_dir(&builder.root))?;
+    let mut cargo = builder.toolchain.cargo("build");
+    run(cargo.args(["--quiet", "-p", "zk-tests"]).current_dir(&builder.root))?;
     for (servers, znodes) in [("1", znodes), ("3", znodes.min(ENSEMBLE_ZNODES_MAX))] {
         run(Command::new(builder.target.join("debug/zk-test"))
             .args(["soak", "--servers", servers])

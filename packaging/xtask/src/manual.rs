@@ -33,10 +33,8 @@ fn to_roff(markdown: &str) -> String {
     let mut rest = markdown;
     // Keep only the text of a link.
     while let Some((before, after)) = rest.split_once('[') {
-        let label = after
-            .split_once("](")
-            .and_then(|(label, after)| after.split_once(')').map(|(_, after)| (label, after)));
-        let Some((label, after)) = label else { break };
+        let Some((label, target)) = after.split_once("](") else { break };
+        let Some((_, after)) = target.split_once(')') else { break };
         text.push_str(before);
         text.push_str(label);
         rest = after;

@@ -19,7 +19,7 @@ use crate::repository::{self, PackageRepositories};
 use crate::signer::{self, ReleaseSigner};
 use crate::system_component::SystemComponent;
 use crate::tools::{self, RequiredTool};
-use crate::{crates, deb, host, oci, rpm, sbom, stage, static_zkctl, tarball};
+use crate::{crates, deb, host, oci, rpm, sbom, static_zkctl, tarball};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -253,7 +253,7 @@ fn add_packages(
 
 /// Adds the checksums of all downloads, their signature, and the public key.
 fn add_checksums(signer: Option<&ReleaseSigner>, out: &Path) -> Result<(), String> {
-    let files = stage::files(out)?;
+    let files = host::files(out)?;
     let names = files.iter().filter_map(|file| file.file_name());
     let sums = out.join("SHA256SUMS");
     host::write(&sums, &host::output(Command::new("sha256sum").args(names).current_dir(out))?)?;
@@ -265,8 +265,7 @@ fn add_checksums(signer: Option<&ReleaseSigner>, out: &Path) -> Result<(), Strin
 /// Returns the packages with the extension `kind` in a directory. Fails if there are none, or if
 /// any package has a different version.
 fn packages(folder: &Path, kind: &str) -> Result<Vec<PathBuf>, String> {
-    let mut found = stage::files(folder)?;
-    found.retain(|file| file.extension().is_some_and(|extension| extension == kind));
+    let found = host::files_of_kind(folder, kind)?;
     if found.is_empty() {
         return Err(format!(
             "{} contains no .{kind} files; build them with cargo xtask {kind}",

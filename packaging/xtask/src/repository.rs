@@ -3,6 +3,7 @@
 //! A published package is never replaced, because hosts that have already installed it would not
 //! notice the change.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -37,12 +38,8 @@ impl PackageRepositories<'_> {
     /// Creates the apt repository, with the suite `stable` and the component `main`.
     pub fn make_apt(&self, packages: &[PathBuf]) -> Result<(), String> {
         let published = self.copy_packages(POOL, packages)?;
-        let mut architectures: Vec<&str> = published
-            .iter()
-            .filter_map(|file| file.file_stem()?.to_str()?.rsplit('_').next())
-            .collect();
-        architectures.sort_unstable();
-        architectures.dedup();
+        let stems = published.iter().filter_map(|file| file.file_stem()?.to_str());
+        let architectures = BTreeSet::from_iter(stems.filter_map(|stem| stem.rsplit('_').next()));
         let top = self.out.join("apt");
         let suite = top.join("dists/stable");
         for architecture in &architectures {
@@ -54,7 +51,7 @@ impl PackageRepositories<'_> {
             host::run(Command::new("gzip").args(["-9nk", "Packages"]).current_dir(&index))?;
         }
         let mut describe = Command::new("apt-ftparchive");
-        let architectures = format!("Architectures={}", architectures.join(" "));
+        let architectures = format!("Architectures={}", Vec::from_iter(architectures).join(" "));
         let fields = ["Origin=zk-agent", "Label=zk-agent", "Suite=stable", "Codename=stable"];
         for field in fields.into_iter().chain(["Components=main", &architectures]) {
             describe.args(["-o", &format!("APT::FTPArchive::Release::{field}")]);
@@ -111,7 +108,7 @@ impl PackageRepositories<'_> {
 
     /// Copies the previous and new packages into a directory, and returns the paths of the copies.
     fn copy_packages(&self, folder: &str, new: &[PathBuf]) -> Result<Vec<PathBuf>, String> {
-        let earlier = self.previous.map(|previous| stage::files(&previous.join(folder)));
+        let earlier = self.previous.map(|previous| host::files(&previous.join(folder)));
         let earlier = earlier.transpose()?.unwrap_or_default();
         let folder = self.out.join(folder);
         host::create_dir_all(&folder)?;
@@ -125,6 +122,6 @@ impl PackageRepositories<'_> {
             }
             host::copy(file, &folder.join(name))?;
         }
-        stage::files(&folder)
+        host::files(&folder)
     }
 }

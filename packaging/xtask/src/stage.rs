@@ -75,7 +75,7 @@ pub fn make(layout: &InstallLayout, out: &Path, builder: &WorkspaceBuilder) -> R
         stage.install(&root.join("packaging/config/zoo.cfg"), "etc/zk-agent")?;
         let needrestart = host::read(&root.join("packaging/config/needrestart.conf"))?;
         stage.write(&needrestart, "etc/needrestart/conf.d/zk-agent.conf")?;
-        for script in files(&root.join("packaging/lib"))? {
+        for script in host::files(&root.join("packaging/lib"))? {
             stage.install(&script, "usr/lib/zk-agent")?;
         }
     }
@@ -131,7 +131,7 @@ impl StagingTree<'_> {
 
     fn systemd(&self, unit_directory: &str) -> Result<(), String> {
         let units = ["service", "socket", "target", "slice", "timer"];
-        for file in files(&self.root.join("systemd"))? {
+        for file in host::files(&self.root.join("systemd"))? {
             let extension = file.extension().unwrap_or_default().to_string_lossy().into_owned();
             match extension.as_str() {
                 "catalog" => self.install(&file, "usr/lib/systemd/catalog")?,
@@ -204,27 +204,13 @@ impl StagingTree<'_> {
     }
 }
 
-/// Returns the files in a directory, sorted by name.
-pub fn files(folder: &Path) -> Result<Vec<PathBuf>, String> {
-    let entries = std::fs::read_dir(folder).map_err(|e| format!("{}: {e}", folder.display()))?;
-    let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
-    files.retain(|file| file.is_file());
-    files.sort();
-    Ok(files)
-}
-
 /// Copies the packages with the extension `kind` to `out`, after removing any old ones there.
 pub fn collect(from: &Path, kind: &str, out: &Path) -> Result<(), String> {
     host::create_dir_all(out)?;
-    let packages = |folder: &Path| -> Result<Vec<PathBuf>, String> {
-        let mut found = files(folder)?;
-        found.retain(|file| file.extension().is_some_and(|extension| extension == kind));
-        Ok(found)
-    };
-    for old in packages(out)? {
+    for old in host::files_of_kind(out, kind)? {
         std::fs::remove_file(&old).map_err(|error| format!("{}: {error}", old.display()))?;
     }
-    let built = packages(from)?;
+    let built = host::files_of_kind(from, kind)?;
     if built.is_empty() {
         return Err(format!("{} contains no .{kind} files", from.display()));
     }

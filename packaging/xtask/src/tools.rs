@@ -1,6 +1,7 @@
 //! Checks that the programs a task needs are installed, so that a missing program is reported
 //! before a long build.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
@@ -38,13 +39,8 @@ pub fn check(lists: &[&[RequiredTool]]) -> Result<(), String> {
     if missing.is_empty() {
         return Ok(());
     }
-    let (programs, packages): (Vec<&str>, Vec<&str>) = missing.into_iter().unzip();
-    let [programs, packages] = [programs, packages].map(|mut all| {
-        all.sort_unstable();
-        all.dedup();
-        all
-    });
-    let programs = programs.join(", ");
-    let packages = packages.join(" ");
+    let (programs, packages): (BTreeSet<_>, BTreeSet<_>) = missing.into_iter().unzip();
+    let programs = Vec::from_iter(programs).join(", ");
+    let packages = Vec::from_iter(packages).join(" ");
     Err(format!("not installed: {programs}; on Debian: apt install {packages}"))
 }
