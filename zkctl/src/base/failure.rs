@@ -82,16 +82,18 @@ pub struct CommandFailure {
 
 impl CommandFailure {
     pub fn new(exit_code: u8, message: impl Into<String>) -> CommandFailure {
-        CommandFailure {
-            message: without_errno(&message.into()).into_owned(),
-            exit_code,
-            code: None,
-        }
+        let message = without_errno(&message.into()).into_owned();
+        CommandFailure { message, exit_code, code: None }
     }
 
     /// Creates a failure for invalid arguments.
     pub fn usage(message: impl Into<String>) -> CommandFailure {
         CommandFailure::new(exit::USAGE, message)
+    }
+
+    /// Creates a general failure, for which there is no specific exit code.
+    pub fn failed(message: impl Into<String>) -> CommandFailure {
+        CommandFailure::new(exit::FAILED, message)
     }
 
     /// Converts a client library error from an operation on `path`.
@@ -106,11 +108,8 @@ impl CommandFailure {
             Error::Cancelled { .. } => exit::INTERRUPTED,
             _ => exit::FAILED,
         };
-        CommandFailure::new(exit, "").with_reason(
-            operation,
-            path,
-            &error_messages::describe_client_error(error),
-        )
+        let reason = error_messages::describe_client_error(error);
+        CommandFailure::new(exit, "").with_reason(operation, path, &reason)
     }
 
     /// Converts an error code that the server returned for an operation on `path`.
@@ -131,10 +130,8 @@ impl CommandFailure {
     /// Replaces the message, keeping the exit code and the server's error code.
     pub fn with_reason(self, operation: &str, path: &str, reason: &str) -> CommandFailure {
         let request = format!("{operation} {path}");
-        CommandFailure {
-            message: format!("{}: {}", request.trim_end(), without_errno(reason)),
-            ..self
-        }
+        let message = format!("{}: {}", request.trim_end(), without_errno(reason));
+        CommandFailure { message, ..self }
     }
 
     /// Prefixes the message with the name of the step that failed.
@@ -165,10 +162,7 @@ impl From<std::io::Error> for CommandFailure {
     fn from(error: std::io::Error) -> CommandFailure {
         match error.kind() {
             std::io::ErrorKind::BrokenPipe => CommandFailure::new(exit::PIPE, ""),
-            _ => CommandFailure::new(
-                exit::FAILED,
-                format!("cannot write to standard output: {error}"),
-            ),
+            _ => CommandFailure::failed(format!("cannot write to standard output: {error}")),
         }
     }
 }
@@ -176,6 +170,21 @@ impl From<std::io::Error> for CommandFailure {
 /// Returns the error for a command whose check has failed, or that must not continue.
 pub fn refuse<T>(message: impl Into<String>) -> Result<T> {
     Err(CommandFailure::new(exit::CHECK_FAILED, message))
+}
+
+/// Returns a general failure, for which there is no specific exit code.
+pub fn fail<T>(message: impl Into<String>) -> Result<T> {
+    Err(CommandFailure::failed(message))
+}
+
+/// Returns a failure for invalid arguments.
+pub fn misuse<T>(message: impl Into<String>) -> Result<T> {
+    Err(CommandFailure::usage(message))
+}
+
+/// Returns a failure with the given exit code.
+pub fn fail_with<T>(exit_code: u8, message: impl Into<String>) -> Result<T> {
+    Err(CommandFailure::new(exit_code, message))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use zk_config::packaged_unit::{CREDENTIALS_VARIABLE, PackagedUnit, find_credenti
 
 pub use crate::base::durable_file::parent;
 use crate::base::durable_file::{FileAccess, IfExists, create_dirs, write_file};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail};
 
 /// The system user that the packaged systemd units run as.
 pub const SERVICE_USER: &str = "zk-agent";
@@ -35,7 +35,7 @@ pub fn file_failure(path: &Path, error: &std::io::Error) -> CommandFailure {
 
 /// Returns the error for a file whose contents cannot be used.
 pub fn invalid_file(path: &Path, reason: impl std::fmt::Display) -> CommandFailure {
-    CommandFailure::new(exit::FAILED, format!("{}: {reason}", path.display()))
+    CommandFailure::failed(format!("{}: {reason}", path.display()))
 }
 
 pub fn read(path: &Path) -> Result<String> {
@@ -107,7 +107,7 @@ pub fn find_agent() -> Result<PathBuf> {
     let executable = sibling.into_iter().chain(candidates).find(|path| path.is_file());
     executable.ok_or_else(|| {
         let message = "cannot find zk-agent next to zkctl or in PATH; install the zk-agent package";
-        CommandFailure::new(exit::FAILED, message)
+        CommandFailure::failed(message)
     })
 }
 
@@ -145,10 +145,8 @@ pub struct ProcessOutput {
 /// Runs a program to completion and captures its output.
 pub fn run(command: &mut Command) -> Result<ProcessOutput> {
     use std::os::unix::process::ExitStatusExt;
-    let name = command.get_program().to_string_lossy().into_owned();
     let output = command.stdin(Stdio::null()).output();
-    let output =
-        output.map_err(|error| CommandFailure::new(exit::FAILED, format!("{name}: {error}")))?;
+    let output = output.map_err(|error| invalid_file(command.get_program().as_ref(), error))?;
 
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let code = output.status.code().unwrap_or_else(|| 128 + output.status.signal().unwrap_or(0));
@@ -161,29 +159,14 @@ pub fn run(command: &mut Command) -> Result<ProcessOutput> {
 
 /// Runs a program that must succeed, and returns its standard output.
 pub fn run_checked(command: &mut Command) -> Result<String> {
-    let command_line = command_line(command);
-    let output = run(command)?;
-    match output.code {
-        0 => Ok(output.stdout),
-        code => {
-            let reason = if output.stderr.is_empty() {
-                output.stdout.trim().to_owned()
-            } else {
-                output.stderr
-            };
-            Err(CommandFailure::new(
-                exit::FAILED,
-                format!("{command_line}: exit code {code}: {reason}"),
-            ))
-        }
+    let ProcessOutput { code, stdout, stderr } = run(command)?;
+    if code == 0 {
+        return Ok(stdout);
     }
-}
-
-/// Formats a command and its arguments for an error message.
-fn command_line(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
-    let words: Vec<String> = words.map(|word| word.to_string_lossy().into_owned()).collect();
-    words.join(" ")
+    let command_line = Vec::from_iter(words.map(|word| word.to_string_lossy())).join(" ");
+    let reason = if stderr.is_empty() { stdout.trim() } else { &stderr };
+    fail(format!("{command_line}: exit code {code}: {reason}"))
 }
 
 /// Polls until `condition` is true. Returns false if `limit` elapses first.
@@ -214,13 +197,11 @@ impl DetachedProcess {
             .open(log)
             .map_err(|error| file_failure(log, &error))?;
         let stderr = stdout.try_clone().map_err(|error| file_failure(log, &error))?;
-        let name = command.get_program().to_string_lossy().into_owned();
 
         // A separate process group keeps Ctrl-C on the terminal from reaching the program.
         command.stdin(Stdio::null()).stdout(stdout).stderr(stderr).process_group(0);
         let child = command.spawn();
-        let child =
-            child.map_err(|error| CommandFailure::new(exit::FAILED, format!("{name}: {error}")))?;
+        let child = child.map_err(|error| invalid_file(command.get_program().as_ref(), error))?;
         let pid = i32::try_from(child.id()).expect("process IDs fit in an i32");
         Ok(DetachedProcess { pid, start_time: start_time(pid).unwrap_or_default() })
     }
@@ -289,10 +270,7 @@ pub fn free_ports(preferred: &[u16], extra_count: usize) -> Result<(Vec<u16>, Ve
         let listener = bind(port).or_else(|_| bind(0));
         let listener = listener.and_then(|listener| Ok((listener.local_addr()?.port(), listener)));
         let (port, listener) = listener.map_err(|error| {
-            CommandFailure::new(
-                exit::FAILED,
-                format!("cannot find a free port on 127.0.0.1: {error}"),
-            )
+            CommandFailure::failed(format!("cannot find a free port on 127.0.0.1: {error}"))
         })?;
         listeners.push(listener);
         Ok(port)

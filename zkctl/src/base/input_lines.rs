@@ -9,7 +9,7 @@ use std::io::BufRead;
 use encoding_rs::{DecoderResult, UTF_8};
 use serde_json::{Map, Value};
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, misuse};
 use crate::base::suggest;
 
 /// The maximum line length, which fits the largest znode data in base64 plus its path and ACL.
@@ -36,9 +36,7 @@ pub fn for_each_line(
         Err(CommandFailure::usage(reason).with_context(format_args!("line {number}")))
     };
     loop {
-        let bytes = input
-            .fill_buf()
-            .map_err(|error| CommandFailure::new(exit::FAILED, error.to_string()))?;
+        let bytes = input.fill_buf().map_err(|error| CommandFailure::failed(error.to_string()))?;
         let is_last = bytes.is_empty();
         piece.clear();
         let (result, count) =
@@ -81,13 +79,13 @@ pub fn for_each_line(
 /// Parses a line as a JSON object, rejecting fields that are not in `known`.
 pub fn parse_object(line: &str, known: &[&str]) -> Result<Map<String, Value>> {
     if line.starts_with('[') {
-        return Err(CommandFailure::usage(
+        return misuse(
             "expected an object but found a JSON array; write one object per line (jq -c '.[]')",
-        ));
+        );
     }
     if !line.starts_with('{') {
         let message = r#"not a JSON object; a line looks like {"path":"/a","data":"text"}"#;
-        return Err(CommandFailure::usage(message));
+        return misuse(message);
     }
 
     let object: Map<String, Value> = serde_json::from_str(line).map_err(|error| {
@@ -104,10 +102,10 @@ pub fn parse_object(line: &str, known: &[&str]) -> Result<Map<String, Value>> {
 
     match object.keys().find(|name| !known.contains(&name.as_str())) {
         None => Ok(object),
-        Some(name) => Err(CommandFailure::usage(match nearest(name, known) {
+        Some(name) => misuse(match nearest(name, known) {
             Some(suggestion) => format!("unknown field {name:?}; did you mean {suggestion}?"),
             None => format!("unknown field {name:?}; the fields are {}", known.join(", ")),
-        })),
+        }),
     }
 }
 
@@ -126,9 +124,7 @@ pub fn string_field<'a>(object: &'a Map<String, Value>, name: &str) -> Result<Op
     match object.get(name) {
         None => Ok(None),
         Some(Value::String(text)) => Ok(Some(text)),
-        Some(_) => Err(CommandFailure::usage(format!(
-            "the field `{name}` is not a string; put it in quotes"
-        ))),
+        Some(_) => misuse(format!("the field `{name}` is not a string; put it in quotes")),
     }
 }
 

@@ -74,7 +74,7 @@ fn catch(signals: &[i32]) -> Result<()> {
 }
 
 fn handler_failure(error: std::io::Error) -> CommandFailure {
-    CommandFailure::new(exit::FAILED, format!("cannot install a signal handler: {error}"))
+    CommandFailure::failed(format!("cannot install a signal handler: {error}"))
 }
 
 pub fn flag() -> Arc<AtomicBool> {
@@ -132,9 +132,7 @@ pub fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static
             // Sending fails if the caller was interrupted and has dropped the receiver.
             let _ = sender.send(work());
         })
-        .map_err(|error| {
-            CommandFailure::new(exit::FAILED, format!("cannot start a thread: {error}"))
-        })?;
+        .map_err(|error| CommandFailure::failed(format!("cannot start a thread: {error}")))?;
     Ok(receive(&receiver)?.expect("the worker thread does not panic"))
 }
 

@@ -5,7 +5,7 @@ use std::io::{BufRead, IsTerminal, stdin};
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use zk_config::password::{PasswordFile, PasswordFilePart};
 
-use super::failure::{CommandFailure, Result};
+use super::failure::{CommandFailure, Result, misuse};
 use super::{host, interrupt};
 
 /// The option that selects the source of a new password.
@@ -28,10 +28,10 @@ impl PasswordArgs {
             None => read_line()?,
         };
         if password.is_empty() || password.contains(char::is_control) {
-            return Err(CommandFailure::usage(
+            return misuse(
                 "the password is empty or contains control characters; enter a single line of \
                  UTF-8 text",
-            ));
+            );
         }
         Ok(password)
     }
@@ -60,7 +60,7 @@ fn prompt_twice() -> Result<String> {
 
     match entries? {
         (first, second) if first == second => Ok(first),
-        _ => Err(CommandFailure::usage("the passwords do not match; nothing was changed")),
+        _ => misuse("the passwords do not match; nothing was changed"),
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 pub use zk_wire::wording::sh_quoted;
 use zk_wire::wording::sh_word;
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, misuse};
 
 /// Splits a line into words at unquoted whitespace.
 ///
@@ -40,9 +40,7 @@ pub fn split(line: &str) -> Result<Vec<String>> {
         }
     }
     match quote {
-        Some(open) => Err(CommandFailure::usage(format!(
-            "no closing {open}; write \\{open} for a literal quote"
-        ))),
+        Some(open) => misuse(format!("no closing {open}; write \\{open} for a literal quote")),
         None => {
             words.extend(word);
             Ok(words)

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use nix::unistd::{Group, Uid, User, geteuid};
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, fail};
 use crate::base::host;
 use crate::base::quoting::sh_path;
 
@@ -60,10 +60,7 @@ impl ServerUser {
         match (output.code, output.stderr.is_empty()) {
             (0, _) => Ok(true),
             (1, true) => Ok(false),
-            _ => Err(CommandFailure::new(
-                exit::FAILED,
-                format!("{}: {}", path.display(), output.stderr),
-            )),
+            _ => fail(format!("{}: {}", path.display(), output.stderr)),
         }
     }
 

@@ -13,7 +13,7 @@ use nix::sys::prctl::set_child_subreaper;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, wait, waitpid};
 use nix::unistd::{Pid, getppid};
 
-use super::failure::{CommandFailure, Result, exit};
+use super::failure::{CommandFailure, Result, exit, misuse};
 use super::interrupt::{self, POLL_INTERVAL};
 use super::process_tree::{self, GRACE_PERIOD, SHORT_GRACE_PERIOD};
 
@@ -34,7 +34,7 @@ pub fn command(words: &[String]) -> Command {
 /// Returns the command's exit code, or 128 plus the number of the signal that killed it.
 pub fn run(arguments: &[String]) -> Result<ExitCode> {
     let [parent, program, arguments @ ..] = arguments else {
-        return Err(CommandFailure::usage("the supervisor needs a process ID and a command"));
+        return misuse("the supervisor needs a process ID and a command");
     };
     let parent = parent.parse().map_err(|_| CommandFailure::usage("invalid process ID"))?;
     // zkctl decides what a signal means for the command.

@@ -16,13 +16,13 @@ use zk_config::{ServerConfig, own_id};
 use zk_wire::ensemble::{Ensemble, HostPort, MembershipError};
 use zk_wire::properties::PropertiesDocument;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result};
 use crate::base::host;
 use crate::base::host::invalid_file;
 
 impl From<SettingError> for CommandFailure {
     fn from(refusal: SettingError) -> CommandFailure {
-        CommandFailure::new(exit::FAILED, refusal.to_string())
+        CommandFailure::failed(refusal.to_string())
     }
 }
 

@@ -3,6 +3,8 @@
 //! A `server.N` line usually includes the plaintext port. It rarely includes a TLS port, because
 //! ZooKeeper rejects that before 3.10. If the port is missing, it is taken from `-s`.
 
+use std::fmt::Display;
+
 use zk_wire::ensemble::{HostPort, MemberSpec, is_wildcard};
 
 use crate::session::four_letter::host;
@@ -20,7 +22,7 @@ pub struct ClientAddressResolver {
 }
 
 /// Formats `host:port`, putting an IPv6 address in brackets.
-pub fn join_host_port(host: &str, port: &str) -> String {
+pub fn join_host_port(host: &str, port: impl Display) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
@@ -36,7 +38,7 @@ fn host_of<'a>(server: &'a MemberSpec, endpoint: Option<&'a HostPort>) -> &'a st
 /// Returns the plaintext client address in a `server.N` line, if it has one.
 pub fn plaintext_address(server: &MemberSpec) -> Option<String> {
     let endpoint = server.client.as_ref()?;
-    Some(join_host_port(host_of(server, Some(endpoint)), &endpoint.port.to_string()))
+    Some(join_host_port(host_of(server, Some(endpoint)), endpoint.port))
 }
 
 impl ClientAddressResolver {
@@ -53,14 +55,10 @@ impl ClientAddressResolver {
     /// Returns a member's client address, taking the port from `-s` if necessary.
     pub fn resolve(&self, server: &MemberSpec) -> String {
         let listed = if self.tls { &server.secure_client } else { &server.client };
+        let host = host_of(server, listed.as_ref().or(server.client.as_ref()));
         match listed {
-            Some(endpoint) => {
-                join_host_port(host_of(server, Some(endpoint)), &endpoint.port.to_string())
-            }
-            None => {
-                let client_host = host_of(server, server.client.as_ref());
-                join_host_port(client_host, self.port(client_host))
-            }
+            Some(endpoint) => join_host_port(host, endpoint.port),
+            None => join_host_port(host, self.port(host)),
         }
     }
 

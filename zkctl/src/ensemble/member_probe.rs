@@ -47,17 +47,13 @@ impl ServingState {
     pub fn from_response(response: &FourLetterResponse) -> ServingState {
         let (condition, reported) = classify(response);
         let fault = match condition {
-            ServerCondition::Serving(mode) | ServerCondition::DiskFull(mode) => match reported.zxid
-            {
-                Some(zxid) => {
-                    return ServingState::Serving {
-                        mode,
-                        zxid,
-                        reported: Some(Box::new(reported)),
-                    };
+            ServerCondition::Serving(mode) | ServerCondition::DiskFull(mode) => {
+                if let Some(zxid) = reported.zxid {
+                    let reported = Some(Box::new(reported));
+                    return ServingState::Serving { mode, zxid, reported };
                 }
-                None => ServerFault::InMode(mode),
-            },
+                ServerFault::InMode(mode)
+            }
             ServerCondition::ReadOnly => ServerFault::InMode(ServerMode::ReadOnly),
             ServerCondition::NoMode => ServerFault::NoMode,
             ServerCondition::NoQuorum => ServerFault::NotServing,
@@ -277,12 +273,8 @@ fn attribute_reply(
         }
     };
     if let Some((address, ProbeReply { status, info, .. })) = matched {
-        return ObservedMember {
-            id,
-            address: Some(address.clone()),
-            status: status.clone(),
-            info: info.clone(),
-        };
+        let address = Some(address.clone());
+        return ObservedMember { id, address, status: status.clone(), info: info.clone() };
     }
 
     let reason = match (reply.status.mode(), reply.member(ensemble)) {

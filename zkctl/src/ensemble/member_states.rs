@@ -42,11 +42,8 @@ pub fn states(
         // A leader with a stalled disk omits itself from `synced`, but is still the leader.
         let is_leader = report.leader == Some(*id);
         let is_synced = report.synced.as_ref().map(|ids| is_leader || ids.contains(id));
-        *status = match (
-            &*status,
-            is_synced.or(is_own.then_some(report.is_serving)),
-            &report.data_problem,
-        ) {
+        let is_synced = is_synced.or(is_own.then_some(report.is_serving));
+        *status = match (&*status, is_synced, &report.data_problem) {
             (.., Some(data_problem)) if is_own => {
                 ServingState::Faulty(ServerFault::Unhealthy(data_problem.clone()))
             }

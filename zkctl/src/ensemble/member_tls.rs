@@ -78,10 +78,8 @@ impl TlsConnectTarget {
                 return TlsConnectTarget::new(ctx, &config, ctx.target.servers.clone(), true);
             }
             let named = member_host.iter().chain([host]).find(|host| !is_wildcard(host));
-            let own = HostPort {
-                host: named.map_or("localhost", String::as_str).to_owned(),
-                port: *port,
-            };
+            let host = named.map_or("localhost", String::as_str).to_owned();
+            let own = HostPort { host, port: *port };
             // Skip host name verification for a standalone server. Its public name is unknown, and
             // the connection stays on this host.
             TlsConnectTarget::new(ctx, &config, own.to_string(), member_host.is_some())

@@ -19,7 +19,7 @@ use zk_secure::tls::{HostnameVerification, TlsClient, TlsConfig};
 use zk_secure::{certificate, store};
 use zk_wire::ensemble::{Ensemble, MemberSpec};
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result};
 use crate::base::parallel::in_parallel;
 use crate::base::{host, zoo_cfg};
 use crate::ensemble::client_addresses::join_host_port;
@@ -58,7 +58,7 @@ impl NextStart {
         let open_client = || {
             let outgoing = open_stores(&config, TlsDirection::Outgoing)?;
             let client = TlsClient::new(&outgoing)
-                .map_err(|refusal| CommandFailure::new(exit::FAILED, refusal.to_string()))?;
+                .map_err(|refusal| CommandFailure::failed(refusal.to_string()))?;
             Ok::<_, CommandFailure>((client, open_stores(&config, TlsDirection::Incoming)?))
         };
         match open_client() {
@@ -101,8 +101,7 @@ impl NextStart {
             return None;
         }
         let socket = voter.addresses.iter().find_map(|address| {
-            connect(&join_host_port(&address.host, &address.election_port.to_string()), TIMEOUT)
-                .ok()
+            connect(&join_host_port(&address.host, address.election_port), TIMEOUT).ok()
         });
         let Some(socket) = socket else { return reported.cloned() };
         let error = handshake(self.client.as_ref()?, socket).err()?;
@@ -125,8 +124,7 @@ fn handshake(client: &TlsClient, mut socket: TcpStream) -> io::Result<()> {
 
 fn open_stores(config: &ServerConfig, direction: TlsDirection) -> Result<TlsConfig> {
     let configured = |name: &str| {
-        let missing =
-            || CommandFailure::new(exit::FAILED, format!("{FAMILY}{name}.location is not set"));
+        let missing = || CommandFailure::failed(format!("{FAMILY}{name}.location is not set"));
         tls_stores::configured(config, FAMILY, name)?.ok_or_else(missing)
     };
     let [key_store, trust_store] = tls_stores::names(config, FAMILY, direction);

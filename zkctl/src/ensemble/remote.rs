@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use tempfile::TempDir;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, fail};
 use crate::base::host;
 use crate::base::quoting::{self, sh_quoted};
 
@@ -160,8 +160,7 @@ impl RemoteHost {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
         // The name comes from the ensemble, so make sure that ssh cannot interpret it as an option.
         if name.is_empty() || name.starts_with('-') || !name.chars().all(is_allowed) {
-            let message = format!("{name:?} is not a valid host name; correct its server line");
-            return Err(CommandFailure::new(exit::FAILED, message));
+            return fail(format!("{name:?} is not a valid host name; correct its server line"));
         }
         let transport = match transport {
             None if is_this_host(name) => None,
@@ -186,6 +185,11 @@ impl RemoteHost {
     /// Runs a script that needs no input, and discards its output.
     pub fn execute(&self, script: &str) -> Result<()> {
         self.run(script, b"").map(drop)
+    }
+
+    /// Runs a script without input, and returns its standard output as text.
+    pub fn output(&self, script: &str) -> Result<String> {
+        self.run(script, b"").map(String::from_utf8_lossy_owned)
     }
 
     /// Runs a script and returns its standard output.
@@ -237,7 +241,7 @@ impl RemoteHost {
                 "" => format!("exit status: {code}"),
                 _ => last_lines(error.as_bytes()).join("; "),
             };
-            let failure = || CommandFailure::new(exit::FAILED, format!("{}: {reason}", self.name));
+            let failure = || CommandFailure::failed(format!("{}: {reason}", self.name));
             let result = if code == "0" { Ok(out.to_vec()) } else { Err(failure()) };
             self.prefetched.lock().insert(key(script), result);
         }
@@ -246,8 +250,7 @@ impl RemoteHost {
 
     /// Runs a script on input that may not fit in memory. The script must check the input's size.
     pub fn run_streaming(&self, script: &str, mut input: impl Read + Send) -> Result<Vec<u8>> {
-        let failed =
-            |reason: &str| CommandFailure::new(exit::FAILED, format!("{}: {reason}", self.name));
+        let failed = |reason: &str| CommandFailure::failed(format!("{}: {reason}", self.name));
         let mut command =
             self.command(&format!("echo {ERROR_MARKER} >&2; echo {OUTPUT_MARKER}; {script}"));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());

@@ -13,7 +13,7 @@ use zk_wire::properties::PropertiesDocument;
 
 use super::remote::RemoteHost;
 use crate::base::config_warnings;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail_with};
 use crate::base::host::{SERVICE_USER, file_failure};
 use crate::base::quoting::{sh_path, sh_quoted};
 
@@ -48,21 +48,12 @@ fn size_check(bytes: u64) -> String {
     )
 }
 
-/// How a file is replaced. In the scripts, `$f` names the file, and `$n` names its replacement.
-struct Replacement<'a> {
-    /// The shell word that expands to the file's path.
-    path: &'a str,
-    /// Determines the owner and mode of `$n` before it has any contents.
-    prepare: &'a str,
-    /// Runs once `$n` is complete. If this script fails, the old file stays.
-    accept: Option<&'a str>,
-}
-
 impl RemoteHost {
-    fn replace_file(&self, replacement: &Replacement<'_>, bytes: &[u8]) -> Result<()> {
-        let Replacement { path, prepare, accept } = replacement;
+    /// In the scripts, `$f` names the file, and `$n` names its replacement. `path` is the shell
+    /// word that expands to the file's path. `prepare` determines the owner and mode of `$n` before
+    /// it has any contents. `accept` runs once `$n` is complete; if it fails, the old file stays.
+    fn replace_file(&self, path: &str, bytes: &[u8], prepare: &str, accept: &str) -> Result<()> {
         let receive = receive_script(bytes.len());
-        let accept = accept.unwrap_or("true");
         let script = format!(
             "f={path} && n=$f.new && rm -f \"$n\" && {prepare} && {receive} && {accept} && \
              sync \"$n\" && mv -f \"$n\" \"$f\""
@@ -112,7 +103,7 @@ impl RemoteHost {
             "if [ -e \"$f\" ]; then cp -p \"$f\" \"$n\"; else install -D -g {SERVICE_USER} -m 640 \
              /dev/null \"$n\"; fi"
         );
-        self.replace_file(&Replacement { path, prepare, accept: None }, bytes)
+        self.replace_file(path, bytes, prepare, "true")
     }
 }
 
@@ -128,9 +119,8 @@ impl RemoteConfig {
     /// Reads the configuration file at `path` on a host.
     pub fn read(remote: &RemoteHost, path: &str) -> Result<RemoteConfig> {
         let answer = remote.run(&RemoteConfig::read_script(path), b"")?;
-        let invalid = |reason: &str| {
-            CommandFailure::new(exit::FAILED, format!("{}: {path}: {reason}", remote.name))
-        };
+        let invalid =
+            |reason: &str| CommandFailure::failed(format!("{}: {path}: {reason}", remote.name));
         let contents =
             answer.strip_suffix(b".").ok_or_else(|| invalid("the file was not read completely"))?;
         let mut parts = contents.splitn(2, |byte| *byte == b'\n');
@@ -149,7 +139,7 @@ impl RemoteConfig {
     pub fn read_named_file(&self, key: &str) -> Result<String> {
         let Some(path) = self.document.path(key) else { return Ok(String::new()) };
         zk_config::text::decode_lossy(&self.remote.read_file(&path)?).map_err(|error| {
-            CommandFailure::new(exit::FAILED, format!("{}: {path}: {error}", self.remote.name))
+            CommandFailure::failed(format!("{}: {path}: {error}", self.remote.name))
         })
     }
 
@@ -188,12 +178,8 @@ impl RemoteConfig {
              belongs to another user: run it as root, or with --sudo\" >&2; false; }}; }} && \
              {CHECK_SCRIPT}"
         );
-        let replacement = Replacement {
-            path: &sh_quoted(&self.path),
-            prepare: "cp -p \"$f\" \"$n\"",
-            accept: Some(&accept),
-        };
-        self.remote.replace_file(&replacement, &text.bytes())?;
+        let prepare = "cp -p \"$f\" \"$n\"";
+        self.remote.replace_file(&sh_quoted(&self.path), &text.bytes(), prepare, &accept)?;
         text.clone_into(&mut self.document);
         Ok(())
     }
@@ -201,18 +187,13 @@ impl RemoteConfig {
     /// Writes `text` to another file, with the owner and mode of the configuration file.
     pub fn write_copy(&self, path: &str, text: &PropertiesDocument) -> Result<()> {
         let prepare = &format!("cp -p {} \"$n\"", sh_quoted(&self.path));
-        let replacement = Replacement { path: &sh_quoted(path), prepare, accept: None };
-        self.remote.replace_file(&replacement, &text.bytes())
+        self.remote.replace_file(&sh_quoted(path), &text.bytes(), prepare, "true")
     }
 
     /// Writes a certificate and key that only the owner of the `data` directory can read.
     pub fn write_key(&self, path: &str, data: &str, bytes: &[u8]) -> Result<()> {
-        let replacement = Replacement {
-            path: &sh_quoted(path),
-            prepare: &format!("umask 077 && u=$(stat -c %u {})", sh_quoted(data)),
-            accept: Some("chown \"$u\" \"$n\""),
-        };
-        self.remote.replace_file(&replacement, bytes)
+        let prepare = &format!("umask 077 && u=$(stat -c %u {})", sh_quoted(data));
+        self.remote.replace_file(&sh_quoted(path), bytes, prepare, "chown \"$u\" \"$n\"")
     }
 
     /// Returns whether the CA certificate is installed. Fails if the file contains a different CA,
@@ -229,7 +210,7 @@ impl RemoteConfig {
                  remove the file if nothing uses it",
                 self.remote.name
             );
-            return Err(CommandFailure::new(exit::EXISTS, message));
+            return fail_with(exit::EXISTS, message);
         }
         Ok(!existing.is_empty())
     }
@@ -239,8 +220,6 @@ impl RemoteConfig {
         if self.has_ca(path, bytes)? {
             return Ok(());
         }
-        let replacement =
-            Replacement { path: &sh_quoted(path), prepare: "umask 022", accept: None };
-        self.remote.replace_file(&replacement, bytes)
+        self.remote.replace_file(&sh_quoted(path), bytes, "umask 022", "true")
     }
 }

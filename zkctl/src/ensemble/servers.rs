@@ -5,9 +5,10 @@ use std::time::Duration;
 use zk_wire::ensemble::Ensemble;
 use zk_wire::request::ReconfigRequest;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result};
 use crate::base::zoo_cfg::parse_members;
 use crate::ensemble::member_probe::{MemberProber, ObservedMember};
+use crate::output::printer::print_notice;
 use crate::session::client_session::{ClientSession, ConnectOptions, addresses};
 use crate::session::connect_diagnosis::quorum_is_lost;
 use crate::session::context::CommandContext;
@@ -21,10 +22,7 @@ pub fn servers(ctx: &mut CommandContext<'_>, all: bool) -> Result<Vec<String>> {
     for ObservedMember { id, status, .. } in
         members.iter().filter(|member| member.address.is_none())
     {
-        crate::output::printer::print_notice(&format!(
-            "server {id} is {}",
-            status.fault().unwrap_or_default()
-        ));
+        print_notice(&format!("server {id} is {}", status.fault().unwrap_or_default()));
     }
     Ok(targets)
 }
@@ -81,10 +79,9 @@ pub fn configuration_at(options: &ConnectOptions, servers: &str) -> Result<Optio
 /// Parses the data of the configuration znode. Returns `None` for a standalone server.
 pub fn parse_config(data: &[u8]) -> Result<Option<Ensemble>> {
     parse_members(&String::from_utf8_lossy(data)).map_err(|error| {
-        CommandFailure::new(
-            exit::FAILED,
-            format!("{CONFIG_ZNODE}: {error}; read it with zkctl get {CONFIG_ZNODE}"),
-        )
+        CommandFailure::failed(format!(
+            "{CONFIG_ZNODE}: {error}; read it with zkctl get {CONFIG_ZNODE}"
+        ))
     })
 }
 

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use zk_wire::Acl;
 use zk_wire::perms::{LETTERS, letters};
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, misuse};
 use crate::output::encoding::from_base64;
 
 /// Converts permission letters such as `cdrwa` into a bit mask.
@@ -12,8 +12,7 @@ fn parse_permissions(text: &str) -> Result<i32> {
     let mut perms = 0;
     for c in text.chars() {
         let Some((_, bit)) = LETTERS.iter().find(|(letter, _)| *letter == c) else {
-            let message = format!("unknown permission {c:?} in {text:?}; use c, d, r, w and a");
-            return Err(CommandFailure::usage(message));
+            return misuse(format!("unknown permission {c:?} in {text:?}; use c, d, r, w and a"));
         };
         perms |= bit;
     }
@@ -61,10 +60,10 @@ pub fn parse(text: &str) -> Result<Vec<Acl>> {
     let mut digests = list.iter().filter_map(digest);
     match digests.find(|(_, digest)| *digest != MASKED_DIGEST && !is_digest(digest)) {
         None => Ok(list),
-        Some((user, _)) => Err(CommandFailure::usage(format!(
+        Some((user, _)) => misuse(format!(
             "acl digest:{user}: a digest entry needs the password's hash, not the password; to let \
              the server compute it, use --auth digest:{user}:PASSWORD with the ACL auth::cdrwa"
-        ))),
+        )),
     }
 }
 
@@ -80,10 +79,9 @@ fn entries(text: &str) -> Result<Vec<Acl>> {
             continue;
         }
         let Some((scheme, id, perms)) = split(entry) else {
-            let message = format!(
+            return misuse(format!(
                 "acl {entry:?} does not have the form scheme:id:perms, such as world:anyone:r"
-            );
-            return Err(CommandFailure::usage(message));
+            ));
         };
         list.push(Acl::new(parse_permissions(perms)?, scheme, id));
         start = end;

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
-use crate::base::failure::CommandFailure;
+use crate::base::failure::{CommandFailure, misuse};
 
 /// The display format for znode data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -76,15 +76,13 @@ pub fn put_data_as(object: &mut Map<String, Value>, name: &str, data: Option<&[u
 /// Reads znode data from a JSON object. A missing field is treated as null data.
 pub fn data_from_json(object: &Map<String, Value>) -> Result<Option<Vec<u8>>, CommandFailure> {
     match (object.get("data"), object.get("data64")) {
-        (Some(_), Some(_)) => {
-            Err(CommandFailure::usage("the fields `data` and `data64` are both set; keep one"))
-        }
+        (Some(_), Some(_)) => misuse("the fields `data` and `data64` are both set; keep one"),
         (None | Some(Value::Null), None) => Ok(None),
         (Some(Value::String(text)), None) => Ok(Some(text.clone().into_bytes())),
         (None, Some(Value::String(text))) => from_base64(text).map(Some),
         (data, data64) => {
             let value = data.or(data64).map(ToString::to_string).unwrap_or_default();
-            Err(CommandFailure::usage(format!("data {value} is not a string; put it in quotes")))
+            misuse(format!("data {value} is not a string; put it in quotes"))
         }
     }
 }

@@ -178,12 +178,7 @@ impl<'a> OutputPrinter<'a> {
     /// Prints rows as a table, as tab-separated lines, or as a JSON array of objects.
     pub fn rows(&mut self, columns: &[&str], rows: Vec<Vec<Value>>) -> Result<()> {
         match self.output {
-            OutputFormat::Json => {
-                let object = |row: Vec<Value>| -> Value {
-                    columns.iter().map(|name| (*name).to_owned()).zip(row).collect()
-                };
-                self.value(&Value::Array(rows.into_iter().map(object).collect()))
-            }
+            OutputFormat::Json => self.value(&objects(columns, rows)),
             OutputFormat::Plain => {
                 let line = |row: &Vec<Value>| row.iter().map(cell).collect::<Vec<_>>().join("\t");
                 self.text(&rows.iter().map(|row| line(row) + "\n").collect::<String>())
@@ -201,6 +196,16 @@ pub fn cell(value: &Value) -> String {
         Value::Array(list) => list.iter().map(cell).collect::<Vec<_>>().join(","),
         other => other.to_string(),
     }
+}
+
+/// Converts rows to a JSON array of objects whose keys are the names of the columns.
+pub fn objects(columns: &[&str], rows: Vec<Vec<Value>>) -> Value {
+    rows.into_iter().map(|row| Value::from_iter(columns.iter().copied().zip(row))).collect()
+}
+
+/// Collects named values into a JSON object, in the given order.
+pub fn object<'a>(fields: impl IntoIterator<Item = (&'a str, Value)>) -> Map<String, Value> {
+    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// A writer that escapes control characters, so that data cannot manipulate the terminal.
@@ -252,10 +257,7 @@ impl FailureCollector {
     /// Returns the last failure, with the exit code of the first. The earlier failures have already
     /// been printed.
     pub fn finish(self) -> Result<()> {
-        match self.0 {
-            Some(failure) => Err(failure),
-            None => Ok(()),
-        }
+        self.0.map_or(Ok(()), Err)
     }
 }
 
@@ -337,13 +339,7 @@ fn format_table(columns: &[&str], rows: &[Vec<Value>], colors: bool) -> String {
             };
             let padding = " ".repeat(widths[index].saturating_sub(width(text)));
             let text = style.paint(text, true);
-            if is_numeric[index] {
-                line.push_str(&padding);
-                line.push_str(&text);
-            } else {
-                line.push_str(&text);
-                line.push_str(&padding);
-            }
+            line += &if is_numeric[index] { padding + &text } else { text + &padding };
             line.push_str("  ");
         }
         out.push_str(line.trim_end());
@@ -367,7 +363,7 @@ pub fn stat_fields(stat: &Stat) -> Map<String, Value> {
         ("dataLength", stat.data_length.into()),
         ("numChildren", stat.num_children.into()),
     ];
-    fields.into_iter().map(|(name, value)| (name.to_owned(), json!(value))).collect()
+    object(fields.map(|(name, value)| (name, json!(value))))
 }
 
 /// Returns the fields of a stat in human-readable form, with IDs in hex and times as dates.

@@ -17,8 +17,9 @@ use zkclient::multi::{self, Outcome, Write};
 use zkclient::{Call, Encode};
 use zkclient::{Client, Error, Settings};
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail_with, misuse};
 use crate::base::{error_messages, interrupt};
+use crate::output::printer::print_notice;
 use crate::session::connect_diagnosis::{self, explain_unreachable};
 pub use crate::session::connect_options::ConnectOptions;
 use crate::session::diagnosis::{RequestDetails, explain};
@@ -41,9 +42,6 @@ pub struct ClientSession {
     pub(super) copy_session: OnceCell<Box<ClientSession>>,
     /// The identities that were added, as pairs of scheme and credentials.
     pub(super) identities: RefCell<Vec<(String, Vec<u8>)>>,
-    /// The identity of a SASL password login. It is derived locally, because servers before 3.7
-    /// close the connection when they receive `whoAmI`.
-    login: Option<String>,
 }
 
 /// A handle for the reply to a pipelined request.
@@ -64,7 +62,7 @@ impl<R> PendingReply<R> {
 /// Returns the addresses in a connection string, adding the default port and dropping the chroot.
 pub fn addresses(servers: &str) -> Result<Vec<String>> {
     if let Some(remedy) = error_messages::connect_string_hint(servers) {
-        return Err(CommandFailure::usage(format!("servers {servers:?}: {remedy}")));
+        return misuse(format!("servers {servers:?}: {remedy}"));
     }
     let parsed = ConnectString::parse(servers)
         .map_err(|error| CommandFailure::usage(format!("{error}; write host:port,...")))?;
@@ -76,20 +74,13 @@ pub fn addresses(servers: &str) -> Result<Vec<String>> {
 fn warn_of_repeated_chroot(chroot: &str) {
     static WARNED: Once = Once::new();
     if let Some(warning) = repeated_chroot_warning(chroot) {
-        WARNED.call_once(|| crate::output::printer::print_notice(&warning));
+        WARNED.call_once(|| print_notice(&warning));
     }
 }
 
 fn checked(path: &str) -> Result<&str> {
     check(path).map_err(|error| CommandFailure::invalid_path(path, error))?;
     Ok(path)
-}
-
-fn login(target: &ConnectOptions) -> Option<String> {
-    match &target.sasl {
-        Some(zkclient::Sasl::Digest { user, .. }) => Some(format!("sasl:{user}")),
-        _ => None,
-    }
 }
 
 impl ClientSession {
@@ -135,7 +126,7 @@ impl ClientSession {
             && let Some(reason) = target.security.explain_expired_certificate()
         {
             let message = format!("servers {}: {reason}", target.servers);
-            return Err(CommandFailure::new(exit::UNREACHABLE, message));
+            return fail_with(exit::UNREACHABLE, message);
         }
         // If the TLS handshake failed with the only server, retrying will not help.
         let is_hopeless = matches!(connected, Err(Error::NoSession { .. })) && hosts.len() == 1;
@@ -152,16 +143,13 @@ impl ClientSession {
                 let remedy =
                     error_messages::unreachable_hint(option, target.servers == DEFAULT_SERVERS);
                 let message = format!("cannot reach any server: {reason}; {remedy}{hint}");
-                return Err(CommandFailure::new(exit::UNREACHABLE, message));
+                return fail_with(exit::UNREACHABLE, message);
             }
             // Keep waiting, because an election may finish soon. On a terminal, explain the delay.
             if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
                 let reason = connect_diagnosis::reasons(&target.endpoints(&hosts));
                 if !client.state().is_connected() {
-                    crate::output::printer::print_notice(&format!(
-                        "{reason}; retrying for up to {} s",
-                        limit.as_secs()
-                    ));
+                    print_notice(&format!("{reason}; retrying for up to {} s", limit.as_secs()));
                 }
             }
             connected = client.wait_connected(target.call_timeout_ms);
@@ -175,15 +163,12 @@ impl ClientSession {
                     "cannot open a session: {reason}; see zkctl health, or select another server \
                      with {option}"
                 );
-                return Err(CommandFailure::new(exit::TIMEOUT, message));
+                return fail_with(exit::TIMEOUT, message);
             }
             Err(error @ Error::NoSession { code, .. }) => {
                 let is_refused = code == Code::AUTH_FAILED;
                 let exit = if is_refused { exit::NO_AUTH } else { exit::UNREACHABLE };
-                return Err(CommandFailure::new(
-                    exit,
-                    format!("servers {}: {error}", target.servers),
-                ));
+                return fail_with(exit, format!("servers {}: {error}", target.servers));
             }
             Err(error) => {
                 return Err(CommandFailure { exit_code: exit::UNREACHABLE, ..to_failure(error) });
@@ -196,7 +181,6 @@ impl ClientSession {
             target: target.clone(),
             copy_session: OnceCell::new(),
             identities: RefCell::default(),
-            login: login(target),
         };
         for (scheme, credential) in &target.auth {
             conn.auth(scheme, credential)?;
@@ -206,7 +190,12 @@ impl ClientSession {
 
     /// Converts a request's error into a failure, querying the server for a more specific cause.
     fn diagnose(&self, request: RequestDetails<'_>, error: &Error) -> CommandFailure {
-        let mut users = Vec::from_iter(self.login.clone());
+        // The identity of a SASL password login is derived locally, because servers before 3.7
+        // close the connection when they receive `whoAmI`.
+        let mut users = match &self.target.sasl {
+            Some(zkclient::Sasl::Digest { user, .. }) => vec![format!("sasl:{user}")],
+            _ => Vec::new(),
+        };
         for (scheme, credential) in self.identities.borrow().iter() {
             users.push(match String::from_utf8_lossy(credential).split_once(':') {
                 Some((user, _)) if scheme == "digest" => format!("digest:{user}"),
@@ -236,6 +225,17 @@ impl ClientSession {
         let watcher = feed.map(|feed| feed.watcher.clone());
         interruptible::read(&self.client, call, watcher)
             .map_err(|error| self.diagnose(request, &error))
+    }
+
+    /// Runs a read whose failures need no diagnosis.
+    fn query<R: Send + 'static>(
+        &self,
+        operation: &str,
+        path: &str,
+        call: Call<'_, R, impl Encode>,
+    ) -> Result<R> {
+        let result = interruptible::read(&self.client, call, None);
+        result.map_err(|error| CommandFailure::from_client_error(operation, path, &error))
     }
 
     /// Returns whether an identity has been added to the session.
@@ -405,11 +405,8 @@ impl ClientSession {
         mode: Mode,
         (version, counter): (i32, i32),
     ) -> Result<PendingReply<()>> {
-        self.start(
-            "create",
-            path,
-            calls::restore(checked(path)?, data, acl, mode, version, counter),
-        )
+        let call = calls::restore(checked(path)?, data, acl, mode, version, counter);
+        self.start("create", path, call)
     }
 
     fn start<R: Send + 'static, E: Encode>(
@@ -429,8 +426,7 @@ impl ClientSession {
 
     /// Waits until the server has caught up with the leader.
     pub fn sync(&self, path: &str) -> Result<()> {
-        let result = interruptible::read(&self.client, calls::sync(checked(path)?), None);
-        result.map_err(|error| CommandFailure::from_client_error("sync", path, &error))
+        self.query("sync", path, calls::sync(checked(path)?))
     }
 
     /// Adds an identity to the session.
@@ -460,26 +456,19 @@ impl ClientSession {
 
     /// Returns the sorted paths of this session's ephemeral znodes that start with `prefix`.
     pub fn ephemerals(&self, prefix: &str) -> Result<Vec<String>> {
-        let result = interruptible::read(&self.client, calls::ephemerals(checked(prefix)?), None);
-        let mut list = result
-            .map_err(|error| CommandFailure::from_client_error("getEphemerals", prefix, &error))?;
+        let mut list = self.query("getEphemerals", prefix, calls::ephemerals(checked(prefix)?))?;
         list.sort();
         Ok(list)
     }
 
     /// Returns the number of descendants of a znode.
     pub fn all_children_number(&self, path: &str) -> Result<i32> {
-        let result =
-            interruptible::read(&self.client, calls::all_children_number(checked(path)?), None);
-        result.map_err(|error| {
-            CommandFailure::from_client_error("getAllChildrenNumber", path, &error)
-        })
+        self.query("getAllChildrenNumber", path, calls::all_children_number(checked(path)?))
     }
 
     /// Returns the scheme and user name of each of the session's identities.
     pub fn who_am_i(&self) -> Result<Vec<(String, String)>> {
-        let result = interruptible::read(&self.client, calls::who_am_i(), None);
-        result.map_err(|error| CommandFailure::from_client_error("whoami", "", &error))
+        self.query("whoami", "", calls::who_am_i())
     }
 
     /// Changes the membership. Returns the new configuration and its stat.
@@ -526,11 +515,8 @@ impl ClientSession {
     /// Sets a persistent watch with its own feed.
     pub fn subscribe(&self, path: &str, mode: AddWatchMode) -> Result<EventFeed> {
         let feed = EventFeed::default();
-        self.read(
-            RequestDetails::new("watch", path),
-            calls::add_watch(checked(path)?, mode),
-            Some(&feed),
-        )?;
+        let call = calls::add_watch(checked(path)?, mode);
+        self.read(RequestDetails::new("watch", path), call, Some(&feed))?;
         Ok(feed)
     }
 

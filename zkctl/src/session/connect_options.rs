@@ -5,7 +5,7 @@ use std::time::Duration;
 use zk_wire::Acl;
 use zkclient::{Sasl, Tls};
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result};
 use crate::session::four_letter::Endpoint;
 use crate::session::secure::ConnectionSecurity;
 
@@ -34,7 +34,7 @@ impl ConnectOptions {
     /// Replaces the TLS settings. Fails if their files cannot be loaded.
     pub fn with_tls(self, tls: Tls) -> Result<ConnectOptions> {
         let security = ConnectionSecurity::load(Some(tls), self.sasl.as_ref())
-            .map_err(|error| CommandFailure::new(exit::FAILED, error.into_error().to_string()))?;
+            .map_err(|error| CommandFailure::failed(error.into_error().to_string()))?;
         Ok(ConnectOptions { security, ..self })
     }
 

@@ -11,7 +11,7 @@ use zk_wire::Acl;
 
 use crate::base::failure::{CommandFailure, Result};
 use crate::base::interrupt;
-use crate::output::printer::OutputPrinter;
+use crate::output::printer::{OutputPrinter, print_notice};
 use crate::session::client_session::{ClientSession, ConnectOptions};
 
 /// A command's global options, printer, interrupt flag and lazily opened session.
@@ -143,6 +143,13 @@ impl<'a> CommandContext<'a> {
     /// Returns whether to show progress bars, which requires standard error to be a terminal.
     pub fn shows_progress(&self) -> bool {
         std::io::stderr().is_terminal()
+    }
+
+    /// Prints a progress message, unless the output format is JSON.
+    pub fn print_progress(&self, text: &str) {
+        if !self.printer.is_json() {
+            print_notice(text);
+        }
     }
 }
 

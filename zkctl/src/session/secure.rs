@@ -11,7 +11,7 @@ use zk_secure::{certificate, store};
 use zkclient::security::{ClientSecurity, SecurityError, Source};
 use zkclient::{Sasl, Tls};
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, misuse};
 
 /// Common locations of the system's CA bundle.
 const SYSTEM_CAS: [&str; 3] =
@@ -148,7 +148,7 @@ impl SecurityOptions {
                 CommandFailure::usage("--tls: this system has no CA bundle; specify one with --ca")
             })?,
             None if self.cert.is_some() => {
-                return Err(CommandFailure::usage("--cert needs TLS; add --ca or --tls"));
+                return misuse("--cert needs TLS; add --ca or --tls");
             }
             None => return Ok(None),
         };
@@ -179,10 +179,10 @@ impl SecurityOptions {
             return Ok(None);
         }
         if self.password_file.is_none() {
-            return Err(CommandFailure::usage(
+            return misuse(
                 "--user needs a password: add --password-file FILE for SASL, or use NAME:PASSWORD \
                  for digest ACLs",
-            ));
+            );
         }
         let password = password(self.password_file.as_deref())?;
         Ok(Some(Sasl::Digest { user: user.clone(), password }))

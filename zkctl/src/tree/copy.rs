@@ -3,7 +3,8 @@
 use serde_json::json;
 use zk_wire::path::is_inside;
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{Result, misuse};
+use crate::output::printer::object;
 use crate::output::progress::start_progress;
 use crate::session::client_session::{ClientSession, ConnectOptions};
 use crate::session::context::CommandContext;
@@ -72,9 +73,8 @@ pub fn print_summary(ctx: &mut CommandContext<'_>, summary: WriteSummary) -> Res
         let rows = plan.into_iter().map(|(action, path)| vec![json!(action), json!(path)]);
         return ctx.printer.rows(&["action", "path"], rows.collect());
     }
-    let fields = [("written", summary.written), ("skipped", summary.skipped)];
-    ctx.printer
-        .record(fields.into_iter().map(|(name, count)| (name.to_owned(), json!(count))).collect())
+    let fields = [("written", json!(summary.written)), ("skipped", json!(summary.skipped))];
+    ctx.printer.record(object(fields))
 }
 
 /// Opens a session to `servers`, or returns the command's own session if `servers` is `None`.
@@ -137,7 +137,7 @@ pub fn copy_subtree(
     if args.to_servers.is_none() && is_inside(&source, &target) {
         let message =
             format!("{target} is inside {source}: a subtree cannot be copied into itself");
-        return Err(CommandFailure::usage(message));
+        return misuse(message);
     }
 
     args.keeper.check(from)?;

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 use zkclient::calls::Mode;
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{Result, misuse};
 use crate::base::input_lines::{int_field, string_field};
 
 /// Returns the create mode for a command's flags. The caller must reject flags that conflict.
@@ -35,21 +35,16 @@ pub fn parse_mode(name: &str, ttl_ms: Option<i64>) -> Result<Mode> {
         ("ephemeral-sequential", None) => Mode::EphemeralSequential,
         ("container", None) => Mode::Container,
         ("ttl", None) => {
-            return Err(CommandFailure::usage(
-                "mode `ttl` requires a `ttl` field, in milliseconds",
-            ));
+            return misuse("mode `ttl` requires a `ttl` field, in milliseconds");
         }
         ("ephemeral" | "ephemeral-sequential" | "container", Some(_)) => {
-            return Err(CommandFailure::usage(format!(
-                "mode `{name}` does not support a TTL; remove the `ttl` field"
-            )));
+            return misuse(format!("mode `{name}` does not support a TTL; remove the `ttl` field"));
         }
         _ => {
-            let message = format!(
+            return misuse(format!(
                 "unknown mode {name:?}; use persistent, ephemeral, sequential, \
                  ephemeral-sequential, container or ttl"
-            );
-            return Err(CommandFailure::usage(message));
+            ));
         }
     })
 }

@@ -8,7 +8,7 @@ use zkclient::calls;
 use zkclient::recipes::{AcquireError, Held, Holding};
 
 use crate::base::child_job::ChildJob;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail, fail_with, misuse};
 use crate::base::host;
 use crate::base::process_tree::{GRACE_PERIOD, SHORT_GRACE_PERIOD};
 use crate::output::acl_text;
@@ -126,20 +126,15 @@ fn run(
         let is_lost = acquired.holding() == Holding::Lost;
         if is_lost || confirmed_at.elapsed() >= timeout * 2 / 3 {
             // The next holder of a lost lock may already be running.
-            job.terminate(if is_lost {
-                SHORT_GRACE_PERIOD
+            let (grace_period, reason) = if is_lost {
+                (SHORT_GRACE_PERIOD, "the session has ended, or the lock's znode was deleted")
             } else {
-                GRACE_PERIOD.min(timeout / 4)
-            })?;
-            let reason = if is_lost {
-                "the session has ended, or the lock's znode was deleted"
-            } else {
-                "no server is responding (see zkctl health)"
+                (GRACE_PERIOD.min(timeout / 4), "no server is responding (see zkctl health)")
             };
-            let message = format!(
+            job.terminate(grace_period)?;
+            return fail(format!(
                 "{root}: lost the lock or leadership, so the command was terminated; {reason}"
-            );
-            return Err(CommandFailure::new(exit::FAILED, message));
+            ));
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -172,7 +167,7 @@ pub fn run_while_held(
     released?;
     match code(status) {
         0 => Ok(()),
-        code => Err(CommandFailure::new(code, "")),
+        code => fail_with(code, ""),
     }
 }
 
@@ -180,9 +175,7 @@ pub fn run_while_held(
 pub fn recipe_root(ctx: &CommandContext<'_>, argument: &str) -> Result<String> {
     let root = ctx.path(argument)?;
     if root == "/" {
-        return Err(CommandFailure::usage(
-            "path /: the root cannot be a lock; specify a znode below it",
-        ));
+        return misuse("path /: the root cannot be a lock; specify a znode below it");
     }
     Ok(root)
 }

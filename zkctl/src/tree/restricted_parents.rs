@@ -8,7 +8,7 @@ use zkclient::calls::Mode;
 use zkclient::multi::{Outcome, Write};
 
 use crate::base::error_messages::parent;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, exit, fail_with};
 use crate::session::client_session::ClientSession;
 use crate::tree::interim_acl::grants_everyone;
 
@@ -71,5 +71,5 @@ pub fn check_without_login(conn: &ClientSession, path: &str, acl: &[Acl]) -> Res
         "the ACL of {path} forbids creating its children, and the server rejects the digest login \
          for a temporary ACL; log in with --user or --cert"
     );
-    Err(CommandFailure::new(exit::NO_AUTH, message))
+    fail_with(exit::NO_AUTH, message)
 }

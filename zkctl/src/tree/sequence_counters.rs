@@ -134,26 +134,17 @@ impl SequenceCounters {
             }
         }
 
-        warn_about_paths(
-            raised,
-            "sequence counters were raised by creating and deleting a child",
-            "",
-        );
+        let message = "sequence counters were raised by creating and deleting a child";
+        warn_about_paths(raised, message, "");
         let message = "sequence counters are lower than in the source, so a sequential create may \
                        repeat a number or fail";
-        warn_about_paths(
-            low,
-            message,
-            "; to preserve them, copy to a new path on an ensemble whose servers all run this \
-             version of zk-agent",
-        );
+        let remedy = "; to preserve them, copy to a new path on an ensemble whose servers all \
+                      run this version of zk-agent";
+        warn_about_paths(low, message, remedy);
         let message = "the input has numbered children but no sequence counter, so a sequential \
                        create may fail under these znodes";
-        warn_about_paths(
-            unknown,
-            message,
-            "; export again with this version of zkctl, or add a `counter` field",
-        );
+        let remedy = "; export again with this version of zkctl, or add a `counter` field";
+        warn_about_paths(unknown, message, remedy);
         Ok(may_fail)
     }
 }

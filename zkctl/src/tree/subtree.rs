@@ -5,16 +5,17 @@
 
 use std::rc::Rc;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use zk_wire::Acl;
 use zk_wire::path::child;
 use zkclient::calls::Mode;
 
 use crate::base::error_messages::is_reserved_path;
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, misuse};
 use crate::base::input_lines;
 use crate::output::acl_text;
 use crate::output::encoding::{data_from_json, put_data};
+use crate::output::printer::object;
 use crate::session::client_session::ClientSession;
 use crate::tree::create_mode::mode_from_json;
 use crate::tree::pipeline::pipelined;
@@ -66,16 +67,13 @@ pub fn read(
     pipelined(znodes, |znode| znode.data_bytes(), start).filter_map(move |started| {
         let record = started.and_then(|(znode, (data, acl))| {
             let acl = acl.map_or_else(|| Ok(Acl::open()), |acl| acl.wait().map(|(acl, _)| acl));
+            let is_ephemeral = znode.stat.ephemeral_owner != 0;
             match data.wait().and_then(|contents| Ok((contents, acl?))) {
                 Ok(((data, stat), acl)) => Ok(Some(ZnodeRecord {
                     relative: relative(root, &znode.path).to_owned(),
                     data,
                     acl,
-                    mode: if znode.stat.ephemeral_owner == 0 {
-                        Mode::Persistent
-                    } else {
-                        Mode::Ephemeral
-                    },
+                    mode: if is_ephemeral { Mode::Ephemeral } else { Mode::Persistent },
                     version: stat.version,
                     counter: counter_of(&stat),
                 })),
@@ -104,18 +102,17 @@ pub fn relative<'p>(root: &str, path: &'p str) -> &'p str {
 /// Rejects an ACL with a masked digest, because no client could match a copy of that entry.
 pub fn check_acl(path: &str, acl: &[Acl]) -> Result<()> {
     if acl_text::has_masked_digest(acl) {
-        return Err(CommandFailure::usage(format!(
+        return misuse(format!(
             "the ACL of {path} has `x` in place of a digest, because it was read without admin \
              permission; read it with an identity that has that permission, or use --no-acl"
-        )));
+        ));
     }
     Ok(())
 }
 
 /// Converts a znode to the JSON object for one line of an export.
 pub fn to_json(root: &str, node: &ZnodeRecord, with_acl: bool) -> Value {
-    let mut object = Map::new();
-    object.insert("path".to_owned(), json!(absolute_path(root, &node.relative)));
+    let mut object = object([("path", json!(absolute_path(root, &node.relative)))]);
     put_data(&mut object, node.data.as_deref());
     if node.mode == Mode::Ephemeral {
         object.insert("mode".to_owned(), json!("ephemeral"));
@@ -134,9 +131,7 @@ pub fn to_json(root: &str, node: &ZnodeRecord, with_acl: bool) -> Value {
 /// Parses one line of an export into an absolute path and a znode whose relative path is empty.
 pub fn from_json(line: &str) -> Result<(String, ZnodeRecord)> {
     if line == INCOMPLETE_LINE {
-        return Err(CommandFailure::usage(
-            "the export failed or was interrupted here; export again",
-        ));
+        return misuse("the export failed or was interrupted here; export again");
     }
 
     // `stat` is accepted but ignored, so that the output of `get -o json` can be imported.
@@ -146,10 +141,7 @@ pub fn from_json(line: &str) -> Result<(String, ZnodeRecord)> {
     let path = path.ok_or_else(|| CommandFailure::usage("the field `path` is missing"))?;
     zk_wire::path::check(path).map_err(|error| CommandFailure::invalid_path(path, error))?;
     let mode = mode_from_json(&object)?;
-    let acl = match object.get("acl") {
-        Some(value) => acl_text::from_json(value)?,
-        None => Acl::open(),
-    };
+    let acl = object.get("acl").map_or_else(|| Ok(Acl::open()), acl_text::from_json)?;
 
     let integer_field = |name: &str, min: i32| -> Result<i32> {
         let number = input_lines::int_field(&object, name)?.unwrap_or(0);
@@ -163,10 +155,8 @@ pub fn from_json(line: &str) -> Result<(String, ZnodeRecord)> {
     let data = data_from_json(&object)?;
     let version = integer_field("version", i32::MIN)?;
     let counter = integer_field("counter", 0)?;
-    Ok((
-        path.to_owned(),
-        ZnodeRecord { relative: String::new(), data, acl, mode, version, counter },
-    ))
+    let record = ZnodeRecord { relative: String::new(), data, acl, mode, version, counter };
+    Ok((path.to_owned(), record))
 }
 
 #[cfg(test)]

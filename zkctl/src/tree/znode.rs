@@ -6,9 +6,10 @@ use std::io::{IsTerminal, Read};
 use zk_wire::Acl;
 use zkclient::calls::Mode;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, misuse};
 use crate::output::encoding::from_base64;
 use crate::output::printer::{OutputFormat, print_notice, readable_stat_fields, stat_fields};
+use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 
 /// The maximum amount of data to read from a file or standard input. No server accepts more.
@@ -55,24 +56,21 @@ impl DataArgs {
 /// Reads a whole file, or standard input if `name` is `-`.
 pub fn read_file(name: &str) -> Result<Vec<u8>> {
     let to_failure = |error: std::io::Error| {
-        CommandFailure::new(exit::FAILED, format!("file {name}: {error}; specify a readable file"))
+        CommandFailure::failed(format!("file {name}: {error}; specify a readable file"))
     };
     let mut bytes = Vec::new();
     if name == "-" && std::io::stdin().is_terminal() {
         print_notice("reading standard input; press Ctrl-D to finish");
     }
 
-    let read = match name {
-        "-" => std::io::stdin().take(DATA_BYTES_MAX + 1).read_to_end(&mut bytes),
-        _ => {
-            let file = std::fs::File::open(name).map_err(to_failure)?;
-            file.take(DATA_BYTES_MAX + 1).read_to_end(&mut bytes)
-        }
+    let input: Box<dyn Read> = match name {
+        "-" => Box::new(std::io::stdin()),
+        _ => Box::new(std::fs::File::open(name).map_err(to_failure)?),
     };
-    read.map_err(to_failure)?;
+    input.take(DATA_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(to_failure)?;
 
     if bytes.len() as u64 > DATA_BYTES_MAX {
-        Err(CommandFailure::usage(format!("file {name}: larger than {DATA_BYTES_MAX} bytes")))
+        misuse(format!("file {name}: larger than {DATA_BYTES_MAX} bytes"))
     } else {
         Ok(bytes)
     }
@@ -88,10 +86,7 @@ pub fn print_stat(ctx: &mut CommandContext<'_>, stat: &zk_wire::Stat) -> Result<
 }
 
 /// Creates the missing ancestors of a path.
-pub fn create_parents(
-    conn: &crate::session::client_session::ClientSession,
-    path: &str,
-) -> Result<()> {
+pub fn create_parents(conn: &ClientSession, path: &str) -> Result<()> {
     for (end, _) in path.match_indices('/').skip(1) {
         match conn.create(&path[..end], Some(b""), &Acl::open(), Mode::Persistent) {
             Ok(_) => {}
@@ -109,7 +104,7 @@ pub fn create_parents(
 }
 
 /// Makes znodes read-only for everyone but the administrators, unless they are already restricted.
-pub fn protect(conn: &crate::session::client_session::ClientSession, paths: &[&str]) -> Result<()> {
+pub fn protect(conn: &ClientSession, paths: &[&str]) -> Result<()> {
     for path in paths {
         if let Some(acl) = zk_config::applications::protected_acl(&conn.get_acl(path)?.0) {
             conn.set_acl(path, &acl, -1)?;

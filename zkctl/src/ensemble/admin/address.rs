@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, misuse};
 use crate::base::parallel::in_parallel;
 use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::diagnostics;
@@ -60,17 +60,13 @@ impl AdminAddress {
 
         if rest.contains('@') {
             // Leave the address out of the message, because it may contain a password.
-            return Err(CommandFailure::usage(
-                "admin port: pass credentials with --auth, not in the address",
-            ));
+            return misuse("admin port: pass credentials with --auth, not in the address");
         }
         if !rest.bytes().all(|byte| byte.is_ascii_graphic() && !b"?#".contains(&byte)) {
             return Err(invalid("the address contains an invalid character"));
         }
         if tls && !has_tls {
-            return Err(CommandFailure::usage(format!(
-                "admin port {text}: https needs --ca or --tls"
-            )));
+            return misuse(format!("admin port {text}: https needs --ca or --tls"));
         }
 
         let (server, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
@@ -96,7 +92,7 @@ impl AdminAddress {
             return None;
         }
         let port = diagnostics::query(client_port)?.admin_https_port?;
-        let server = join_host_port(host(&client_port.address), &port.to_string());
+        let server = join_host_port(host(&client_port.address), port);
         // A container or proxy may publish the port under another number.
         connect(&server, PROBE_TIMEOUT).ok()?;
         Some(AdminAddress::Port { server, tls: true, prefix: String::new() })

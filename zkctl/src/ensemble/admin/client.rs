@@ -18,7 +18,7 @@ use zkclient::security::ClientSecurity;
 
 use super::address::AdminAddress;
 use super::http::{self, AdminResponse, ResponseHead};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, misuse};
 use crate::base::parallel::in_parallel;
 use crate::ensemble::servers::servers;
 use crate::output::printer::printable;
@@ -81,7 +81,7 @@ impl AdminClient {
     pub fn for_command(ctx: &mut CommandContext<'_>, all: bool) -> Result<Vec<AdminClient>> {
         if all && ctx.admin.is_some() {
             let message = "--all cannot be combined with --admin; omit one of them";
-            return Err(CommandFailure::usage(message));
+            return misuse(message);
         }
         let tls = ctx.target.tls().is_some();
         let members = if all { Some(servers(ctx, true)?) } else { None };
@@ -100,10 +100,8 @@ impl AdminClient {
                 AdminAddress::defaults(&servers, Path::new(SERVICE_SOCKET), tls, discover)
             }
         };
-        addresses
-            .into_iter()
-            .map(|address| AdminClient::new(&ctx.target, address, is_named))
-            .collect()
+        let client_at = |address| AdminClient::new(&ctx.target, address, is_named);
+        addresses.into_iter().map(client_at).collect()
     }
 
     /// Returns a client for the HTTPS admin port of the server with this client address, if the
@@ -116,9 +114,7 @@ impl AdminClient {
         let digest = target.auth.iter().find(|(scheme, _)| scheme == "digest");
         let digest = digest.map(|(_, credential)| credential.clone());
         if digest.iter().flatten().any(u8::is_ascii_control) {
-            return Err(CommandFailure::usage(
-                "--auth: credentials with control characters cannot be sent over HTTP",
-            ));
+            return misuse("--auth: credentials with control characters cannot be sent over HTTP");
         }
 
         Ok(AdminClient {
@@ -135,9 +131,8 @@ impl AdminClient {
 
     /// Creates a client for a Unix socket.
     pub fn for_socket(path: &Path, limit: Duration) -> AdminClient {
-        let address = AdminAddress::Socket(path.to_owned());
         AdminClient {
-            address,
+            address: AdminAddress::Socket(path.to_owned()),
             digest: None,
             user: None,
             has_certificate: false,
@@ -455,6 +450,7 @@ impl<S: Read> Read for DeadlineReader<S> {
 }
 
 /// Table rows collected from the admin ports of several servers.
+#[derive(Default)]
 pub struct ServerRows {
     /// The rows, each starting with the server's address. Control characters have been escaped.
     pub rows: Vec<Vec<Value>>,
@@ -470,8 +466,7 @@ impl ServerRows {
         clients: &[AdminClient],
         query: impl Fn(&AdminClient) -> Result<Vec<Vec<Value>>> + Sync,
     ) -> ServerRows {
-        let mut collected =
-            ServerRows { rows: Vec::new(), failures: Vec::new(), remarks: Vec::new() };
+        let mut collected = ServerRows::default();
         for (client, result) in clients.iter().zip(in_parallel(clients, query)) {
             let server = Value::from(client.address.to_string());
             let with_server =

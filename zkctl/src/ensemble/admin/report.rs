@@ -211,11 +211,8 @@ impl AdminClient {
     pub fn set_members(&self, membership: &Ensemble, limit: Duration) -> Result<EnsembleReport> {
         let text = membership.to_string();
         let lines = text.rsplit_once("version=").map_or(&*text, |(lines, _)| lines);
-        self.request_change(
-            &format!("{PATH}/members?version={:#x}", membership.version),
-            lines,
-            limit,
-        )
+        let path = format!("{PATH}/members?version={:#x}", membership.version);
+        self.request_change(&path, lines, limit)
     }
 
     /// Asks the leader to transfer leadership to server `id`.

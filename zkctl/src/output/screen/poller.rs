@@ -4,7 +4,7 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result};
 
 /// The response time after which a server is considered unresponsive.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
@@ -58,9 +58,8 @@ impl<T: Send + 'static> ServerPoller<T> {
         };
 
         let started = std::thread::Builder::new().spawn(work);
-        started.map_err(|error| {
-            CommandFailure::new(exit::FAILED, format!("cannot start a thread: {error}"))
-        })?;
+        started
+            .map_err(|error| CommandFailure::failed(format!("cannot start a thread: {error}")))?;
         Ok(ServerPoller { shared, wake })
     }
 

@@ -14,7 +14,7 @@ use signal_hook::low_level::emulate_default_handler;
 
 use super::keys::{self, KeyPress};
 use super::line::StyledLine;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result};
 use crate::base::interrupt;
 use crate::output::style::has_colors;
 
@@ -69,7 +69,7 @@ pub struct FullScreen {
 }
 
 fn terminal_failure(error: Errno) -> CommandFailure {
-    CommandFailure::new(exit::FAILED, format!("terminal error: {}", error.desc()))
+    CommandFailure::failed(format!("terminal error: {}", error.desc()))
 }
 
 fn send(text: &str) -> Result<()> {

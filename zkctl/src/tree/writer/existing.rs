@@ -3,7 +3,7 @@
 use zk_wire::{Acl, perms};
 
 use super::{BatchEntry, OnExistingZnode, SubtreeWriter, already_exists};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, exit, fail_with};
 use crate::output::printer::print_notice;
 use crate::tree::interim_acl::{self, reveals_more};
 use crate::tree::subtree::ZnodeRecord;
@@ -76,18 +76,14 @@ impl SubtreeWriter<'_> {
         for (existing, BatchEntry { path, .. }) in
             self.probe_existing(&batch)?.into_iter().zip(batch)
         {
+            let is_same = |znode: ExistingZnode| {
+                znode.acl_change == AclUpdateOrder::Unchanged && znode.has_same_data
+            };
             let action = match (existing, self.existing) {
                 (None, _) => "create",
                 (Some(_), OnExistingZnode::Refuse) => return Err(already_exists(&path)),
-                (
-                    Some(ExistingZnode {
-                        acl_change: AclUpdateOrder::Unchanged,
-                        has_same_data: true,
-                    }),
-                    _,
-                )
-                | (Some(_), OnExistingZnode::Skip) => continue,
-                (Some(_), OnExistingZnode::Overwrite) => "overwrite",
+                (Some(znode), OnExistingZnode::Overwrite) if !is_same(znode) => "overwrite",
+                (Some(_), _) => continue,
             };
             self.summary.plan.get_or_insert_default().push((action, path));
         }
@@ -126,7 +122,7 @@ impl SubtreeWriter<'_> {
                 "the ACL of {path} must be restricted before its data is overwritten, which \
                  requires authentication; log in with --user or --cert"
             );
-            return Err(CommandFailure::new(exit::NO_AUTH, message));
+            return fail_with(exit::NO_AUTH, message);
         }
 
         self.conn.set_acl(path, &restricted, -1)?;

@@ -15,7 +15,7 @@ use zkclient::calls::Mode;
 use zkclient::multi::{Outcome, Write};
 
 use self::existing::{AclUpdateOrder, ExistingZnode};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, misuse};
 use crate::output::printer::print_notice;
 use crate::session::client_session::ClientSession;
 use crate::tree::interim_acl::{AWAITS_CHILDREN, AWAITS_DATA, grants_everyone, is_interim};
@@ -161,10 +161,10 @@ impl<'a> SubtreeWriter<'a> {
         if node.acl.iter().any(|entry| entry.id.scheme() == "auth") {
             self.log_in()?;
             if !std::ptr::eq(self.conn, self.caller) {
-                return Err(CommandFailure::usage(format!(
+                return misuse(format!(
                     "the ACL of {path} uses the auth scheme, which needs a login; add --auth or \
                      --user"
-                )));
+                ));
             }
         }
 
