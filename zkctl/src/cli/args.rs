@@ -7,7 +7,7 @@ use clap::{Parser, Subcommand};
 use zk_config::password::{PasswordFile, PasswordFilePart};
 
 use crate::base::duration;
-use crate::base::failure::{CommandFailure, EXIT_CODES, Result};
+use crate::base::failure::{EXIT_CODES, Result, misuse};
 use crate::cli::notes;
 use crate::commands::{
     acl, backup, bench, cluster, config, context, create, debug, demo, diff, digest, du, edit,
@@ -120,12 +120,9 @@ const TIMEOUT_SECONDS_MAX: f64 = 31_536_000.0;
 /// Validates the value of `--timeout` and converts it to a duration.
 pub fn limit(seconds: Option<f64>) -> Result<Option<std::time::Duration>> {
     match seconds {
-        Some(seconds) if !(0.0..=TIMEOUT_SECONDS_MAX).contains(&seconds) => {
-            let message = format!(
-                "--timeout {seconds}: the value must be between 0 and {TIMEOUT_SECONDS_MAX} seconds"
-            );
-            Err(CommandFailure::usage(message))
-        }
+        Some(seconds) if !(0.0..=TIMEOUT_SECONDS_MAX).contains(&seconds) => misuse(format!(
+            "--timeout {seconds}: the value must be between 0 and {TIMEOUT_SECONDS_MAX} seconds"
+        )),
         seconds => Ok(seconds.map(std::time::Duration::from_secs_f64)),
     }
 }
@@ -169,9 +166,7 @@ impl GlobalOptions {
 /// password.
 fn identity(text: &str) -> Result<(String, Vec<u8>)> {
     let Some((scheme, credential)) = text.split_once(':') else {
-        return Err(CommandFailure::usage(
-            "--auth: expected scheme:auth, such as digest:user:password",
-        ));
+        return misuse("--auth: expected scheme:auth, such as digest:user:password");
     };
     let credential = match credential.strip_prefix('@') {
         None => credential.as_bytes().to_vec(),
@@ -428,15 +423,15 @@ pub struct PrintWatchesArgs {
 }
 
 /// Rewrites zkCli.sh's single-dash `reconfig` options, such as `-add`, with two dashes.
-pub fn normalize_reconfig_options(words: Vec<String>) -> Vec<String> {
-    let is_reconfig = words.iter().any(|word| word == "reconfig");
+pub fn normalize_reconfig_options(mut words: Vec<String>) -> Vec<String> {
+    if words.iter().any(|word| word == "reconfig") {
+        for word in &mut words {
+            if matches!(word.as_str(), "-add" | "-remove" | "-members" | "-file") {
+                word.insert(0, '-');
+            }
+        }
+    }
     words
-        .into_iter()
-        .map(|word| match word.as_str() {
-            "-add" | "-remove" | "-members" | "-file" if is_reconfig => format!("-{word}"),
-            _ => word,
-        })
-        .collect()
 }
 
 /// The arguments that zkCli mode handles itself, without clap.
@@ -503,10 +498,8 @@ pub fn split_zkcli(words: &[String]) -> Option<(Vec<String>, ZkcliArgs)> {
     if !is_zkcli {
         return None;
     }
-    Some((
-        zkctl_args,
-        ZkcliArgs { words: words.cloned().collect(), invoked_as_zkcli, configuration },
-    ))
+    let words = words.cloned().collect();
+    Some((zkctl_args, ZkcliArgs { words, invoked_as_zkcli, configuration }))
 }
 
 /// Looks up one of the command's options by a flag such as `--name` or `-n`.
@@ -547,7 +540,7 @@ mod tests {
         else {
             panic!("no set")
         };
-        assert_eq!((set.version, set.data.data.as_deref()), (3, Some("-x")));
+        assert_eq!((set.version, set.data.data.as_deref()), (Some(3), Some("-x")));
         assert!(parse(&[]).unwrap().command.is_none());
         assert!(parse(&["lock", "/a", "--", "true", "-x"]).is_ok());
     }

@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 
 use serde_json::json;
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{Result, misuse};
 use crate::base::interrupt::{self, OnSecondInterrupt};
 use crate::cli::args::CliCommand;
 use crate::cli::manual;
@@ -96,7 +96,7 @@ fn dispatch(ctx: &mut CommandContext<'_>, command: &CliCommand) -> Result<()> {
         CliCommand::Context(command) => context::run(ctx, command),
         CliCommand::Man => manual::man(ctx),
         // `main` starts the shell directly, so this command was entered inside the shell.
-        CliCommand::Shell => Err(CommandFailure::usage("shell: already in the shell")),
+        CliCommand::Shell => misuse("shell: already in the shell"),
         // The remaining commands exist for compatibility with zkCli.
         CliCommand::Sync(args) => {
             let path = ctx.path(&args.path)?;
@@ -132,7 +132,7 @@ fn dispatch(ctx: &mut CommandContext<'_>, command: &CliCommand) -> Result<()> {
         | CliCommand::Source(_)
         | CliCommand::Redo(_)
         | CliCommand::Printwatches(_) => {
-            Err(CommandFailure::usage("this command works only in the shell; run zkctl shell"))
+            misuse("this command works only in the shell; run zkctl shell")
         }
     }
 }
@@ -142,7 +142,7 @@ fn delete_all(ctx: &mut CommandContext<'_>, path: &str) -> Result<()> {
     let args = rm::RmArgs {
         paths: vec![path.to_owned()],
         recursive: true,
-        version: -1,
+        version: None,
         force: false,
         yes: true,
         limit: 0,
@@ -217,6 +217,6 @@ pub fn default_command() -> Result<CliCommand> {
     if std::io::stdin().is_terminal() {
         Ok(CliCommand::Shell)
     } else {
-        Err(CommandFailure::usage("no command was given; see zkctl --help, or run zkctl shell"))
+        misuse("no command was given; see zkctl --help, or run zkctl shell")
     }
 }

@@ -78,8 +78,8 @@ fn arguments(command: &clap::Command) -> String {
     for arg in command.get_positionals() {
         let value = arg.get_value_names().and_then(|names| names.first());
         let value = value.map_or_else(|| arg.get_id().to_string(), ToString::to_string);
-        let ellipsis =
-            if arg.get_num_args().is_some_and(|range| range.max_values() > 1) { "..." } else { "" };
+        let repeats = arg.get_num_args().is_some_and(|range| range.max_values() > 1);
+        let ellipsis = if repeats { "..." } else { "" };
         if arg.is_required_set() {
             usage.push_str(&format!(" {value}{ellipsis}"));
         } else {
@@ -91,14 +91,11 @@ fn arguments(command: &clap::Command) -> String {
 
 fn section(out: &mut Vec<u8>, command: &clap::Command, prefix: &str) {
     let name = format!("{prefix}{}", command.get_name());
-    if command.has_subcommands() && command.get_name() != "help" {
-        for sub in command.get_subcommands().filter(|sub| sub.get_name() != "help") {
-            section(out, sub, &format!("{name} "));
-        }
-        return;
-    }
     if command.get_name() == "help" {
         return;
+    }
+    if command.has_subcommands() {
+        return command.get_subcommands().for_each(|sub| section(out, sub, &format!("{name} ")));
     }
 
     let mut text = format!(".SS {}{}\n", escape(&name), escape(&arguments(command)));

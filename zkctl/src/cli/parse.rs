@@ -11,7 +11,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{Result, misuse};
 use crate::base::suggest::nearest;
 use crate::cli::args::{Cli, CliCommand, ShellLine, find_option, normalize_reconfig_options};
 use crate::cli::help;
@@ -70,7 +70,7 @@ pub fn parse_process_args(words: Vec<String>) -> Result<ParseOutcome<Cli>> {
         Ok((cli, _)) => cli,
         Err(Ok(text)) => return Ok(ParseOutcome::Text(text)),
         Err(Err(failure)) => {
-            return Err(CommandFailure::usage(format!("context {name}: {failure}")));
+            return misuse(format!("context {name}: {failure}"));
         }
     };
     if let Some(source) = history_source(&mut cli) {
@@ -162,9 +162,9 @@ fn select_context(cli: &Cli, matches: &ArgMatches) -> Result<Option<(String, Con
     match (source("context", name.unwrap_or_default()), source("servers", &cli.globals.servers)) {
         (Some(CommandLine), _) => context::load_context(name),
         (_, Some(CommandLine)) => Ok(None),
-        (Some(EnvVariable), Some(EnvVariable)) => Err(CommandFailure::usage(
+        (Some(EnvVariable), Some(EnvVariable)) => misuse(
             "both ZKCTL_CONTEXT and ZKCTL_SERVERS are set; unset one, or use --context or -s",
-        )),
+        ),
         (Some(EnvVariable), _) => context::load_context(name),
         (_, Some(EnvVariable)) => Ok(None),
         _ => context::load_context(None),
@@ -251,7 +251,7 @@ fn explain_error(
         && !is_shell
         && !word.starts_with(['-', '/']);
 
-    Err(CommandFailure::usage(match error.kind() {
+    misuse(match error.kind() {
         ErrorKind::InvalidSubcommand => {
             let typed = error_context(ContextKind::InvalidSubcommand);
             let names = command.get_subcommands().map(clap::Command::get_name);
@@ -280,14 +280,11 @@ fn explain_error(
         // Drop clap's tip, which suggests passing the misspelled option as a value.
         _ if is_unknown && word.trim_start_matches('-').starts_with(char::is_alphabetic) => {
             let lines = text.lines().filter(|line| !line.contains("tip: to pass"));
-            reword_clap_error(
-                &lines.collect::<Vec<_>>().join("\n").replace("\n\n\n", "\n\n"),
-                command,
-                &help,
-            )
+            let text = lines.collect::<Vec<_>>().join("\n").replace("\n\n\n", "\n\n");
+            reword_clap_error(&text, command, &help)
         }
         _ => reword_clap_error(&text, command, &help),
-    }))
+    })
 }
 
 /// Rewrites clap's error message, keeping the usage line and only the tips that apply.

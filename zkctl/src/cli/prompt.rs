@@ -9,7 +9,7 @@ use rustyline::history::DefaultHistory;
 use rustyline::{Editor, ExternalPrinter, Helper, Highlighter, Hinter, Validator};
 use zkclient::{Client, calls};
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result};
 use crate::base::quoting::{quoted, split};
 use crate::output::printer::{print_error, printable};
 use crate::output::style::format_thousands;
@@ -45,7 +45,7 @@ pub fn is_interactive() -> bool {
 }
 
 fn terminal_failure(error: ReadlineError) -> CommandFailure {
-    CommandFailure::new(exit::FAILED, format!("terminal error: {error}"))
+    CommandFailure::failed(format!("terminal error: {error}"))
 }
 
 fn history_file() -> Option<PathBuf> {

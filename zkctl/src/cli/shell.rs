@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use clap::CommandFactory;
 use rustyline::ExternalPrinter;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail_with, misuse};
 use crate::base::input_lines::for_each_line;
 use crate::base::quoting::split;
 use crate::base::{error_messages, interrupt};
@@ -62,10 +62,7 @@ pub fn shell(ctx: &mut CommandContext<'_>, context: Option<String>) -> Result<()
             break;
         }
     }
-    match shell.first_failure {
-        Some(failure) => Err(CommandFailure::new(failure.exit_code, "")),
-        None => Ok(()),
-    }
+    shell.first_failure.map_or(Ok(()), |failure| fail_with(failure.exit_code, ""))
 }
 
 /// Returns the names of all commands and their subcommands, for completion.
@@ -301,9 +298,9 @@ impl ShellState {
                     command: CliCommand::Source(_) | CliCommand::Redo(_),
                     ..
                 })
-                | ParseOutcome::Text(_) => Err(CommandFailure::usage(
+                | ParseOutcome::Text(_) => misuse(
                     "the commands `source`, `redo` and `help` cannot be used in a script file",
-                )),
+                ),
                 ParseOutcome::Run(line) => {
                     lines.push((limit(line.timeout)?, line));
                     Ok(())
@@ -334,15 +331,13 @@ impl ShellState {
         let Some(line) = self.history[..last].get(number).cloned() else {
             let message =
                 format!("redo {number}: no such line; run `history` to list the line numbers");
-            return Err(CommandFailure::usage(message));
+            return misuse(message);
         };
         match split(&line).and_then(parse_shell_line)? {
             ParseOutcome::Run(line)
                 if matches!(line.command, CliCommand::Redo(_) | CliCommand::Quit) =>
             {
-                Err(CommandFailure::usage(format!(
-                    "redo {number}: the commands `redo` and `quit` cannot be repeated"
-                )))
+                misuse(format!("redo {number}: the commands `redo` and `quit` cannot be repeated"))
             }
             ParseOutcome::Run(parsed) => {
                 self.history[last] = line;

@@ -1,8 +1,8 @@
 //! The commands for permissions and identities: `acl get`, `acl set`, `whoami` and `addauth`.
 
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{Result, misuse};
 use crate::output::acl_text;
 use crate::output::printer::print_notice;
 use crate::output::progress::start_progress;
@@ -10,6 +10,7 @@ use crate::session::context::CommandContext;
 use crate::tree::listing::acls;
 use crate::tree::pipeline::pipelined;
 use crate::tree::walk::SubtreeWalk;
+use crate::tree::znode::{print_stat, version};
 
 /// Shows and sets ACLs.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -44,16 +45,8 @@ pub struct SetAclArgs {
     #[arg(short = 'R', short_alias = 'r', long)]
     pub recursive: bool,
     /// Change the ACL only if it still has this version
-    #[arg(
-        short = 'v',
-        long,
-        default_value_t = -1,
-        value_name = "VERSION",
-        hide_default_value = true,
-        allow_negative_numbers = true,
-        value_parser = crate::tree::znode::version
-    )]
-    pub version: i32,
+    #[arg(short = 'v', long, allow_negative_numbers = true, value_parser = version)]
+    pub version: Option<i32>,
     /// Print the updated metadata (stat)
     #[arg(short = 's', long, conflicts_with = "recursive")]
     pub stat: bool,
@@ -93,15 +86,12 @@ pub fn get(ctx: &mut CommandContext<'_>, args: &GetAclArgs) -> Result<()> {
 
     let (acl, stat) = conn.get_acl(&path)?;
     if ctx.printer.is_json() {
-        let mut object = Map::new();
-        object.insert("path".to_owned(), json!(path));
-        object.insert("acl".to_owned(), acl_text::to_json(&acl));
-        object.insert("aversion".to_owned(), json!(stat.aversion));
-        return ctx.printer.value(&Value::Object(object));
+        let acl = acl_text::to_json(&acl);
+        return ctx.printer.value(&json!({ "path": path, "acl": acl, "aversion": stat.aversion }));
     }
 
     ctx.printer.list(acl.iter().map(|acl| json!(acl_text::entry(acl))).collect())?;
-    if args.stat { crate::tree::znode::print_stat(ctx, &stat) } else { Ok(()) }
+    if args.stat { print_stat(ctx, &stat) } else { Ok(()) }
 }
 
 /// Runs `acl set`, which zkCli.sh calls `setAcl`.
@@ -109,16 +99,17 @@ pub fn set(ctx: &mut CommandContext<'_>, args: &SetAclArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let acl = acl_text::parse(&args.acl)?;
     let conn = ctx.conn()?;
+    let version = args.version.unwrap_or(-1);
     if !args.recursive {
-        let stat = conn.set_acl(&path, &acl, args.version)?;
+        let stat = conn.set_acl(&path, &acl, version)?;
         if args.stat || ctx.printer.is_json() {
-            crate::tree::znode::print_stat(ctx, &stat)?;
+            print_stat(ctx, &stat)?;
         }
         return Ok(());
     }
 
-    if args.version != -1 {
-        return Err(CommandFailure::usage("acl set: -v cannot be combined with -R"));
+    if version != -1 {
+        return misuse("acl set: -v cannot be combined with -R");
     }
 
     let mut levels: Vec<Vec<String>> = Vec::new();

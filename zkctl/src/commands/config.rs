@@ -1,6 +1,7 @@
 //! The `config` command, which prints the ensemble's dynamic configuration.
 
 use serde_json::json;
+use zk_wire::Stat;
 use zk_wire::ensemble::Ensemble;
 
 use crate::base::failure::Result;
@@ -38,12 +39,21 @@ pub fn config(ctx: &mut CommandContext<'_>, args: &ConfigArgs) -> Result<()> {
         String::from_utf8_lossy(&data).into_owned()
     };
 
+    print_membership(ctx, &text, args.stat.then_some(&stat))
+}
+
+/// Prints the text of a membership, followed by its znode's stat if one is given.
+pub fn print_membership(
+    ctx: &mut CommandContext<'_>,
+    text: &str,
+    stat: Option<&Stat>,
+) -> Result<()> {
     if ctx.printer.is_json() {
         ctx.printer.value(&json!({ "config": text }))?;
     } else {
-        ctx.printer.line(&text)?;
+        ctx.printer.line(text)?;
     }
-    if args.stat { print_stat(ctx, &stat) } else { Ok(()) }
+    stat.map_or(Ok(()), |stat| print_stat(ctx, stat))
 }
 
 #[cfg(test)]

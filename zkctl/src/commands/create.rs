@@ -5,7 +5,7 @@ use zk_wire::Acl;
 use zk_wire::path::child;
 
 use crate::base::duration;
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{Result, misuse};
 use crate::output::acl_text;
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
@@ -37,13 +37,8 @@ pub struct CreateArgs {
     pub container: bool,
     /// Delete the znode once it has no children and has been unchanged for this long, such as 5s. A
     /// bare number means milliseconds
-    #[arg(
-        short = 't',
-        long,
-        value_name = "TIME",
-        value_parser = duration::millis,
-        conflicts_with_all = ["ephemeral", "container"]
-    )]
+    #[arg(short = 't', long, value_name = "TIME", value_parser = duration::millis)]
+    #[arg(conflicts_with_all = ["ephemeral", "container"])]
     pub ttl: Option<i64>,
     /// Create missing parents as empty persistent znodes
     #[arg(short = 'p', long)]
@@ -77,19 +72,15 @@ pub fn create(ctx: &mut CommandContext<'_>, args: &CreateArgs) -> Result<()> {
     let conn = ctx.conn()?;
     // The server would append the number to the name of the chroot itself.
     if has_empty_prefix && path == "/" && !conn.chroot().is_empty() {
-        return Err(CommandFailure::usage(
+        return misuse(
             "create -s /: the znode would be outside the chroot; add a prefix, such as /item-",
-        ));
+        );
     }
     if args.parents {
         create_parents(&conn, &path)?;
     }
-    let created = conn.create(
-        &path,
-        Some(&data),
-        &acl,
-        mode_from_flags(args.ttl, args.container, args.ephemeral, args.sequential),
-    )?;
+    let mode = mode_from_flags(args.ttl, args.container, args.ephemeral, args.sequential);
+    let created = conn.create(&path, Some(&data), &acl, mode)?;
     if args.ephemeral && ctx.cwd.is_none() {
         print_notice(&format!(
             "{created} is ephemeral and is deleted when this command exits; use zkctl shell to \

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use zk_config::DEMO_HEADING;
 use zk_status::ServerMode;
 
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, exit, fail, fail_with, misuse, refuse};
 use crate::base::host::{
     DetachedProcess, create_dir, file_failure, find_agent, free_ports, read, wait_for, write,
 };
@@ -117,9 +117,7 @@ impl DemoDir {
         let state = state.or_else(|| Some(PathBuf::from(variable("HOME")?).join(".local/state")));
         match state {
             Some(state) => Ok(state.join("zk-agent/demo")),
-            None => {
-                Err(CommandFailure::usage("demo: $HOME is not set; specify a directory with --dir"))
-            }
+            None => misuse("demo: $HOME is not set; specify a directory with --dir"),
         }
     }
 
@@ -140,27 +138,20 @@ impl DemoDir {
                 Some(port) => Some(format!("127.0.0.1:{port}")),
                 None => Some(line.strip_prefix(&own_prefix)?.rsplit_once(';')?.1.to_owned()),
             });
-            let address = client.ok_or_else(|| {
-                let message = format!(
+            let Some(address) = client else {
+                return fail(format!(
                     "{}: no client port is configured; remove {} to start over",
                     config.display(),
                     root.display()
-                );
-                CommandFailure::new(exit::FAILED, message)
-            })?;
+                ));
+            };
             let port = |key| {
-                text.lines()
-                    .find_map(|line| line.strip_prefix(key))
-                    .map(|port| format!("127.0.0.1:{port}"))
+                let port = text.lines().find_map(|line| line.strip_prefix(key))?;
+                Some(format!("127.0.0.1:{port}"))
             };
             let admin = port("admin.serverPort=").map(|address| format!("http://{address}"));
-            servers.push(DemoServer {
-                id,
-                dir,
-                address,
-                tls_address: port("secureClientPort="),
-                admin,
-            });
+            let tls_address = port("secureClientPort=");
+            servers.push(DemoServer { id, dir, address, tls_address, admin });
         }
         Ok(servers)
     }
@@ -169,10 +160,8 @@ impl DemoDir {
 /// Returns the configuration files of the running servers in the default demo directory.
 pub fn running_configs() -> Vec<PathBuf> {
     let servers = DemoDir { dir: None }.servers().unwrap_or_default().into_iter();
-    servers
-        .filter(|server| server.process().is_some())
-        .map(|server| server.dir.join("zoo.cfg"))
-        .collect()
+    let running = servers.filter(|server| server.process().is_some());
+    running.map(|server| server.dir.join("zoo.cfg")).collect()
 }
 
 impl DemoServer {
@@ -249,10 +238,8 @@ fn generate_configs(count: usize, port: u16, has_tls: bool, root: &Path) -> Resu
             let families: &[&str] = if count > 1 { &["ssl", "ssl.quorum"] } else { &["ssl"] };
             for family in families {
                 for (store, file) in [("keyStore", "localhost"), ("trustStore", "ca")] {
-                    text += &format!(
-                        "{family}.{store}.location={}/{file}.pem\n",
-                        root.join(TLS_DIR).display()
-                    );
+                    let path = root.join(TLS_DIR).join(file);
+                    text += &format!("{family}.{store}.location={}.pem\n", path.display());
                 }
             }
         }
@@ -272,7 +259,7 @@ fn prepare(args: &DemoUpArgs, root: &Path) -> Result<()> {
             servers.len()
         );
         if args.tls && first.tls_address.is_none() {
-            return Err(CommandFailure::usage(mismatch));
+            return misuse(mismatch);
         }
         if args.servers.is_some_and(|count| usize::from(count) != servers.len()) {
             print_notice(&mismatch);
@@ -314,15 +301,14 @@ fn up(ctx: &mut CommandContext<'_>, args: &DemoUpArgs) -> Result<()> {
     ctx.check_interrupt()?;
 
     if let Some(server) = exited {
-        let message = format!("demo: server {} has exited: {}", server.id, server.last_log_line());
-        return Err(CommandFailure::new(exit::FAILED, message));
+        return fail(format!("demo: server {} has exited: {}", server.id, server.last_log_line()));
     }
     if !is_ready {
         let message = format!(
             "demo: some servers are still not ready after {} s; see zkctl demo status",
             limit.as_secs()
         );
-        return Err(CommandFailure::new(exit::TIMEOUT, message));
+        return fail_with(exit::TIMEOUT, message);
     }
 
     show(ctx, &servers)?;
@@ -367,9 +353,7 @@ fn env(ctx: &mut CommandContext<'_>, dir: &DemoDir) -> Result<()> {
     ];
 
     if ctx.printer.is_json() {
-        return ctx
-            .printer
-            .value(&variables.into_iter().map(|(name, value)| (name, json!(value))).collect());
+        return ctx.printer.value(&Value::from_iter(variables));
     }
     for (name, value) in variables {
         match value {
@@ -390,15 +374,13 @@ fn kill(ctx: &mut CommandContext<'_>, args: &DemoKillArgs) -> Result<()> {
         server.id.to_string() == args.server
             || server.mode().is_some_and(|mode| mode.name() == args.server)
     };
-    let process =
-        servers.iter().find(is_target).and_then(DemoServer::process).ok_or_else(|| {
-            let message = format!(
-                "demo kill {}: no such server is running; specify leader, follower or an ID from \
+    let Some(process) = servers.iter().find(is_target).and_then(DemoServer::process) else {
+        return refuse(format!(
+            "demo kill {}: no such server is running; specify leader, follower or an ID from \
              zkctl demo status",
-                args.server
-            );
-            CommandFailure::new(exit::CHECK_FAILED, message)
-        })?;
+            args.server
+        ));
+    };
     process.kill();
 
     let running: Vec<&DemoServer> =
@@ -423,8 +405,7 @@ fn show(ctx: &mut CommandContext<'_>, servers: &[DemoServer]) -> Result<()> {
         };
         vec![json!(server.id), json!(server.address), json!(state), json!(server.dir)]
     });
-    let rows = rows.collect();
-    ctx.printer.rows(&["id", "client", "mode", "directory"], rows)
+    ctx.printer.rows(&["id", "client", "mode", "directory"], rows.collect())
 }
 
 fn down(args: &DemoDownArgs) -> Result<()> {
@@ -438,7 +419,7 @@ fn down(args: &DemoDownArgs) -> Result<()> {
     if let Some(server) = servers.iter().find(|server| server.process().is_some()) {
         let message =
             format!("demo: server {} did not stop; see {}", server.id, server.dir.display());
-        return Err(CommandFailure::new(exit::FAILED, message));
+        return fail(message);
     }
 
     if args.purge {

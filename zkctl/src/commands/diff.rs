@@ -1,10 +1,11 @@
 //! The `diff` command, which compares two subtrees.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::base::failure::{Result, refuse};
 use crate::output::acl_text;
 use crate::output::encoding::{data_preview, put_data_as};
+use crate::output::printer::object;
 use crate::session::context::CommandContext;
 use crate::tree::compare::{ZnodePair, pairs};
 use crate::tree::copy::{close_destination, open_destination};
@@ -73,9 +74,8 @@ impl Difference<'_> {
 
     fn into_json(self, path: &str) -> Value {
         let (Difference::Data(what, _) | Difference::Other(what, _)) = self;
-        let mut object = Map::new();
         let fields = [("what", Some(what)), ("path", Some(path)), ("left", None), ("right", None)];
-        object.extend(fields.map(|(name, text)| (name.to_owned(), json!(text))));
+        let mut object = object(fields.map(|(name, text)| (name, json!(text))));
         match self {
             Difference::Data(_, [left, right]) => {
                 put_data_as(&mut object, "left", left);

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use zk_wire::Stat;
 
 use crate::base::durable_file::{FileAccess, IfExists, write_file};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail, misuse};
 use crate::base::host::file_failure;
 use crate::base::interrupt;
 use crate::output::printer::print_notice;
@@ -51,8 +51,7 @@ pub fn edit(ctx: &mut CommandContext<'_>, args: &EditArgs) -> Result<()> {
     let (data, stat) = ctx.conn()?.get(&path, false)?;
     let data = data.unwrap_or_default();
     if data.contains(&0) || std::str::from_utf8(&data).is_err() {
-        let message = format!("edit {path}: the data is not text; use get --as raw and set --file");
-        return Err(CommandFailure::new(exit::FAILED, message));
+        return fail(format!("edit {path}: the data is not text; use get --as raw and set --file"));
     }
 
     let (mut draft_dir, draft) = create_draft(&path, &data)?;
@@ -86,9 +85,7 @@ fn editor() -> Result<String> {
     match ["VISUAL", "EDITOR"].iter().find_map(from_env) {
         Some(editor) => Ok(editor),
         None if std::io::stdin().is_terminal() => Ok("vi".to_owned()),
-        None => Err(CommandFailure::usage(
-            "edit: the default editor, vi, needs a terminal; set VISUAL or EDITOR",
-        )),
+        None => misuse("edit: the default editor, vi, needs a terminal; set VISUAL or EDITOR"),
     }
 }
 
@@ -103,7 +100,7 @@ fn run_editor(editor: &str, file: &Path) -> Result<()> {
         Ok(status) => format!("failed ({status}), so nothing was written"),
         Err(error) => format!("did not start: {error}"),
     };
-    Err(CommandFailure::new(exit::FAILED, format!("edit: the editor {editor:?} {reason}")))
+    fail(format!("edit: the editor {editor:?} {reason}"))
 }
 
 /// Removes the trailing newline that most editors add, unless the original data also had one.

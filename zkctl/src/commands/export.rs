@@ -9,7 +9,7 @@ use zk_config::private_output::close_stdout_to_others;
 
 use crate::base::durable_file::{self, FileAccess, IfExists, PendingFile};
 use crate::base::error_messages::RESERVED_ROOT;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result};
 use crate::base::interrupt;
 use crate::output::acl_text;
 use crate::output::printer::{OutputPrinter, print_notice};
@@ -67,7 +67,7 @@ pub fn export(ctx: &mut CommandContext<'_>, args: &ExportArgs) -> Result<()> {
     let Some(name) = args.file_name() else { return export_to_stdout(ctx, &conn, &root, args) };
 
     let failed = |error: std::io::Error| {
-        CommandFailure::new(exit::FAILED, format!("export to {name}: {error}; choose another file"))
+        CommandFailure::failed(format!("export to {name}: {error}; choose another file"))
     };
     let pending = PendingFile::create(Path::new(name), FileAccess::Mode(FILE_MODE), IfExists::Fail)
         .map_err(failed)?;

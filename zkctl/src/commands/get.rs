@@ -2,14 +2,14 @@
 
 use std::io::IsTerminal;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use zk_wire::Stat;
 use zkclient::calls::AddWatchMode;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, misuse};
 use crate::base::interrupt::POLL_INTERVAL;
 use crate::output::encoding::{DataFormat, hex_dump, put_data, to_base64};
-use crate::output::printer::{FailureCollector, OutputFormat, print_notice, stat_fields};
+use crate::output::printer::{FailureCollector, OutputFormat, object, print_notice, stat_fields};
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 use crate::session::event_feed::EventFeed;
@@ -37,9 +37,7 @@ pub fn get(ctx: &mut CommandContext<'_>, args: &GetArgs) -> Result<()> {
     let conn = ctx.conn()?;
     if args.watch {
         let [path] = &paths[..] else {
-            return Err(CommandFailure::usage(
-                "get --watch accepts only one znode; use zkctl watch for a subtree",
-            ));
+            return misuse("get --watch accepts only one znode; use zkctl watch for a subtree");
         };
         let feed = conn.subscribe(path, AddWatchMode::Persistent)?;
         let result = follow(ctx, &conn, &feed, path, args);
@@ -103,8 +101,7 @@ fn print(
     stat: &Stat,
 ) -> Result<()> {
     if ctx.printer.is_json() {
-        let mut object = Map::new();
-        object.insert("path".to_owned(), json!(path));
+        let mut object = object([("path", json!(path))]);
         put_data(&mut object, data.as_deref());
         object.insert("stat".to_owned(), Value::Object(stat_fields(stat)));
         return ctx.printer.value(&Value::Object(object));
@@ -129,7 +126,7 @@ fn print(
             let value: Value = serde_json::from_slice(&data).map_err(|error| {
                 let message =
                     format!("get {path}: the data is not valid JSON: {error}; omit --as json");
-                CommandFailure::new(exit::FAILED, message)
+                CommandFailure::failed(message)
             })?;
             ctx.printer.line(&format!("{value:#}"))?;
         }

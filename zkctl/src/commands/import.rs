@@ -11,7 +11,7 @@ use zk_wire::Acl;
 use zkclient::calls::Mode;
 
 use crate::base::error_messages::is_reserved_path;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, misuse};
 use crate::base::input_lines::{file_name, for_each_line};
 use crate::output::printer::print_notice;
 use crate::output::progress::start_progress;
@@ -77,7 +77,7 @@ fn each_node(
         let below = path.strip_prefix(root.trim_end_matches('/'));
         match below.filter(|rest| rest.is_empty() || rest.starts_with('/')) {
             Some(below) => visit(join("/", &format!("{to}{below}")), node),
-            None => Err(CommandFailure::usage(format!("{path} is not below {root}; omit --to"))),
+            None => misuse(format!("{path} is not below {root}; omit --to")),
         }
     })?;
     Ok(first)
@@ -85,8 +85,7 @@ fn each_node(
 
 pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
     let label = format!("import from {}", file_name(&args.file));
-    let read_error =
-        |error: std::io::Error| CommandFailure::new(exit::FAILED, format!("{label}: {error}"));
+    let read_error = |error: std::io::Error| CommandFailure::failed(format!("{label}: {error}"));
     let to = args.to.as_ref().map(|path| ctx.path(path)).transpose()?;
     let mut input = open(&args.file).map_err(read_error)?;
     let start = input.stream_position().map_err(read_error)?;
@@ -116,9 +115,9 @@ pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
         failure.with_context(format_args!("{label}: nothing was written"))
     };
     let Some(((exported_root, root_acl), root)) = checked.map_err(unwritten)?.zip(root) else {
-        return Err(CommandFailure::usage(format!(
+        return misuse(format!(
             "{label}: the input contains no znodes; check that the export has succeeded"
-        )));
+        ));
     };
 
     let conn = ctx.conn()?;

@@ -115,13 +115,8 @@ fn print_contenders(ctx: &mut CommandContext<'_>, conn: &ClientSession, root: &s
         });
         let address = addresses.get(&session).cloned().unwrap_or(Value::Null);
         let since = if is_table { json!(date(stat.ctime_ms)) } else { json!(stat.ctime_ms) };
-        rows.push(vec![
-            json!(if *holds { "holds" } else { "waits" }),
-            json!(session),
-            json!(owner),
-            address,
-            since,
-        ]);
+        let state = if *holds { "holds" } else { "waits" };
+        rows.push(vec![json!(state), json!(session), json!(owner), address, since]);
     }
 
     if rows.iter().any(|row| row[2].is_null() && row[3].is_null()) {
@@ -132,10 +127,8 @@ fn print_contenders(ctx: &mut CommandContext<'_>, conn: &ClientSession, root: &s
     if queue.len() > CONTENDERS_MAX {
         print_notice(&format!("{} more clients are waiting", queue.len() - CONTENDERS_MAX));
     }
-    ctx.printer.rows(
-        &["state", "session", "owner", "address", if is_table { "since" } else { "since_ms" }],
-        rows,
-    )
+    let since = if is_table { "since" } else { "since_ms" };
+    ctx.printer.rows(&["state", "session", "owner", "address", since], rows)
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use zkclient::calls::Mode;
 use zkclient::multi::{Outcome, Write};
 
 use crate::base::duration;
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, misuse};
 use crate::base::input_lines::{self, file_name, for_each_line, int_field, string_field};
 use crate::base::quoting::split;
 use crate::output::acl_text;
@@ -56,14 +56,13 @@ impl MultiOperation {
         }
     }
 
-    fn verb_and_path(&self) -> (String, String) {
-        let (verb, path) = match self {
+    fn verb_and_path(&self) -> (&'static str, &str) {
+        match self {
             MultiOperation::Create { path, .. } => ("create", path),
             MultiOperation::Set { path, .. } => ("set", path),
             MultiOperation::Delete { path, .. } => ("delete", path),
             MultiOperation::Check { path, .. } => ("check", path),
-        };
-        (verb.to_owned(), path.clone())
+        }
     }
 }
 
@@ -91,13 +90,12 @@ fn from_json(line: &str) -> Result<MultiOperation> {
         Some("delete") => Ok(MultiOperation::Delete { path, version }),
         Some("check") => Ok(MultiOperation::Check { path, version }),
         Some(other) => Err(unknown_operation(other)),
-        None => Err(CommandFailure::usage(
-            "the field `op` is missing; use create, set, delete or check",
-        )),
+        None => misuse("the field `op` is missing; use create, set, delete or check"),
     }
 }
 
 /// The words of a text line, split into positional arguments and options.
+#[derive(Default)]
 struct OperationArguments {
     positional: Vec<String>,
     version: i32,
@@ -107,13 +105,7 @@ struct OperationArguments {
 }
 
 fn parse_arguments(words: Vec<String>) -> Result<OperationArguments> {
-    let mut arguments = OperationArguments {
-        positional: Vec::new(),
-        version: -1,
-        ttl: None,
-        acl: None,
-        flags: String::new(),
-    };
+    let mut arguments = OperationArguments { version: -1, ..OperationArguments::default() };
     let mut words = words.into_iter();
     while let Some(word) = words.next() {
         let mut value =
@@ -139,7 +131,7 @@ fn parse_ttl(text: &str) -> Result<i64> {
 }
 
 fn from_words(words: Vec<String>) -> Result<MultiOperation> {
-    let mut words = parse_arguments(words)?;
+    let words = parse_arguments(words)?;
     let ephemeral = words.flags.contains('e');
     let sequential = words.flags.contains('s');
     let name = match (ephemeral, sequential, words.flags.contains('c')) {
@@ -148,19 +140,17 @@ fn from_words(words: Vec<String>) -> Result<MultiOperation> {
         (false, true, false) => "sequential",
         (true, true, false) => "ephemeral-sequential",
         (false, false, true) => "container",
-        _ => return Err(CommandFailure::usage("-c cannot be combined with -e or -s")),
+        _ => return misuse("-c cannot be combined with -e or -s"),
     };
 
-    let positional = std::mem::take(&mut words.positional);
-    let mut positional = positional.into_iter();
+    let mut positional = words.positional.into_iter();
     let verb = positional.next().unwrap_or_default();
-    let path =
-        positional.next().ok_or_else(|| CommandFailure::usage(format!("{verb} needs a path")))?;
+    let Some(path) = positional.next() else { return misuse(format!("{verb} needs a path")) };
     let data = positional.next().map(String::into_bytes);
     if let Some(extra) = positional.next() {
-        return Err(CommandFailure::usage(format!(
+        return misuse(format!(
             "{verb} {path}: unexpected argument {extra:?}; quote the data if it contains spaces"
-        )));
+        ));
     }
 
     match (verb.as_str(), data) {
@@ -173,14 +163,12 @@ fn from_words(words: Vec<String>) -> Result<MultiOperation> {
         ("set", Some(data)) => {
             Ok(MultiOperation::Set { path, data: Some(data), version: words.version })
         }
-        ("set", None) => {
-            Err(CommandFailure::usage(format!("set {path}: the data argument is missing")))
-        }
+        ("set", None) => misuse(format!("set {path}: the data argument is missing")),
         ("delete", None) => Ok(MultiOperation::Delete { path, version: words.version }),
         ("check", None) => Ok(MultiOperation::Check { path, version: words.version }),
-        ("delete" | "check", Some(_)) => Err(CommandFailure::usage(format!(
-            "{verb} {path} takes no data; use -v N to specify a version"
-        ))),
+        ("delete" | "check", Some(_)) => {
+            misuse(format!("{verb} {path} takes no data; use -v N to specify a version"))
+        }
         _ => Err(unknown_operation(&verb)),
     }
 }
@@ -205,7 +193,7 @@ pub fn multi(ctx: &mut CommandContext<'_>, args: &MultiArgs) -> Result<()> {
     let mut operations =
         parse(&read_file(&args.file)?).map_err(|failure| failure.with_context(name))?;
     if operations.is_empty() {
-        return Err(CommandFailure::usage(format!("{name} contains no operations")));
+        return misuse(format!("{name} contains no operations"));
     }
     for operation in &mut operations {
         let (MultiOperation::Create { path, .. }
@@ -216,27 +204,23 @@ pub fn multi(ctx: &mut CommandContext<'_>, args: &MultiArgs) -> Result<()> {
     }
 
     let writes: Vec<Write<'_>> = operations.iter().map(MultiOperation::as_write).collect();
-    let labels: Vec<(String, String)> =
-        operations.iter().map(MultiOperation::verb_and_path).collect();
+    let labels: Vec<_> = operations.iter().map(MultiOperation::verb_and_path).collect();
     let outcomes = ctx.conn()?.multi(&writes)?;
     if let Some(failure) = multi_failure(&outcomes, &labels) {
         return Err(failure.with_context("multi: nothing was done"));
     }
 
-    let rows = outcomes.iter().zip(&labels).map(|(outcome, (verb, path))| {
-        let (path, version) = match outcome {
-            Outcome::Created(path, _) => (path.clone(), Value::Null),
-            Outcome::Set(stat) => (path.clone(), json!(stat.version)),
-            _ => (path.clone(), Value::Null),
-        };
-        vec![json!(verb), json!(path), version]
+    let rows = outcomes.iter().zip(&labels).map(|(outcome, (verb, path))| match outcome {
+        Outcome::Created(created, _) => vec![json!(verb), json!(created), Value::Null],
+        Outcome::Set(stat) => vec![json!(verb), json!(path), json!(stat.version)],
+        _ => vec![json!(verb), json!(path), Value::Null],
     });
     ctx.printer.rows(&["op", "path", "version"], rows.collect())
 }
 
 /// Returns the failure that aborted a multi, if any. `operations` contains the name and path of
 /// each operation.
-fn multi_failure(outcomes: &[Outcome], operations: &[(String, String)]) -> Option<CommandFailure> {
+fn multi_failure(outcomes: &[Outcome], operations: &[(&str, &str)]) -> Option<CommandFailure> {
     for (index, outcome) in outcomes.iter().enumerate() {
         if let Outcome::Failed(code) = outcome
             && *code != Code::OK

@@ -3,7 +3,7 @@
 use zk_wire::Code;
 use zk_wire::path::is_inside;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, fail, misuse};
 use crate::output::progress::start_progress;
 use crate::session::client_session::ClientSession;
 use crate::session::context::{CommandContext, join};
@@ -56,26 +56,23 @@ pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
     let source = ctx.path(&args.from)?;
     let target = ctx.path(&args.to)?;
     if args.how.skip {
-        return Err(CommandFailure::usage(
-            "mv --skip would lose the skipped znodes; use --overwrite or cp",
-        ));
+        return misuse("mv --skip would lose the skipped znodes; use --overwrite or cp");
     }
     if source == "/" {
-        return Err(CommandFailure::usage("mv /: the root cannot be moved; use cp"));
+        return misuse("mv /: the root cannot be moved; use cp");
     }
 
     let from = ctx.conn()?;
     let (counters, ephemeral) = scan_source(ctx, &from, args)?;
     if let Some(path) = ephemeral {
-        let message = format!("mv {source}: {path} is ephemeral and belongs to a session; use cp");
-        return Err(CommandFailure::new(exit::FAILED, message));
+        return fail(format!("mv {source}: {path} is ephemeral and belongs to a session; use cp"));
     }
     let to = open_destination(ctx, args.to_servers.as_ref())?;
     if overlaps((&from, &source), (&to, &target))? {
-        return Err(CommandFailure::usage(format!(
+        return misuse(format!(
             "mv {source}: the copy at {target} would overwrite the source; choose another path. If \
              the target ensemble is a clone of the source, use cp and rm -R"
-        )));
+        ));
     }
 
     let mut summary = copy_subtree(ctx, &from, &to, args, counters)?;
@@ -84,11 +81,10 @@ pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
         close_destination(args.to_servers.as_ref(), to)?;
         return print_summary(ctx, summary);
     }
-    let move_error =
-        |reason: String| CommandFailure::new(exit::FAILED, format!("mv {source}: {reason}"));
+    let move_error = |reason: &str| CommandFailure::failed(format!("mv {source}: {reason}"));
     if summary.has_low_counter {
         return Err(move_error(
-            "nothing was deleted, because sequential creates would fail in the copy".into(),
+            "nothing was deleted, because sequential creates would fail in the copy",
         ));
     }
 
@@ -113,7 +109,7 @@ pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
         changed = changed.or(extra);
     }
     if let Some(path) = changed {
-        return Err(move_error(format!(
+        return Err(move_error(&format!(
             "{path} changed while it was being copied, so nothing was deleted; stop the clients \
              that write to it, remove the copy, and try again"
         )));
@@ -126,8 +122,7 @@ pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
     deleted.map_err(|failure| match failure.code {
         Some(Code::BAD_VERSION | Code::NOT_EMPTY) => move_error(
             "the source changed while it was being deleted, and the remaining znodes are newer \
-             than the copy; repeat the command with --overwrite"
-                .into(),
+             than the copy; repeat the command with --overwrite",
         ),
         _ => failure,
     })?;

@@ -4,12 +4,13 @@
 //! the servers track the usage in the other. Both contain `count=N,bytes=N`. Hard limits are
 //! appended after `=;`, so that older servers can still parse the text.
 
+use clap::value_parser;
 use serde_json::{Value, json};
 use zk_wire::Acl;
 use zk_wire::path::child;
 use zkclient::calls::Mode;
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, misuse};
 use crate::base::parallel::in_parallel;
 use crate::ensemble::diagnostics;
 use crate::ensemble::servers::servers;
@@ -45,6 +46,14 @@ impl QuotaRecord {
     /// Returns a quota without any limits.
     pub fn none() -> QuotaRecord {
         QuotaRecord { count: -1, bytes: -1, extra_fields: Default::default() }
+    }
+
+    /// Returns a record with only the given hard limits.
+    pub fn hard(count: Option<i32>, bytes: Option<i64>) -> QuotaRecord {
+        let mut limits = QuotaRecord::none();
+        limits.extra_fields.extend(count.map(|limit| (COUNT_HARD.to_owned(), limit.into())));
+        limits.extra_fields.extend(bytes.map(|limit| (BYTES_HARD.to_owned(), limit)));
+        limits
     }
 
     /// Parses the data of a limits or usage znode. A field that is not a number is read as -1.
@@ -126,31 +135,23 @@ pub enum QuotaCommand {
 #[derive(Clone, Debug, clap::Args)]
 pub struct SetQuotaArgs {
     /// Soft limit on the number of znodes, including the root; exceeding it is only logged
-    #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    #[arg(short = 'n', long, value_name = "N", value_parser = value_parser!(i32).range(1..))]
     pub count: Option<i32>,
     /// Soft limit on the total data size; exceeding it is only logged
     #[arg(
         short = 'b',
         long,
         value_name = "BYTES",
-        value_parser = clap::value_parser!(i64).range(0..)
+        value_parser = value_parser!(i64).range(0..)
     )]
     pub bytes: Option<i64>,
     /// Hard limit on the number of znodes; requires enforceQuota=true on the server
-    #[arg(
-        short = 'N',
-        long = "hard-count",
-        value_name = "N",
-        value_parser = clap::value_parser!(i32).range(1..)
-    )]
+    #[arg(short = 'N', long = "hard-count", value_name = "N")]
+    #[arg(value_parser = value_parser!(i32).range(1..))]
     pub count_hard: Option<i32>,
     /// Hard limit on the total data size; requires enforceQuota=true on the server
-    #[arg(
-        short = 'B',
-        long = "hard-bytes",
-        value_name = "BYTES",
-        value_parser = clap::value_parser!(i64).range(0..)
-    )]
+    #[arg(short = 'B', long = "hard-bytes", value_name = "BYTES")]
+    #[arg(value_parser = value_parser!(i64).range(0..))]
     pub bytes_hard: Option<i64>,
     /// The root of the subtree
     pub path: String,
@@ -198,18 +199,11 @@ pub fn quota_path(path: &str) -> String {
 /// Runs `quota set`, which zkCli.sh calls `setquota`.
 pub fn set(ctx: &mut CommandContext<'_>, args: &SetQuotaArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
-    let mut limits = QuotaRecord::none();
+    let mut limits = QuotaRecord::hard(args.count_hard, args.bytes_hard);
     limits.count = args.count.map_or(-1, i64::from);
     limits.bytes = args.bytes.unwrap_or(-1);
-    if let Some(limit) = args.count_hard {
-        limits.set_count_hard(limit.into());
-    }
-    if let Some(limit) = args.bytes_hard {
-        limits.set_bytes_hard(limit);
-    }
     if limits == QuotaRecord::none() {
-        let message = format!("quota set {path}: no limit was specified; use -n, -b, -N or -B");
-        return Err(CommandFailure::usage(message));
+        return misuse(format!("quota set {path}: no limit was specified; use -n, -b, -N or -B"));
     }
 
     let conn = ctx.conn()?;
@@ -255,17 +249,14 @@ fn warn_unless_enforced(ctx: &mut CommandContext<'_>, path: &str) {
 /// Creates or changes limits. Returns warnings if the subtree already exceeds them.
 pub fn set_limits(conn: &ClientSession, path: &str, limits: &QuotaRecord) -> Result<Vec<String>> {
     if path == ROOT || path.starts_with("/zookeeper/quota/") {
-        return Err(CommandFailure::usage(format!(
-            "quota {path}: no quota can be set below {ROOT}"
-        )));
+        return misuse(format!("quota {path}: no quota can be set below {ROOT}"));
     }
     conn.stat(path)?;
     if let Some(other) = conflicting_quota(conn, path)? {
-        let message = format!(
+        return misuse(format!(
             "quota {path}: {other} already has a quota, and quotas cannot be nested; delete that \
              quota first"
-        );
-        return Err(CommandFailure::usage(message));
+        ));
     }
 
     let base = quota_path(path);
@@ -342,9 +333,8 @@ fn conflicting_quota(conn: &ClientSession, path: &str) -> Result<Option<String>>
     }
     let base = quota_path(path);
     let own = child(&base, LIMITS);
-    Ok(paths_with_quota(conn, &base)?
-        .into_iter()
-        .find(|other| child(&quota_path(other), LIMITS) != own))
+    let mut paths = paths_with_quota(conn, &base)?.into_iter();
+    Ok(paths.find(|other| child(&quota_path(other), LIMITS) != own))
 }
 
 /// Returns the paths whose quotas are stored under `base`, which must be inside [`ROOT`].

@@ -1,12 +1,12 @@
 //! The `reconfig` command, which changes the ensemble's membership.
 
-use serde_json::json;
 use zk_wire::request::ReconfigRequest;
 
-use crate::base::failure::{CommandFailure, Result};
+use super::config::print_membership;
+use crate::base::failure::{CommandFailure, Result, misuse};
 use crate::base::input_lines::{file_name, for_each_line};
 use crate::session::context::CommandContext;
-use crate::tree::znode::{print_stat, read_file};
+use crate::tree::znode::read_file;
 
 /// Changes the ensemble's membership.
 #[derive(Clone, Debug, clap::Args)]
@@ -55,7 +55,7 @@ pub fn reconfig(ctx: &mut CommandContext<'_>, args: &ReconfigArgs) -> Result<()>
     };
     if args.add.is_none() && args.remove.is_none() && members.is_none() {
         let message = "reconfig: no change was specified; use --add, --remove, --members or --file";
-        return Err(CommandFailure::usage(message));
+        return misuse(message);
     }
 
     let request = ReconfigRequest {
@@ -66,11 +66,5 @@ pub fn reconfig(ctx: &mut CommandContext<'_>, args: &ReconfigArgs) -> Result<()>
     };
     let (data, stat) = ctx.conn()?.reconfig(&request)?;
 
-    let text = String::from_utf8_lossy(&data).into_owned();
-    if ctx.printer.is_json() {
-        ctx.printer.value(&json!({ "config": text }))?;
-    } else {
-        ctx.printer.line(&text)?;
-    }
-    if args.stat { print_stat(ctx, &stat) } else { Ok(()) }
+    print_membership(ctx, &String::from_utf8_lossy(&data), args.stat.then_some(&stat))
 }

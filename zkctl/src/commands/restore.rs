@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use super::backup::verifier::BackupVerifier;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, exit, fail, fail_with, misuse};
 use crate::base::host::{ask_confirmation, file_failure};
 use crate::base::interrupt;
 use crate::commands::backup::{admin_clients, summary_fields};
@@ -34,9 +34,9 @@ fn open_checked(path: &Path) -> Result<(Box<dyn Read + Send>, u64)> {
     let mut verifier = BackupVerifier::new(io::sink());
     let body: Box<dyn Read + Send> = if path == Path::new("-") {
         if io::stdin().is_terminal() {
-            return Err(CommandFailure::usage(
+            return misuse(
                 "restore: cannot read from a terminal; redirect a backup to standard input",
-            ));
+            );
         }
         let mut bytes = Vec::new();
         io::stdin().read_to_end(&mut bytes).map_err(file_error)?;
@@ -53,10 +53,7 @@ fn open_checked(path: &Path) -> Result<(Box<dyn Read + Send>, u64)> {
     };
 
     let Some(fault) = verifier.validation_error() else { return Ok((body, verifier.bytes)) };
-    Err(CommandFailure::new(
-        exit::FAILED,
-        format!("restore: {} {fault}; nothing was changed", path.display()),
-    ))
+    fail(format!("restore: {} {fault}; nothing was changed", path.display()))
 }
 
 /// Returns the snapshot in a directory created by `zk-agent backup`. A server's data directory is
@@ -71,25 +68,23 @@ fn snapshot_in(dir: &Path) -> Result<PathBuf> {
         [zxid] if zxids("log.").all(|log| log == zxid) && !dir.join("zk-agent").exists() => {
             Ok(version_dir.join(format!("snapshot.{zxid}")))
         }
-        _ => Err(CommandFailure::usage(format!(
+        _ => misuse(format!(
             "restore: {} is neither a file nor a readable zk-TIME-ZXID directory created by \
              zk-agent backup",
             dir.display()
-        ))),
+        )),
     }
 }
 
 pub fn restore(ctx: &mut CommandContext<'_>, args: &RestoreArgs) -> Result<()> {
     let Ok([client]) = <[AdminClient; 1]>::try_from(admin_clients(ctx)?) else {
-        return Err(CommandFailure::usage(
-            "restore: specify exactly one server with -s or --admin",
-        ));
+        return misuse("restore: specify exactly one server with -s or --admin");
     };
     let (file, bytes) = open_checked(&args.file)?;
     let question = format!("Replace all data on {} with {}?", client.address, args.file.display());
     if !args.yes && !ask_confirmation(&question)? {
         let message = "restore: not confirmed; use --yes to replace all data on the server";
-        return Err(CommandFailure::new(exit::UNCONFIRMED, message));
+        return fail_with(exit::UNCONFIRMED, message);
     }
 
     let sender = client.clone();

@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 
 use serde_json::json;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, misuse};
 use crate::base::host::ask_confirmation;
 use crate::output::printer::FailureCollector;
 use crate::output::progress::start_progress;
@@ -25,17 +25,9 @@ pub struct RmArgs {
     #[arg(short = 'R', short_alias = 'r', long)]
     pub recursive: bool,
     /// Delete the znode only if it still has this version
-    #[arg(
-        short = 'v',
-        long,
-        default_value_t = -1,
-        value_name = "VERSION",
-        hide_default_value = true,
-        allow_negative_numbers = true,
-        value_parser = version,
-        conflicts_with = "recursive"
-    )]
-    pub version: i32,
+    #[arg(short = 'v', long, conflicts_with = "recursive")]
+    #[arg(allow_negative_numbers = true, value_parser = version)]
+    pub version: Option<i32>,
     /// Ignore znodes that do not exist
     #[arg(short = 'f', long)]
     pub force: bool,
@@ -56,28 +48,19 @@ pub struct DeleteArgs {
     /// The znode
     pub path: String,
     /// Delete the znode only if it still has this version
-    #[arg(
-        short = 'v',
-        default_value_t = -1,
-        value_name = "VERSION",
-        hide_default_value = true,
-        allow_negative_numbers = true,
-        value_parser = version
-    )]
-    pub version: i32,
+    #[arg(short = 'v', allow_negative_numbers = true, value_parser = version)]
+    pub version: Option<i32>,
 }
 
 pub fn delete(ctx: &mut CommandContext<'_>, args: &DeleteArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
-    ctx.conn()?.delete(&path, args.version)
+    ctx.conn()?.delete(&path, args.version.unwrap_or(-1))
 }
 
 pub fn rm(ctx: &mut CommandContext<'_>, args: &RmArgs) -> Result<()> {
     let roots = args.paths.iter().map(|path| ctx.path(path)).collect::<Result<Vec<_>>>()?;
     if roots.iter().any(|path| path == "/") {
-        return Err(CommandFailure::usage(
-            "rm /: the root cannot be deleted; specify its children instead",
-        ));
+        return misuse("rm /: the root cannot be deleted; specify its children instead");
     }
 
     let conn = ctx.conn()?;
@@ -88,7 +71,7 @@ pub fn rm(ctx: &mut CommandContext<'_>, args: &RmArgs) -> Result<()> {
         let result = match (args.recursive, args.dry_run) {
             (true, _) => walk::paths(&conn, path),
             (false, true) => Ok(vec![path.clone()]),
-            (false, false) => conn.delete(path, args.version).map(|()| Vec::new()),
+            (false, false) => conn.delete(path, args.version.unwrap_or(-1)).map(|()| Vec::new()),
         };
         match result {
             Ok(paths) => targets.extend(paths),

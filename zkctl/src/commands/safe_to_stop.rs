@@ -13,8 +13,9 @@ use zk_status::ServerMode;
 use zk_wire::Zxid;
 use zk_wire::ensemble::Ensemble;
 
+use crate::base::duration;
 use crate::base::error_messages::is_admin_socket_denied;
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{Result, exit, fail_with, misuse, refuse};
 use crate::base::parallel::in_parallel;
 use crate::ensemble::admin::{AdminClient, EnsembleReport, local_report};
 use crate::ensemble::client_addresses::join_host_port;
@@ -22,7 +23,7 @@ use crate::ensemble::member_probe::{MemberProber, ObservedMember, ServerFault, S
 use crate::ensemble::reachability::PeerReachability;
 use crate::ensemble::rejoin::NextStart;
 use crate::ensemble::servers::configuration_at;
-use crate::output::printer::print_notice;
+use crate::output::printer::{object, print_notice};
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::connect;
@@ -53,7 +54,7 @@ pub struct SafeToStopArgs {
         long,
         value_name = "DURATION",
         default_value = "0s",
-        value_parser = crate::base::duration::seconds
+        value_parser = duration::seconds
     )]
     pub wait: f64,
 }
@@ -84,11 +85,7 @@ enum StopVerdictBasis {
 }
 
 impl StopVerdict {
-    fn without_members(
-        safe: bool,
-        mode: Option<ServerMode>,
-        basis: StopVerdictBasis,
-    ) -> StopVerdict {
+    fn without_members(safe: bool, mode: Option<ServerMode>, basis: StopVerdictBasis) -> Self {
         StopVerdict {
             safe,
             id: None,
@@ -110,11 +107,8 @@ impl StopVerdict {
             StopVerdictBasis::StayingVoters { is_weighted, is_quorum } => {
                 let weights = if *is_weighted { ", by groups and weights" } else { "" };
                 let quorum = if *is_quorum { "" } else { ", which is not a quorum" };
-                format!(
-                    "{} of {} voters would be left{weights}{quorum}",
-                    self.staying.len(),
-                    self.voters
-                )
+                let staying = self.staying.len();
+                format!("{staying} of {} voters would be left{weights}{quorum}", self.voters)
             }
             StopVerdictBasis::CannotRejoin => "it could not rejoin the ensemble".to_owned(),
             StopVerdictBasis::Other(reason) => reason.clone(),
@@ -159,10 +153,9 @@ impl StopVerdict {
         membership: &Ensemble,
         obstacles: &BTreeMap<i64, String>,
     ) -> StopVerdict {
-        let (blocked, usable): (BTreeSet<i64>, _) = self
-            .remaining_voters(membership)
-            .into_iter()
-            .partition(|id| obstacles.contains_key(id));
+        let voters = self.remaining_voters(membership).into_iter();
+        let (blocked, usable): (BTreeSet<i64>, _) =
+            voters.partition(|id| obstacles.contains_key(id));
         if self.safe && !blocked.is_empty() && !membership.is_quorum(&usable) {
             self.safe = false;
             self.basis = StopVerdictBasis::CannotRejoin;
@@ -174,7 +167,7 @@ impl StopVerdict {
     }
 
     fn fields(&self, server: &str) -> Map<String, Value> {
-        let fields = [
+        object([
             ("server", json!(server)),
             ("safe", json!(self.safe)),
             ("id", json!(self.id)),
@@ -182,8 +175,7 @@ impl StopVerdict {
             ("voters", json!(self.voters)),
             ("staying", json!(self.staying)),
             ("reason", json!(self.reason())),
-        ];
-        fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+        ])
     }
 }
 
@@ -355,15 +347,12 @@ pub fn verdict_from_client_ports(
             };
             let message =
                 format!("safe-to-stop {server}: cannot reach the server: {reason}; {remedy}");
-            return Err(CommandFailure::new(exit::UNREACHABLE, message));
+            return fail_with(exit::UNREACHABLE, message);
         }
         ServingState::Faulty(reason) => {
             let remedy = format!("to decide by the others give -s {server},OTHER and --id");
-            return Ok(StopVerdict::without_members(
-                false,
-                None,
-                StopVerdictBasis::Other(format!("it {reason}: it has no quorum; {remedy}")),
-            ));
+            let basis = StopVerdictBasis::Other(format!("it {reason}: it has no quorum; {remedy}"));
+            return Ok(StopVerdict::without_members(false, None, basis));
         }
     };
 
@@ -374,7 +363,7 @@ pub fn verdict_from_client_ports(
     let Some(id) = id.or(reply.member(&ensemble)).or(reply.info.map(|info| info.id)) else {
         let message =
             format!("safe-to-stop {server}: the server's ID is unknown; specify it with --id");
-        return Err(CommandFailure::usage(message));
+        return misuse(message);
     };
 
     let mut members = Vec::new();
@@ -420,10 +409,8 @@ fn evaluate(
 fn are_reachable_by_name(prober: &MemberProber, membership: &Ensemble, ids: &[i64]) -> bool {
     let reached = in_parallel(ids, |id| {
         let server = &membership.servers[id];
-        let election = server
-            .addresses
-            .iter()
-            .map(|address| join_host_port(&address.host, &address.election_port.to_string()));
+        let election = server.addresses.iter();
+        let election = election.map(|address| join_host_port(&address.host, address.election_port));
         // Try the client port first, because a member may log connections to its election port.
         let mut addresses = [prober.address_of(server)].into_iter().chain(election);
         addresses.any(|address| connect(&address, CONNECT_TIMEOUT).is_ok())
@@ -440,14 +427,12 @@ pub fn verdict_for_member(
     ask: impl FnOnce() -> (BTreeSet<i64>, Vec<String>),
 ) -> StopVerdict {
     let voters: Vec<i64> = ensemble.voters().collect();
-    let safe_because = |reason: &str| {
-        let basis = StopVerdictBasis::Other(reason.to_owned());
-        StopVerdict {
-            id: Some(id),
-            voters: voters.len(),
-            ..StopVerdict::without_members(true, mode, basis)
-        }
+    let verdict = |safe, basis| StopVerdict {
+        id: Some(id),
+        voters: voters.len(),
+        ..StopVerdict::without_members(safe, mode, basis)
     };
+    let safe_because = |reason: &str| verdict(true, StopVerdictBasis::Other(reason.to_owned()));
     if voters == [id] {
         return safe_because("the only voter: nobody else could stay");
     }
@@ -463,25 +448,15 @@ pub fn verdict_for_member(
     let safe = ensemble.is_quorum(&synced_ids);
     let basis =
         StopVerdictBasis::StayingVoters { is_weighted: ensemble.hierarchical, is_quorum: safe };
-    let staying = synced_ids.into_iter().collect();
-    StopVerdict {
-        safe,
-        id: Some(id),
-        mode,
-        staying,
-        voters: voters.len(),
-        basis,
-        member_faults,
-        warning: None,
-    }
+    StopVerdict { staying: synced_ids.into_iter().collect(), member_faults, ..verdict(safe, basis) }
 }
 
 pub fn safe_to_stop(ctx: &mut CommandContext<'_>, args: &SafeToStopArgs) -> Result<()> {
     if !(0.0..=86_400.0).contains(&args.wait) {
-        return Err(CommandFailure::usage(format!(
+        return misuse(format!(
             "--wait {}: the duration must be between 0 and 86400 seconds",
             args.wait
-        )));
+        ));
     }
     // systemd sets both variables for ExecStop= when the server has exited by itself
     // (systemd.exec(5)). Nothing is left to stop, and waiting would only delay the restart.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use zk_wire::wording::is_refusal;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail, fail_with};
 use crate::base::quoting::sh_quoted;
 use crate::commands::ephemerals::parse_session_id;
 use crate::ensemble::admin::AdminClient;
@@ -139,8 +139,8 @@ fn query_details(client: &AdminClient) -> Result<Value> {
     match response.status {
         200 => serde_json::from_str(&response.body)
             .map_err(|_| client.unexpected_response(DETAILS_PATH)),
-        401 | 403 => Err(CommandFailure::new(exit::NO_AUTH, "log in as an administrator")),
-        404 => Err(CommandFailure::new(exit::FAILED, diagnostics::UNSUPPORTED)),
+        401 | 403 => fail_with(exit::NO_AUTH, "log in as an administrator"),
+        404 => fail(diagnostics::UNSUPPORTED),
         _ => Err(client.status_failure(DETAILS_PATH, &response)),
     }
 }
@@ -168,7 +168,7 @@ fn query_server(
 
     let discover = || {
         AdminClient::discover(&ctx.target, server)
-            .ok_or_else(|| CommandFailure::new(exit::FAILED, NEEDS_ADMIN_PORT))
+            .ok_or_else(|| CommandFailure::failed(NEEDS_ADMIN_PORT))
     };
     if let Some(rows) = query_client_port(ctx, server)? {
         let details = if shows_details || rows.iter().any(|row| row[EPHEMERALS].is_null()) {
@@ -185,7 +185,7 @@ fn query_server(
     });
     through_admin_port.map_err(|failure| {
         let message = format!("sessions {server}: {failure} ({})", forbidden_message("cons"));
-        CommandFailure::new(exit::FAILED, message)
+        CommandFailure::failed(message)
     })
 }
 
@@ -194,7 +194,7 @@ fn query_through_ssh(ssh: &SshArgs, server: &str) -> Result<SessionList> {
     let script = format!("zkctl -s {} -o json sessions", sh_quoted(server));
     let output = ssh.host(host(server))?.run(&script, b"")?;
     let sessions: Vec<Value> = serde_json::from_slice(&output).map_err(|error| {
-        CommandFailure::new(exit::FAILED, format!("unexpected output from {script}: {error}"))
+        CommandFailure::failed(format!("unexpected output from {script}: {error}"))
     })?;
     let columns = columns();
     let cells = |session: &Value| {
@@ -270,7 +270,7 @@ fn list_plaintext_use(ctx: &mut CommandContext<'_>) -> Result<()> {
     };
     let details = query_details(&client)?;
     let Some(addresses) = details["plaintext"].as_array() else {
-        return Err(CommandFailure::new(exit::FAILED, diagnostics::UNSUPPORTED));
+        return fail(diagnostics::UNSUPPORTED);
     };
     let is_json = ctx.printer.is_json();
     let time = |ms: &Value| match ms.as_i64() {

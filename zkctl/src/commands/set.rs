@@ -3,7 +3,7 @@
 use zk_wire::{Acl, Stat};
 use zkclient::Mode;
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{Result, misuse};
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 use crate::tree::znode::{DataArgs, create_parents, print_stat, version};
@@ -16,16 +16,8 @@ pub struct SetArgs {
     #[command(flatten)]
     pub data: DataArgs,
     /// Change the znode only if it still has this version
-    #[arg(
-        short = 'v',
-        long,
-        default_value_t = -1,
-        value_name = "VERSION",
-        hide_default_value = true,
-        allow_negative_numbers = true,
-        value_parser = version
-    )]
-    pub version: i32,
+    #[arg(short = 'v', long, allow_negative_numbers = true, value_parser = version)]
+    pub version: Option<i32>,
     /// Create the znode and its parents if they are missing
     #[arg(short = 'p', long, conflicts_with = "version")]
     pub parents: bool,
@@ -37,14 +29,13 @@ pub struct SetArgs {
 pub fn set(ctx: &mut CommandContext<'_>, args: &SetArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let Some(data) = args.data.read(ctx.cwd.is_some())? else {
-        let message = format!(
+        return misuse(format!(
             "set {path}: no data was specified; pass it after the path, or use --file FILE"
-        );
-        return Err(CommandFailure::usage(message));
+        ));
     };
 
     let conn = ctx.conn()?;
-    let stat = match conn.set(&path, Some(&data), args.version) {
+    let stat = match conn.set(&path, Some(&data), args.version.unwrap_or(-1)) {
         Err(failure) if failure.is_no_node() && args.parents => create(&conn, &path, &data)?,
         result => result?,
     };

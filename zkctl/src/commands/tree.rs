@@ -1,10 +1,10 @@
 //! The `tree` command, which draws the hierarchy of a subtree.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::base::failure::{Result, exit};
 use crate::output::encoding::{data_preview, put_data};
-use crate::output::printer::OutputFormat;
+use crate::output::printer::{OutputFormat, object};
 use crate::output::style::TextStyle;
 use crate::session::context::CommandContext;
 use crate::tree::listing::listing_root;
@@ -130,9 +130,8 @@ fn print_json(
             ctx.printer.text(",")?;
         }
 
-        let mut object = Map::new();
-        object.insert("name".to_owned(), json!(zk_wire::path::name(path)));
-        object.insert("path".to_owned(), json!(path));
+        let mut object =
+            object([("name", json!(zk_wire::path::name(path))), ("path", json!(path))]);
         let mut has_list = false;
         if let WalkStep::Readable(znode) = &step {
             object.insert("bytes".to_owned(), json!(znode.stat.data_length));

@@ -4,7 +4,7 @@
 //! It never deletes anything. It is not atomic, but it keeps no state either, so running the same
 //! command again completes an interrupted run.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use zk_wire::Acl;
 use zk_wire::path::is_inside;
 use zkclient::multi::Write;
@@ -12,10 +12,10 @@ use zkclient::multi::Write;
 use super::history::local_time::moment_option;
 use super::history::source::{HistorySource, chroot, unexpected_output_error, without_chroot};
 use crate::base::error_messages::parent;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, exit, fail_with};
 use crate::base::host;
 use crate::output::acl_text::is_shown_as;
-use crate::output::printer::{cell, print_notice, printable};
+use crate::output::printer::{cell, object, print_notice, printable};
 use crate::output::progress::start_progress;
 use crate::output::style::format_thousands;
 use crate::session::client_session::ClientSession;
@@ -79,10 +79,7 @@ enum RestoreStatus {
 
 impl RestoreStatus {
     fn needs_write(self) -> bool {
-        matches!(
-            self,
-            RestoreStatus::Missing | RestoreStatus::Overwrite | RestoreStatus::Unfinished
-        )
+        matches!(self, Self::Missing | Self::Overwrite | Self::Unfinished)
     }
 }
 
@@ -122,14 +119,14 @@ pub fn undelete(ctx: &mut CommandContext<'_>, args: &UndeleteArgs) -> Result<()>
 
     if past.znodes.is_empty() && past.low_counters.is_empty() {
         restorable?;
-        return Err(CommandFailure::new(
+        return fail_with(
             exit::NO_NODE,
             format!(
                 "undelete {root}: nothing to restore, because all persistent znodes from before \
                  {before} still exist; find another point in time with zkctl history -R, and pass \
                  it to --before"
             ),
-        ));
+        );
     }
 
     if args.dry_run || args.yes {
@@ -138,13 +135,11 @@ pub fn undelete(ctx: &mut CommandContext<'_>, args: &UndeleteArgs) -> Result<()>
         let message = format!(
             "{summary}: not confirmed; use --yes to restore the znodes, or -n to list them"
         );
-        return Err(CommandFailure::new(exit::UNCONFIRMED, message));
+        return fail_with(exit::UNCONFIRMED, message);
     }
     if args.dry_run {
-        return ctx
-            .printer
-            .list(past.znodes.iter().map(|(path, ..)| json!(path)).collect())
-            .and(restorable);
+        let paths = past.znodes.iter().map(|(path, ..)| json!(path));
+        return ctx.printer.list(paths.collect()).and(restorable);
     }
 
     let skipped = (total - past.znodes.len()) as u64;
@@ -155,9 +150,8 @@ pub fn undelete(ctx: &mut CommandContext<'_>, args: &UndeleteArgs) -> Result<()>
         ))
     })?;
 
-    let mut fields = Map::new();
-    fields.insert("written".to_owned(), json!(counts.written));
-    fields.insert("skipped".to_owned(), json!(counts.skipped + skipped));
+    let mut fields =
+        object([("written", json!(counts.written)), ("skipped", json!(counts.skipped + skipped))]);
     if ctx.printer.is_json() {
         fields.insert("warnings".to_owned(), json!(warnings));
     }
@@ -169,7 +163,7 @@ pub fn undelete(ctx: &mut CommandContext<'_>, args: &UndeleteArgs) -> Result<()>
             "undelete {root}: another client created {count} of the znodes in the meantime; \
              {remedy}"
         );
-        return Err(CommandFailure::new(exit::EXISTS, message));
+        return fail_with(exit::EXISTS, message);
     }
     restorable
 }
@@ -277,24 +271,15 @@ impl PastSubtree {
 
     /// Returns an error if some of the requested znodes cannot be restored.
     fn check_restorable(&self, root: &str, overwrites: bool) -> Result<()> {
-        let (code, message) = match (
-            self.format_count(RestoreStatus::Unreadable),
-            self.format_count(RestoreStatus::Ephemeral),
-        ) {
-            (Some(count), _) if overwrites => {
-                let remedy = "log in with --auth or --user";
-                (
-                    exit::NO_AUTH,
-                    format!("cannot overwrite {count} without read permission; {remedy}"),
-                )
-            }
-            (_, Some(count)) => {
-                let remedy = "try again when the ephemeral znode is gone";
-                (exit::EXISTS, format!("an ephemeral znode prevents restoring {count}; {remedy}"))
-            }
-            _ => return Ok(()),
-        };
-        Err(CommandFailure::new(code, format!("undelete {root}: {message}")))
+        if overwrites && let Some(count) = self.format_count(RestoreStatus::Unreadable) {
+            let problem = format!("cannot overwrite {count} without read permission");
+            let message = format!("undelete {root}: {problem}; log in with --auth or --user");
+            return fail_with(exit::NO_AUTH, message);
+        }
+        let Some(count) = self.format_count(RestoreStatus::Ephemeral) else { return Ok(()) };
+        let problem = format!("an ephemeral znode prevents restoring {count}");
+        let remedy = "try again when the ephemeral znode is gone";
+        fail_with(exit::EXISTS, format!("undelete {root}: {problem}; {remedy}"))
     }
 
     /// Formats the number of znodes with this status, such as "3 znodes". Returns `None` for zero.

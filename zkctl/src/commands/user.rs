@@ -16,7 +16,7 @@ use zk_secure::sasl::digest::user_lines;
 use zk_wire::properties::PropertiesDocument;
 
 use crate::base::durable_file::{FileAccess, IfExists, write_file};
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{Result, fail, refuse};
 use crate::base::host::{self, file_failure};
 use crate::base::password::{PasswordArgs, parse_user_name};
 use crate::base::zoo_cfg;
@@ -93,11 +93,10 @@ impl UserFiles {
     fn read(conf: &Path) -> Result<UserFiles> {
         let conf = std::path::absolute(conf).map_err(|error| file_failure(conf, &error))?;
         if conf.try_exists().is_ok_and(|exists| !exists) {
-            let message = format!(
+            return fail(format!(
                 "{} does not exist; specify the server's configuration file with --conf",
                 conf.display()
-            );
-            return Err(CommandFailure::new(exit::FAILED, message));
+            ));
         }
 
         let settings = zoo_cfg::read(&conf)?;
@@ -131,10 +130,8 @@ impl UserFiles {
 
     /// Returns the configuration keys that make this user an administrator.
     fn super_keys(&self, name: &str) -> Vec<String> {
-        let keys = self
-            .settings
-            .entries()
-            .filter(|(key, value)| is_superuser_key(key) && value.trim() == name);
+        let entries = self.settings.entries();
+        let keys = entries.filter(|(key, value)| is_superuser_key(key) && value.trim() == name);
         keys.map(|(key, _)| key.to_owned()).collect()
     }
 
@@ -155,10 +152,8 @@ impl UserFiles {
 
     fn remove(&mut self, name: &str) -> Result<()> {
         if !self.lines.iter().any(|line| user_in_line(line) == Some(name)) {
-            return refuse(format!(
-                "{} has no user {name}; see zkctl user list",
-                self.path.display()
-            ));
+            let file = self.path.display();
+            return refuse(format!("{file} has no user {name}; see zkctl user list"));
         }
         self.lines.retain(|line| user_in_line(line) != Some(name));
         let keys = self.super_keys(name);
@@ -196,10 +191,8 @@ impl UserFiles {
     }
 
     fn write(&self, previous: &UserFiles) -> Result<()> {
-        host::write(
-            &self.path,
-            &self.lines.iter().map(|line| format!("{line}\n")).collect::<String>(),
-        )?;
+        let text: String = self.lines.iter().map(|line| format!("{line}\n")).collect();
+        host::write(&self.path, &text)?;
         let bytes = self.settings.bytes();
         if bytes != previous.settings.bytes() {
             host::write_like(&self.conf, &bytes, &self.conf)?;
@@ -221,12 +214,9 @@ impl UserFiles {
         let output = host::check_config(&self.conf, &self.conf, &[])?;
         match output.code {
             0 => Ok(()),
-            _ => Err(CommandFailure::new(
-                exit::FAILED,
-                format!(
-                    "the server would reject the new configuration, so nothing was changed: {}",
-                    output.stderr
-                ),
+            _ => fail(format!(
+                "the server would reject the new configuration, so nothing was changed: {}",
+                output.stderr
             )),
         }
     }

@@ -1,6 +1,6 @@
 //! The `wait` command, which blocks until a znode meets a condition.
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, exit, fail_with};
 use crate::commands::watch::EVENT_WAIT_MAX;
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
@@ -75,7 +75,7 @@ pub fn wait(ctx: &mut CommandContext<'_>, args: &WaitArgs) -> Result<()> {
             if wait.is_zero() {
                 let ms = ctx.limit.unwrap_or_default().as_millis();
                 let message = format!("wait {path}: {} after {ms} ms", args.unmet_condition());
-                return Err(CommandFailure::new(exit::TIMEOUT, message));
+                return fail_with(exit::TIMEOUT, message);
             }
             if conn.next_event_on(&feed, wait)?.is_some() {
                 break;

@@ -4,13 +4,13 @@
 use std::io::IsTerminal;
 use std::time::Duration;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use zk_wire::watch::event;
 use zkclient::calls::{AddWatchMode, WatcherType};
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, exit, fail, fail_with};
 use crate::output::encoding::{data_preview, put_data};
-use crate::output::printer::print_notice;
+use crate::output::printer::{object, print_notice};
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
 use crate::session::event_feed::{EventFeed, ZnodeEvent};
@@ -85,10 +85,11 @@ pub fn kind_name(kind: i32) -> &'static str {
 pub fn event_line(json: bool, event: &ZnodeEvent, data: Option<&[u8]>) -> String {
     let kind = kind_name(event.kind);
     if json {
-        let mut object = Map::new();
-        object.insert("event".to_owned(), json!(kind));
-        object.insert("path".to_owned(), json!(event.path));
-        object.insert("zxid".to_owned(), json!(event.zxid));
+        let mut object = object([
+            ("event", json!(kind)),
+            ("path", json!(event.path)),
+            ("zxid", json!(event.zxid)),
+        ]);
         if data.is_some() {
             put_data(&mut object, data);
         }
@@ -140,10 +141,8 @@ impl ConnectionMonitor {
         let is_connected = conn.client().state().is_connected();
         if !self.is_disconnected && (has_reconnected || !is_connected) {
             self.is_disconnected = true;
-            print_notice(&format!(
-                "watch: the connection to {} is lost; reconnecting",
-                conn.servers()
-            ));
+            let servers = conn.servers();
+            print_notice(&format!("watch: the connection to {servers} is lost; reconnecting"));
         }
         if has_reconnected && is_connected {
             *self = ConnectionMonitor { connects, is_disconnected: false };
@@ -165,14 +164,9 @@ fn follow(
         ctx.check_interrupt()?;
         let wait = ctx.time_left().map_or(EVENT_WAIT_MAX, |left| left.min(EVENT_WAIT_MAX));
         if wait.is_zero() {
-            return match args.count {
-                None => Ok(()),
-                Some(count) => {
-                    let message =
-                        format!("watch {}: timed out after {seen} of {count} changes", args.path);
-                    Err(CommandFailure::new(exit::TIMEOUT, message))
-                }
-            };
+            let Some(count) = args.count else { return Ok(()) };
+            let message = format!("watch {}: timed out after {seen} of {count} changes", args.path);
+            return fail_with(exit::TIMEOUT, message);
         }
 
         let event = conn.next_event_on(feed, wait)?;
@@ -195,8 +189,7 @@ fn follow(
                 .env("ZKCTL_PATH", &event.path)
                 .status();
             if let Err(error) = status {
-                let message = format!("watch --exec {command:?}: {error}");
-                return Err(CommandFailure::new(exit::FAILED, message));
+                return fail(format!("watch --exec {command:?}: {error}"));
             }
         }
     }

@@ -3,7 +3,7 @@
 use serde_json::json;
 use zk_wire::wording::{is_refusal, printable};
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, misuse};
 use crate::ensemble::servers::servers;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{FourLetterResponse, WORDS, ask, fields, forbidden_message};
@@ -20,7 +20,7 @@ pub fn word(ctx: &mut CommandContext<'_>, args: &FourLetterArgs) -> Result<()> {
     if !WORDS.iter().any(|word| args.word.starts_with(word)) {
         let message =
             format!("word: unknown word {:?}; valid words are {}", args.word, WORDS.join(", "));
-        return Err(CommandFailure::usage(message));
+        return misuse(message);
     }
 
     let mut last_failure = None;
@@ -29,7 +29,7 @@ pub fn word(ctx: &mut CommandContext<'_>, args: &FourLetterArgs) -> Result<()> {
         match ask(&ctx.target.endpoint(server), &args.word) {
             FourLetterResponse::Text(text) if is_refusal(&text) => {
                 let message = format!("word {server}: {}", printable(text.trim_end()));
-                last_failure = Some(CommandFailure::new(exit::FAILED, message));
+                last_failure = Some(CommandFailure::failed(message));
             }
             FourLetterResponse::Text(text) if ctx.printer.is_json() => {
                 let fields = fields(&text);
@@ -50,11 +50,11 @@ pub fn word(ctx: &mut CommandContext<'_>, args: &FourLetterArgs) -> Result<()> {
             }
             FourLetterResponse::Forbidden => {
                 let message = format!("word {server}: {}", forbidden_message(&args.word));
-                last_failure = Some(CommandFailure::new(exit::FAILED, message));
+                last_failure = Some(CommandFailure::failed(message));
             }
             FourLetterResponse::NotServing => {
                 let message = format!("word {server}: the server is running, but has no quorum");
-                last_failure = Some(CommandFailure::new(exit::FAILED, message));
+                last_failure = Some(CommandFailure::failed(message));
             }
             FourLetterResponse::Unreachable(reason) => {
                 let message = format!(

@@ -14,10 +14,11 @@ use zk_status::is_not_serving;
 
 use super::backup::verifier::BackupVerifier;
 use crate::base::durable_file::{self, FileAccess, IfExists, PendingFile};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail, misuse};
 use crate::base::host::file_failure;
 use crate::base::interrupt;
 use crate::ensemble::admin::client::AdminClient;
+use crate::output::printer::object;
 use crate::session::context::CommandContext;
 
 /// How long to wait for a silent server if `--timeout` is not given. The timeout is long because
@@ -34,18 +35,16 @@ pub struct BackupArgs {
 /// Returns a client for each admin port, with a timeout that suits a backup or a restore.
 pub fn admin_clients(ctx: &mut CommandContext<'_>) -> Result<Vec<AdminClient>> {
     let limit = ctx.limit.unwrap_or(DEFAULT_IDLE_TIMEOUT);
-    Ok(AdminClient::for_command(ctx, false)?
-        .into_iter()
-        .map(|client| client.with_limit(limit))
-        .collect())
+    let clients = AdminClient::for_command(ctx, false)?;
+    Ok(clients.into_iter().map(|client| client.with_limit(limit)).collect())
 }
 
 pub fn backup(ctx: &mut CommandContext<'_>, args: &BackupArgs) -> Result<()> {
     if args.file == Path::new("-") {
         if io::stdout().is_terminal() {
-            return Err(CommandFailure::usage(
+            return misuse(
                 "backup: cannot write to a terminal; redirect standard output to a file or a pipe",
-            ));
+            );
         }
         close_stdout_to_others()?;
         return download_from_any(ctx, args, None).map(drop);
@@ -53,7 +52,7 @@ pub fn backup(ctx: &mut CommandContext<'_>, args: &BackupArgs) -> Result<()> {
     if args.file.symlink_metadata().is_ok() {
         let message =
             format!("backup: {} already exists; choose another file name", args.file.display());
-        return Err(CommandFailure::new(exit::FAILED, message));
+        return fail(message);
     }
 
     let saved = download_from_any(ctx, args, Some(&args.file))?;
@@ -119,10 +118,7 @@ fn invalid_backup_error(client: &AdminClient, answer: &[u8], fault: &str) -> Com
         let message = format!("backup: {server} has no quorum; run `zk-agent backup` on its host");
         return CommandFailure::new(exit::NO_QUORUM, message);
     }
-    CommandFailure::new(
-        exit::FAILED,
-        format!("backup: the response from {server} {fault}; check --admin"),
-    )
+    CommandFailure::failed(format!("backup: the response from {server} {fault}; check --admin"))
 }
 
 /// Returns the summary that `backup` and `restore` print.
@@ -132,11 +128,10 @@ pub fn summary_fields(
     zxid: Value,
     bytes: u64,
 ) -> Map<String, Value> {
-    let fields = [
+    object([
         ("server", json!(client.address.to_string())),
         ("file", json!(file.to_string_lossy())),
         ("zxid", zxid),
         ("bytes", json!(bytes)),
-    ];
-    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    ])
 }

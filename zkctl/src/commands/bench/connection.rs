@@ -62,20 +62,30 @@ pub struct BenchConnection {
     pub error: Option<String>,
 }
 
-fn read_handshake_frame(stream: &mut BlockingStream, bytes: &mut Vec<u8>) -> io::Result<()> {
+/// Sends one frame of the handshake, and returns the body of the response.
+fn round_trip(
+    stream: &mut BlockingStream,
+    encode: impl FnOnce(&mut Vec<u8>),
+) -> io::Result<Vec<u8>> {
+    let mut out = Vec::new();
+    let frame_start = frame::begin(&mut out);
+    encode(&mut out);
+    frame::end(&mut out, frame_start);
+    stream.write_all(&out)?;
+
     let mut head = [0; 4];
     stream.read_exact(&mut head)?;
     let length = u32::from_be_bytes(head) as usize;
     if length > 4096 {
         return Err(io::Error::other("the handshake response is larger than 4096 bytes"));
     }
-    bytes.resize(length, 0);
-    stream.read_exact(bytes)
+    let mut body = vec![0; length];
+    stream.read_exact(&mut body)?;
+    Ok(body)
 }
 
 /// Performs the SASL exchange, sending one request for each token.
 fn authenticate(stream: &mut BlockingStream, mut exchange: SaslExchange) -> io::Result<()> {
-    let mut body = Vec::new();
     let mut token = Vec::new();
     for xid in 1.. {
         let next = match exchange.step(&token) {
@@ -84,14 +94,10 @@ fn authenticate(stream: &mut BlockingStream, mut exchange: SaslExchange) -> io::
             ClientStep::Refused(reason) => return Err(io::Error::other(reason)),
         };
 
-        let mut out = Vec::new();
-        let frame_start = frame::begin(&mut out);
-        RequestHeader { xid, op: Op::SASL }.encode(&mut out);
-        out.put_buffer(Some(&next));
-        frame::end(&mut out, frame_start);
-        stream.write_all(&out)?;
-
-        read_handshake_frame(stream, &mut body)?;
+        let body = round_trip(stream, |out| {
+            RequestHeader { xid, op: Op::SASL }.encode(out);
+            out.put_buffer(Some(&next));
+        })?;
         let mut reader = Reader::new(&body);
         let answer = ReplyHeader::decode(&mut reader).and_then(|header| match header.code {
             Code::OK => reader.buffer("SetSASLResponse.token").map(Ok),
@@ -112,22 +118,15 @@ impl BenchConnection {
         let mut stream = open(address, security, limit)?;
         stream.socket.set_nodelay(true)?;
 
-        let mut out = Vec::new();
-        let frame_start = frame::begin(&mut out);
-        ConnectRequest {
+        let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: 0,
             timeout_ms: target.session_timeout_ms,
             session_id: 0,
             password: Some(&[0; PASSWORD_BYTES]),
             read_only: Some(false),
-        }
-        .encode(&mut out);
-        frame::end(&mut out, frame_start);
-        stream.write_all(&out)?;
-
-        let mut body = Vec::new();
-        read_handshake_frame(&mut stream, &mut body)?;
+        };
+        let body = round_trip(&mut stream, |out| request.encode(out))?;
         let session = ConnectResponse::decode(&mut Reader::new(&body))
             .map_err(|error| io::Error::other(error.to_string()))?;
         if session.timeout_ms <= 0 || session.protocol_version == KEEPER_REFUSES {
@@ -138,22 +137,17 @@ impl BenchConnection {
             authenticate(&mut stream, exchange)?;
         }
         for (scheme, credential) in &target.auth {
-            out.clear();
-            let frame_start = frame::begin(&mut out);
-            RequestHeader { xid: xid::AUTH, op: Op::AUTH }.encode(&mut out);
-            encode_auth(&mut out, scheme, credential);
-            frame::end(&mut out, frame_start);
-            stream.write_all(&out)?;
-            read_handshake_frame(&mut stream, &mut body)?;
+            round_trip(&mut stream, |out| {
+                RequestHeader { xid: xid::AUTH, op: Op::AUTH }.encode(out);
+                encode_auth(out, scheme, credential);
+            })?;
         }
-
-        out.clear();
         let BlockingStream { socket, sealed } = stream;
         socket.set_nonblocking(true)?;
         Ok(BenchConnection {
             stream: mio::net::TcpStream::from_std(socket),
             sealed,
-            out,
+            out: Vec::new(),
             written: 0,
             input: Vec::new(),
             pending: VecDeque::new(),

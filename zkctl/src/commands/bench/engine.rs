@@ -342,17 +342,11 @@ impl RunState<'_> {
             return Ok(());
         }
 
-        let unanswered: usize = self
-            .connections
-            .iter()
-            .filter(|connection| connection.error.is_none())
-            .map(|connection| connection.pending.len())
-            .sum();
+        let open = self.connections.iter().filter(|connection| connection.error.is_none());
+        let unanswered: usize = open.map(|connection| connection.pending.len()).sum();
         if unanswered > 0 {
-            let message = format!(
-                "still no reply {} s after the run ended",
-                self.schedule.drain_timeout.as_secs()
-            );
+            let seconds = self.schedule.drain_timeout.as_secs();
+            let message = format!("still no reply {seconds} s after the run ended");
             *self.results.errors.entry(message).or_default() += unanswered as u64;
         }
         Ok(())

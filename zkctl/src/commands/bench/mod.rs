@@ -11,18 +11,22 @@ mod connection;
 mod engine;
 mod workload;
 
+use std::panic::resume_unwind;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use zk_wire::Acl;
 use zkclient::calls::Mode;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::duration;
+use crate::base::failure::{CommandFailure, Result, exit, fail, fail_with};
 use crate::ensemble::servers::request_timeout;
+use crate::output::printer::objects;
 use crate::output::progress::start_progress;
 use crate::session::client_session::addresses;
 use crate::session::context::CommandContext;
+use clap::value_parser;
 use connection::{BenchConnection, close_sessions};
 use engine::{RunResults, RunSchedule};
 use workload::{BenchPaths, BulkWorkload, MeasuredWorkload};
@@ -56,74 +60,50 @@ pub struct BenchArgs {
     #[arg(value_enum, default_value = "mixed")]
     pub kind: WorkloadKind,
     /// The number of connections to spread across the servers. Each has its own session
-    #[arg(
-        short = 'n',
-        long,
-        default_value_t = 8,
-        value_name = "N",
-        value_parser = clap::value_parser!(i64).range(1..=CONNECTIONS_MAX)
-    )]
+    #[arg(short = 'n', long, default_value_t = 8, value_name = "N")]
+    #[arg(value_parser = value_parser!(i64).range(1..=CONNECTIONS_MAX))]
     pub connections: i64,
     /// The number of outstanding requests per connection (default: 1, or up to 1000 with --rate)
     #[arg(
         short = 'd',
         long,
         value_name = "N",
-        value_parser = clap::value_parser!(u32).range(1..=100_000)
+        value_parser = value_parser!(u32).range(1..=100_000)
     )]
     pub depth: Option<u32>,
     /// Send this many requests per second in total, without waiting for replies (open loop)
     #[arg(short = 'r', long, value_name = "PER_SECOND", value_parser = parse_rate)]
     pub rate: Option<f64>,
     /// How long to measure, such as 30 (seconds) or 2m
-    #[arg(
-        short = 't',
-        long,
-        default_value = "10s",
-        value_name = "DURATION",
-        value_parser = parse_duration
-    )]
+    #[arg(short = 't', long, default_value = "10s", value_name = "DURATION")]
+    #[arg(value_parser = parse_duration)]
     pub seconds: f64,
     /// How long to run before measuring
     #[arg(
         long,
         default_value = "1s",
         value_name = "DURATION",
-        value_parser = crate::base::duration::seconds
+        value_parser = duration::seconds
     )]
     pub warmup: f64,
     /// The data size of each znode
-    #[arg(
-        short = 'b',
-        long,
-        default_value_t = 100,
-        value_name = "BYTES",
-        value_parser = clap::value_parser!(u32).range(0..=1_000_000)
-    )]
+    #[arg(short = 'b', long, default_value_t = 100, value_name = "BYTES")]
+    #[arg(value_parser = value_parser!(u32).range(0..=1_000_000))]
     pub bytes: u32,
     /// The number of znodes to read and write
-    #[arg(
-        short = 'z',
-        long,
-        default_value_t = 1000,
-        value_name = "N",
-        value_parser = clap::value_parser!(u32).range(1..=10_000_000)
-    )]
+    #[arg(short = 'z', long, default_value_t = 1000, value_name = "N")]
+    #[arg(value_parser = value_parser!(u32).range(1..=10_000_000))]
     pub znodes: u32,
     /// Percentage of reads in the mixed workload
-    #[arg(
-        long,
-        default_value_t = 90,
-        value_name = "PERCENT",
-        value_parser = clap::value_parser!(u32).range(0..=100)
-    )]
+    #[arg(long, default_value_t = 90, value_name = "PERCENT")]
+    #[arg(value_parser = value_parser!(u32).range(0..=100))]
     pub reads: u32,
     /// The number of threads that generate load
     #[arg(
         long,
         default_value_t = 1,
         value_name = "N",
-        value_parser = clap::value_parser!(u32).range(1..=64)
+        value_parser = value_parser!(u32).range(1..=64)
     )]
     pub threads: u32,
     /// Create the benchmark's temporary znodes under this path
@@ -139,7 +119,7 @@ fn parse_rate(text: &str) -> std::result::Result<f64, String> {
 }
 
 fn parse_duration(text: &str) -> std::result::Result<f64, String> {
-    match crate::base::duration::seconds(text)? {
+    match duration::seconds(text)? {
         seconds if seconds > 0.0 && seconds <= 1e9 => Ok(seconds),
         _ => Err("expected a positive duration of less than 30 years".to_owned()),
     }
@@ -170,7 +150,7 @@ fn open_connections(
                     servers[index],
                     connections.len() + 1
                 );
-                return Err(CommandFailure::new(exit::UNREACHABLE, message));
+                return fail_with(exit::UNREACHABLE, message);
             }
         }
     }
@@ -178,7 +158,7 @@ fn open_connections(
 }
 
 fn io_failure(error: std::io::Error) -> CommandFailure {
-    CommandFailure::new(exit::FAILED, format!("bench: {error}"))
+    CommandFailure::failed(format!("bench: {error}"))
 }
 
 /// Creates or deletes the benchmark's znodes as fast as possible.
@@ -200,13 +180,8 @@ fn run_bulk(
     let results =
         engine::run(connections, workload, schedule, 1, stop, |count| progress.inc(count));
     let results = results.map_err(io_failure)?;
-    match results.errors.first_key_value() {
-        None => Ok(()),
-        Some((error, count)) => {
-            let message = format!("bench: {count} requests failed while {phase}: {error}");
-            Err(CommandFailure::new(exit::FAILED, message))
-        }
-    }
+    let Some((error, count)) = results.errors.first_key_value() else { return Ok(()) };
+    fail(format!("bench: {count} requests failed while {phase}: {error}"))
 }
 
 /// Runs each workload on its own thread and merges the results.
@@ -236,34 +211,24 @@ fn measure(
         let handles: Vec<_> = pairs
             .map(|(connections, workload)| scope.spawn(move || run(connections, workload)))
             .collect();
-        let join = |handle: std::thread::ScopedJoinHandle<'_, _>| match handle.join() {
-            Ok(results) => results,
-            Err(panic) => std::panic::resume_unwind(panic),
-        };
-        handles.into_iter().map(join).collect()
+        let joined = handles.into_iter().map(|handle| handle.join());
+        joined.map(|results| results.unwrap_or_else(|panic| resume_unwind(panic))).collect()
     });
 
-    let mut sum: Option<RunResults> = None;
+    let mut thread_results = thread_results.into_iter().map(|results| results.map_err(io_failure));
+    let mut sum = thread_results.next().expect("at least one thread has run")?;
     for results in thread_results {
-        let results = results.map_err(io_failure)?;
-        match &mut sum {
-            None => sum = Some(results),
-            Some(sum) => sum.merge(&results),
-        }
+        sum.merge(&results?);
     }
-    Ok(sum.expect("at least one thread has run"))
+    Ok(sum)
 }
 
 pub fn bench(ctx: &mut CommandContext<'_>, args: &BenchArgs) -> Result<()> {
     let below = ctx.path(&args.below)?;
     let conn = ctx.conn()?;
     let name = format!("zkctl-bench-{:016x}", conn.id());
-    let root = conn.create(
-        &zk_wire::path::child(&below, &name),
-        Some(b""),
-        &Acl::open(),
-        Mode::Persistent,
-    )?;
+    let path = zk_wire::path::child(&below, &name);
+    let root = conn.create(&path, Some(b""), &Acl::open(), Mode::Persistent)?;
 
     let bench_paths = BenchPaths::new(&format!("{}{root}", conn.chroot()));
     let mut workloads = Vec::new();
@@ -335,20 +300,14 @@ fn prepare_and_measure<'a>(
     run_bulk(ctx, connections, &mut workload, "preparing", &ctx.stop)?;
     ctx.check_interrupt()?;
 
+    let (znodes, reads) = (args.prepared_znodes(), args.reads_percent());
+    let creates = args.kind == WorkloadKind::Create;
     let threads = (args.threads as usize).min(count);
     let connections_per_thread = count.div_ceil(threads);
     for (thread, connections) in connections.chunks(connections_per_thread).enumerate() {
         let first = thread * connections_per_thread;
-        let creates = args.kind == WorkloadKind::Create;
-        let znodes = args.prepared_znodes();
-        workloads.push(MeasuredWorkload::new(
-            bench_paths,
-            first..first + connections.len(),
-            znodes,
-            args.reads_percent(),
-            creates,
-            &data,
-        ));
+        let range = first..first + connections.len();
+        workloads.push(MeasuredWorkload::new(bench_paths, range, znodes, reads, creates, &data));
     }
 
     measure(ctx, args, connections, workloads)
@@ -378,9 +337,6 @@ fn report(ctx: &mut CommandContext<'_>, args: &BenchArgs, results: &RunResults) 
     let columns =
         ["op", "answers", "per_second", "mean_us", "p50_us", "p99_us", "p999_us", "max_us"];
     if ctx.printer.is_json() {
-        let object = |row: Vec<Value>| -> Value {
-            columns.iter().map(|name| (*name).to_owned()).zip(row).collect()
-        };
         let value = json!({
             "loop": if args.rate.is_some() { "open" } else { "closed" },
             "connections": args.connections,
@@ -388,7 +344,7 @@ fn report(ctx: &mut CommandContext<'_>, args: &BenchArgs, results: &RunResults) 
             "rate": args.rate,
             "bytes": args.bytes,
             "seconds": results.seconds,
-            "results": rows.into_iter().map(object).collect::<Vec<_>>(),
+            "results": objects(&columns, rows),
             "errors": results.errors,
             "unsent": results.unsent,
         });
@@ -409,5 +365,5 @@ fn report(ctx: &mut CommandContext<'_>, args: &BenchArgs, results: &RunResults) 
     }
     let errors: Vec<String> =
         results.errors.iter().map(|(error, count)| format!("{count} x {error}")).collect();
-    Err(CommandFailure::new(exit::FAILED, format!("bench: {}", errors.join("; "))))
+    fail(format!("bench: {}", errors.join("; ")))
 }

@@ -147,11 +147,7 @@ impl<'a> BulkWorkload<'a> {
     }
 
     /// Returns the cleanup workload, which deletes the znodes from both setup and measurement.
-    pub fn delete(
-        bench_paths: &'a BenchPaths,
-        znodes: u64,
-        created: Vec<(usize, u64)>,
-    ) -> BulkWorkload<'a> {
+    pub fn delete(bench_paths: &'a BenchPaths, znodes: u64, created: Vec<(usize, u64)>) -> Self {
         BulkWorkload { bench_paths, znodes, created, data: None, next: 0 }
     }
 
@@ -187,14 +183,8 @@ impl RequestSource for BulkWorkload<'_> {
         self.next += 1;
         match self.data {
             Some(data) => connection.queue_request(Op::CREATE, 0, intended_ns, now_ns, |out| {
-                encode_create(
-                    out,
-                    &path,
-                    Some(data),
-                    &self.bench_paths.acl,
-                    flags::PERSISTENT,
-                    None,
-                );
+                let acl = &self.bench_paths.acl;
+                encode_create(out, &path, Some(data), acl, flags::PERSISTENT, None);
             }),
             None => connection.queue_request(Op::DELETE, 0, intended_ns, now_ns, |out| {
                 encode_path_int(out, &path, -1);

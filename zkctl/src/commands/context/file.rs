@@ -15,7 +15,7 @@ use zk_config::text;
 
 use crate::base::durable_file::{FileAccess, IfExists, create_dirs, parent, write_file};
 use crate::base::duration;
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, misuse};
 use crate::base::host::file_failure;
 use crate::base::suggest::nearest;
 use crate::session::client_session::addresses;
@@ -173,12 +173,9 @@ pub fn format_entry(key: &str, value: &str) -> String {
 impl ContextsFile {
     /// Reads the user's contexts file. With `allow_missing`, a missing file is treated as empty.
     pub fn load(allow_missing: bool) -> Result<ContextsFile> {
-        let no_home = || {
-            CommandFailure::usage(format!(
-                "cannot locate the contexts file; set HOME or {PATH_VARIABLE}"
-            ))
+        let Some(path) = file_path() else {
+            return misuse(format!("cannot locate the contexts file; set HOME or {PATH_VARIABLE}"));
         };
-        let path = file_path().ok_or_else(no_home)?;
         let usage_error =
             |reason: &str| CommandFailure::usage(format!("{}: {reason}", path.display()));
         match text::read(&path) {
@@ -239,11 +236,8 @@ impl ContextsFile {
             if let Some(first) = self.sections.iter().find(|section| section.name == name) {
                 return Err(duplicate(&format!("context {name}"), first.line_index));
             }
-            self.sections.push(ContextSection {
-                name: name.to_owned(),
-                line_index,
-                entries: Vec::new(),
-            });
+            let name = name.to_owned();
+            self.sections.push(ContextSection { name, line_index, entries: Vec::new() });
             return Ok(());
         }
 
@@ -305,10 +299,8 @@ impl ContextsFile {
                 Some(suggestion) => format!("did you mean {suggestion}?"),
                 None => "see zkctl context list".to_owned(),
             };
-            CommandFailure::usage(format!(
-                "no context {name:?} in {}; {remedy}",
-                self.path.display()
-            ))
+            let file = self.path.display();
+            CommandFailure::usage(format!("no context {name:?} in {file}; {remedy}"))
         })
     }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde_json::json;
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, misuse};
 use crate::base::quoting;
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
@@ -129,11 +129,11 @@ fn is_local_ca_dir(dir: &Path) -> bool {
 
 /// Returns whether a context with this name exists and has different values for these options.
 pub fn conflicts(name: &str, options: &ContextOptions) -> Result<bool> {
-    Ok(ContextsFile::load(true)?.section(name).is_ok_and(|section| {
-        options
-            .iter()
-            .any(|(key, value)| section.get(key).is_none_or(|entry| entry.value != *value))
-    }))
+    let file = ContextsFile::load(true)?;
+    let Ok(section) = file.section(name) else { return Ok(false) };
+    Ok(options
+        .iter()
+        .any(|(key, value)| section.get(key).is_none_or(|entry| entry.value != *value)))
 }
 
 /// Changes a context's servers. The file keeps its owner and mode, because others may use it.
@@ -146,11 +146,8 @@ pub fn set_servers(name: &str, servers: &str) -> Result<()> {
 
 /// Returns the entries that make a context remember the options of a job.
 pub fn job_options(ssh: Option<&str>, sudo: bool, dir: Option<&str>) -> ContextOptions {
-    let options = [("ssh", ssh), ("sudo", sudo.then_some("true")), ("dir", dir)];
-    options
-        .into_iter()
-        .filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())))
-        .collect()
+    let options = [("ssh", ssh), ("sudo", sudo.then_some("true")), ("dir", dir)].into_iter();
+    options.filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned()))).collect()
 }
 
 /// Saves a context, which becomes the default if there is none. Returns whether it is the default.
@@ -190,9 +187,9 @@ pub fn run(ctx: &mut CommandContext<'_>, command: &ContextCommand) -> Result<()>
     let file = ContextsFile::load(true)?;
     match command {
         ContextCommand::List => list(ctx, &file),
-        _ if ctx.cwd.is_some() => Err(CommandFailure::usage(
-            "context: contexts cannot be changed in the shell; exit the shell first",
-        )),
+        _ if ctx.cwd.is_some() => {
+            misuse("context: contexts cannot be changed in the shell; exit the shell first")
+        }
         ContextCommand::Set(args) => set(&file, args),
         ContextCommand::Use(args) => set_current(&file, args.name.as_deref()),
         ContextCommand::Remove(args) => remove(&file, &args.name),
@@ -343,10 +340,10 @@ fn remove(file: &ContextsFile, name: &str) -> Result<()> {
     let section = file.section(name)?;
     if is_current(file, name) {
         // Without this check, later commands would silently connect to the default server.
-        return Err(CommandFailure::usage(format!(
+        return misuse(format!(
             "context remove {name}: this is the current context; first run `zkctl context use` \
              with another name or with --none"
-        )));
+        ));
     }
 
     let mut lines = file.lines.clone();

@@ -9,7 +9,7 @@ use zk_status::{ServerMode, ServerStatus};
 use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::{PropertiesDocument, is_secret};
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, exit, fail, fail_with};
 use crate::base::parallel::in_parallel;
 use crate::base::zoo_cfg;
 use crate::commands::health::checks;
@@ -147,10 +147,8 @@ pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<
             others.dedup();
             others.retain(|server| !named.contains(server));
             if others.len() > MEMBERS_MAX {
-                let reason = format!(
-                    "{} members were skipped; list them with -s",
-                    others.len() - MEMBERS_MAX
-                );
+                let count = others.len() - MEMBERS_MAX;
+                let reason = format!("{count} members were skipped; list them with -s");
                 ensemble.add_missing("members", &reason);
                 others.truncate(MEMBERS_MAX);
             }
@@ -205,20 +203,15 @@ fn members(
         return Ok(None);
     }
 
-    let unknown = || {
-        CommandFailure::new(
-            exit::NO_QUORUM,
-            "the membership is unknown because none of the given servers is serving; list all \
-             members with -s",
-        )
-    };
+    let unknown = "the membership is unknown because none of the given servers is serving; list \
+                   all members with -s";
     let serves = |source: &PortDiagnostics| {
         source.mode.as_ref().is_some_and(|mode| *mode != ReportedMode::NoQuorum)
     };
     let from_session = if servers.any(serves) {
         configuration_at(&ctx.target, &named.join(","))
     } else {
-        Err(unknown())
+        fail_with(exit::NO_QUORUM, unknown)
     };
     from_session.or_else(|failure| {
         let settings = sources.iter().filter_map(|source| source.file(SETTINGS));
@@ -226,10 +219,8 @@ fn members(
         // lines in the collected settings.
         let mut documents =
             settings.filter_map(|text| PropertiesDocument::parse(text.as_bytes()).ok());
-        documents
-            .find_map(|settings| zoo_cfg::static_members(&settings).ok()?)
-            .map(Some)
-            .ok_or(failure)
+        let membership = documents.find_map(|settings| zoo_cfg::static_members(&settings).ok()?);
+        membership.map(Some).ok_or(failure)
     })
 }
 
@@ -273,17 +264,13 @@ fn collect_admin_port(client: &AdminClient) -> PortDiagnostics {
             &AGENT_FILES
         }
         Ok(response) if response.status == 404 => {
-            source.add_missing(
-                "health, log and slow requests",
-                "only zk-agent's admin port provides them",
-            );
+            let reason = "only zk-agent's admin port provides them";
+            source.add_missing("health, log and slow requests", reason);
             &ZOOKEEPER_FILES
         }
         Ok(response) => {
-            source.add_missing(
-                "everything",
-                &client.status_failure(checks::READINESS_PATH, &response).message,
-            );
+            let failure = client.status_failure(checks::READINESS_PATH, &response);
+            source.add_missing("everything", &failure.message);
             return source;
         }
         Err(failure) => {
@@ -324,7 +311,7 @@ fn fetch(client: &AdminClient, path: &str) -> Result<String> {
     }
     let text = match (path, answer["error"].as_str()) {
         // ZooKeeper reports errors with HTTP status 200.
-        (_, Some(error)) => return Err(CommandFailure::new(exit::FAILED, error)),
+        (_, Some(error)) => return fail(error),
         ("/api/settings", _) => answer["settings"].as_str().map(without_secrets),
         ("/api/log", _) => answer["lines"].as_array().map(|lines| {
             let lines = lines.iter().filter_map(Value::as_str);

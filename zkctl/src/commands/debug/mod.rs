@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::debug::collect::{DiagnosticsSource, PortDiagnostics, ReportedMode, collect};
 use crate::base::durable_file::{FileAccess, IfExists, write_file};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail_with, misuse};
 use crate::ensemble::admin::client::AdminClient;
 use crate::ensemble::admin::local_report;
 use crate::ensemble::member_tls::{TlsConnectTarget, with_route};
@@ -75,7 +75,7 @@ fn bundle(ctx: &mut CommandContext<'_>, args: &BundleArgs) -> Result<()> {
     let path = args.file.clone().unwrap_or_else(|| format!("{}.tar.gz", archive_name(time)).into());
     let is_piped = path == Path::new("-");
     if is_piped && io::stdout().is_terminal() {
-        return Err(CommandFailure::usage("debug bundle -: redirect standard output to a file"));
+        return misuse("debug bundle -: redirect standard output to a file");
     }
 
     let clients = AdminClient::for_command(ctx, false)?;
@@ -109,10 +109,10 @@ fn bundle(ctx: &mut CommandContext<'_>, args: &BundleArgs) -> Result<()> {
     }
 
     if archive.sources.iter().all(|source| source.files.is_empty() && source.mode.is_none()) {
-        return Err(CommandFailure::new(
+        return fail_with(
             exit::UNREACHABLE,
             "debug bundle: no server answered; specify the servers with -s and --admin",
-        ));
+        );
     }
     Ok(())
 }
@@ -128,10 +128,7 @@ fn save(path: &Path, bytes: &[u8]) -> Result<()> {
             ErrorKind::AlreadyExists => "remove it, or choose another file",
             _ => "choose another file, or use - for standard output",
         };
-        CommandFailure::new(
-            exit::FAILED,
-            format!("debug bundle {}: {error}; {remedy}", path.display()),
-        )
+        CommandFailure::failed(format!("debug bundle {}: {error}; {remedy}", path.display()))
     })
 }
 
@@ -163,11 +160,8 @@ impl DebugBundle {
     }
 
     fn index(&self) -> String {
-        let ports = self
-            .sources
-            .iter()
-            .enumerate()
-            .filter(|(_, source)| source.kind != DiagnosticsSource::Membership);
+        let sources = self.sources.iter().enumerate();
+        let ports = sources.filter(|(_, source)| source.kind != DiagnosticsSource::Membership);
         let rows = ports.map(|(index, source)| {
             let dir_name = (!source.files.is_empty()).then(|| self.dir_name(index));
             let mode = source.mode.as_ref().map(ReportedMode::name);

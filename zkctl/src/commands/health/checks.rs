@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::json;
 
 use crate::base::error_messages::is_admin_socket_denied;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, misuse};
 use crate::commands::health::{self, HealthArgs, warnings};
 use crate::ensemble::admin::client::{AdminClient, ServerRows};
 use crate::ensemble::admin::http::AdminResponse;
@@ -138,9 +138,7 @@ pub fn health_of_secured_member(ctx: &mut CommandContext<'_>, args: &HealthArgs)
 /// Runs `health --admin`, which prints the result of each check on each server.
 pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
     if args.all || args.synced {
-        return Err(CommandFailure::usage(
-            "health: --all and --synced use the client port; omit --admin",
-        ));
+        return misuse("health: --all and --synced use the client port; omit --admin");
     }
     let clients = AdminClient::for_command(ctx, false)?;
     print_checks(ctx, args, &clients)
@@ -184,9 +182,8 @@ fn print_checks(
         let [server, check, reason] =
             [0, 1, 3].map(|column| row[column].as_str().unwrap_or_default());
         let code = if check == "quorum" { exit::NO_QUORUM } else { exit::CHECK_FAILED };
-        results
-            .failures
-            .push(CommandFailure::new(code, format!("health {server}: {check}: {reason}")));
+        let message = format!("health {server}: {check}: {reason}");
+        results.failures.push(CommandFailure::new(code, message));
     }
     if results.failures.windows(2).any(|pair| pair[0].exit_code != pair[1].exit_code) {
         for failure in &mut results.failures {

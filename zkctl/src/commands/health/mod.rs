@@ -11,7 +11,7 @@ use zk_status::diagnosis::{Finding, FindingKind, MemberFacts, MemberState, certi
 use zk_status::{ServerMode, ServerStatus};
 use zk_wire::ensemble::Ensemble;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, exit, fail_with};
 use crate::ensemble::diagnostics;
 use crate::ensemble::member_facts::{ensemble_facts, member_facts};
 use crate::ensemble::member_probe::ObservedMember;
@@ -290,6 +290,7 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
     let verdict = verdict(&unhealthy);
 
     let is_table = ctx.printer.output == OutputFormat::Table;
+    let rounded = |ms: f64| if is_table { (ms * 10.0).round() / 10.0 } else { ms };
     let rows = findings.iter().map(|finding| {
         let status = &finding.status;
         let version = status.version.as_deref().and_then(|text| text.split(',').next());
@@ -301,11 +302,7 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
             json!(status.zxid.map(|zxid| zxid.to_string())),
             json!(status.connections),
             json!(status.outstanding_requests),
-            json!(status.average_latency_ms().map(|ms| if is_table {
-                (ms * 10.0).round() / 10.0
-            } else {
-                ms
-            })),
+            json!(status.average_latency_ms().map(rounded)),
             json!(status.znodes),
             if finding.remark.is_empty() { Value::Null } else { json!(finding.remark) },
             json!(status.certificate_days.iter().map(|(_, days)| days).min()),
@@ -368,7 +365,7 @@ fn verdict(unhealthy: &[&ServerHealth]) -> Result<()> {
     let same = unhealthy.iter().all(|finding| finding.state == first.state);
     let code = if same { first.state.exit() } else { exit::CHECK_FAILED };
     let names: Vec<&str> = unhealthy.iter().map(|finding| finding.server.as_str()).collect();
-    Err(CommandFailure::new(code, format!("health: unhealthy: {}", names.join(", "))))
+    fail_with(code, format!("health: unhealthy: {}", names.join(", ")))
 }
 
 /// Removes the healthy servers from `pending`. Returns the address of the first remaining server
@@ -396,7 +393,7 @@ pub fn wait_until_healthy(
         if ctx.time_left().is_some_and(|left| left.is_zero()) {
             let ms = ctx.limit.unwrap_or_default().as_millis();
             let message = format!("wait {server}: timed out after {ms} ms: {remark}");
-            return Err(CommandFailure::new(exit::TIMEOUT, message));
+            return fail_with(exit::TIMEOUT, message);
         }
         std::thread::sleep(POLL_INTERVAL);
     }

@@ -5,7 +5,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{Result, misuse};
 use crate::output::printer::print_notice;
 
 /// The time formats that Java and systemd use, without the time zone abbreviation.
@@ -40,10 +40,10 @@ fn resolve(text: &str, zone: &TimeZone) -> Result<Option<Timestamp>> {
     match times[..] {
         [] => Ok(None),
         [time] if zone.to_datetime(time) == local => Ok(Some(time)),
-        _ => Err(CommandFailure::usage(format!(
+        _ => misuse(format!(
             "{text} is ambiguous because the clocks changed at that time; add an offset such as \
              +01:00"
-        ))),
+        )),
     }
 }
 

@@ -5,7 +5,7 @@ use std::process::{Output, Stdio};
 
 use zk_config::packaged_unit::SERVICE_CONFIG;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, fail, misuse};
 use crate::base::quoting::sh_quoted;
 use crate::base::zoo_cfg;
 use crate::ensemble::remote::{RemoteHost, SshArgs};
@@ -37,25 +37,23 @@ pub fn run(ctx: &CommandContext<'_>, ssh: &SshArgs, arguments: &[String]) -> Res
         ));
         return run_on(&remote, arguments);
     }
-    Err(CommandFailure::usage(format!(
+    misuse(format!(
         "the history is read from a server's files, but SSH reaches none of them ({}); specify \
          --ssh or --sudo, or run this on a member",
         reasons.join("; ")
-    )))
+    ))
 }
 
 /// Returns the host of `server`, after checking that its packaged service is that server.
 fn reach(ssh: &SshArgs, server: &str) -> Result<RemoteHost> {
     let remote = ssh.host(host(server))?;
     let script = format!("zk-agent check-config --elsewhere {SERVICE_CONFIG}");
-    let settings = remote.run(&script, b"")?;
-    let endpoints = zoo_cfg::parse_reported(&String::from_utf8_lossy(&settings));
+    let endpoints = zoo_cfg::parse_reported(&remote.output(&script)?);
     let has_port = |port: u16| server.ends_with(&format!(":{port}"));
     if !endpoints
         .is_some_and(|(_, endpoints)| endpoints.iter().any(|endpoint| has_port(endpoint.port)))
     {
-        let message = format!("{server}: {SERVICE_CONFIG} on that host has another client port");
-        return Err(CommandFailure::new(exit::FAILED, message));
+        return fail(format!("{server}: {SERVICE_CONFIG} on that host has another client port"));
     }
     Ok(remote)
 }
@@ -66,7 +64,7 @@ fn is_in_sync(remote: &RemoteHost) -> bool {
 
 fn run_on(remote: &RemoteHost, arguments: &[String]) -> Result<Output> {
     let failed = |reason: &dyn std::fmt::Display| {
-        CommandFailure::new(exit::FAILED, format!("{}: {reason}", remote.name))
+        CommandFailure::failed(format!("{}: {reason}", remote.name))
     };
     // The script is sent on standard input, because a path may contain a backslash.
     let words: Vec<_> = arguments.iter().map(|word| sh_quoted(word)).collect();

@@ -10,7 +10,7 @@ use zk_config::stored_data::SELECTION_RECORD;
 use zkclient::session::hosts::ConnectString;
 
 use super::remote_source;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail, fail_with, misuse};
 use crate::base::{host, zoo_cfg};
 use crate::commands::demo;
 use crate::ensemble::demo_server;
@@ -66,16 +66,13 @@ impl HistorySource {
         let result = match output.status.code().map(|code| code as u8) {
             Some(0) => Ok(()),
             Some(code @ (exit::FAILED | exit::USAGE | exit::NO_NODE | exit::NO_AUTH)) => {
-                Err(CommandFailure::new(code, ""))
+                fail_with(code, "")
             }
             Some(_) => Err(unexpected_output_error()),
-            None => Err(CommandFailure::new(
-                exit::FAILED,
-                format!(
-                    "zk-agent history: {}; rebuilding a past state can require twice the \
+            None => fail(format!(
+                "zk-agent history: {}; rebuilding a past state can require twice the \
                      server's memory",
-                    output.status
-                ),
+                output.status
             )),
         };
         Ok((output.stdout, result))
@@ -89,10 +86,9 @@ impl HistorySource {
         } else {
             match find_config(&ctx.target.servers) {
                 Ok(Some(conf)) => Some(conf),
-                not_found => match demo_server::config_file(ctx) {
-                    Some(conf) => Some(conf),
-                    None => not_found?,
-                },
+                not_found => {
+                    demo_server::config_file(ctx).map_or(not_found, |conf| Ok(Some(conf)))?
+                }
             }
         };
         for (option, value) in [("--config", &conf), ("--data-dir", &self.data_dir)] {
@@ -102,14 +98,14 @@ impl HistorySource {
         }
 
         let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
-        output.map_err(|error| CommandFailure::new(exit::FAILED, format!("zk-agent: {error}")))
+        output.map_err(|error| CommandFailure::failed(format!("zk-agent: {error}")))
     }
 }
 
 pub fn unexpected_output_error() -> CommandFailure {
     let message =
         "unexpected output from zk-agent history; install matching versions of zk-agent and zkctl";
-    CommandFailure::new(exit::FAILED, message)
+    CommandFailure::failed(message)
 }
 
 /// Returns the chroot from the connection string, or an empty string if there is none.
@@ -157,7 +153,7 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
             Ok(true) => matching.push(conf),
             Ok(false) => {}
             Err(failure) if failure.exit_code == exit::NO_AUTH => {
-                return Err(CommandFailure::new(exit::NO_AUTH, format!("{failure}, with sudo")));
+                return fail_with(exit::NO_AUTH, format!("{failure}, with sudo"));
             }
             Err(failure) => return Err(failure),
         }
@@ -184,10 +180,10 @@ fn find_config(servers: &str) -> Result<Option<PathBuf>> {
             format!("both {} and {} use that port;", first.display(), second.display())
         }
     };
-    Err(CommandFailure::usage(format!(
+    misuse(format!(
         "the history is read from a server's files, but {reason} specify the configuration file \
          with --conf"
-    )))
+    ))
 }
 
 /// Returns the default server's configuration file if that server accepts only TLS. The default
@@ -211,9 +207,8 @@ fn installed_configs() -> Vec<PathBuf> {
     }
     if let Ok(entries) = std::fs::read_dir(host::parent(packaged)) {
         let paths = entries.flatten().map(|entry| entry.path());
-        configs.extend(
-            paths.filter(|path| path != packaged && path.extension() == packaged.extension()),
-        );
+        let others = paths.filter(|path| path != packaged);
+        configs.extend(others.filter(|path| path.extension() == packaged.extension()));
     }
 
     let env_path =

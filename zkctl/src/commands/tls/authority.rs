@@ -20,7 +20,7 @@ use zk_secure::store;
 
 use super::serials;
 use crate::base::durable_file::{FileAccess, IfExists, create_dirs, write_file};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail_with};
 use crate::base::host::invalid_file;
 use crate::base::host::is_local_host;
 use crate::base::quoting::sh_path;
@@ -49,6 +49,10 @@ pub struct CertificateSubject {
 }
 
 impl CertificateSubject {
+    /// Returns the subject of a client's certificate.
+    pub fn client(name: String) -> CertificateSubject {
+        CertificateSubject { name, hosts: Vec::new(), is_server: false }
+    }
     /// Returns whether this is the certificate of a host with this name or address.
     pub fn covers(&self, host: &str) -> bool {
         self.hosts.iter().any(|name| name.eq_ignore_ascii_case(host))
@@ -86,25 +90,22 @@ impl CertificateAuthority {
     /// Creates a CA in `dir`. Fails if the directory already contains one.
     pub fn create(dir: &Path) -> Result<CertificateAuthority> {
         if dir.join("ca.pem").exists() || dir.join("ca.key").exists() {
-            return Err(CommandFailure::new(
+            return fail_with(
                 exit::EXISTS,
                 format!(
                     "{} already contains a CA; use zkctl tls host to add hosts, or zkctl tls renew \
                      to renew certificates. To create a new CA, choose another --dir",
                     dir.display()
                 ),
-            ));
+            );
         }
 
         create_dirs(dir, 0o750).map_err(|error| invalid_file(dir, error))?;
         let key = new_key()?;
         // The suffix distinguishes CAs that were created on the same day.
         let suffix = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}"));
-        let name = format!(
-            "{CA_NAME_PREFIX} {} {}",
-            certificate::format_date(now_s()),
-            suffix.collect::<String>()
-        );
+        let date = certificate::format_date(now_s());
+        let name = format!("{CA_NAME_PREFIX} {date} {}", suffix.collect::<String>());
         let params = ca_params(&name);
         let signed = params.self_signed(&key).map_err(|error| invalid_file(dir, error))?;
         write(&dir.join("ca.key"), &key.serialize_pem(), KEY_MODE, false)?;
@@ -136,14 +137,11 @@ impl CertificateAuthority {
             CertificateAuthority { dir: dir.to_owned(), issuer, info, _lock: lock(dir) };
         // Issue a trial certificate, because another tool may have encoded the CA's name
         // differently.
-        let trial = authority
-            .certificate(&CertificateSubject { name, hosts: Vec::new(), is_server: false }, 1)?;
+        let trial = authority.certificate(&CertificateSubject::client(name), 1)?;
         let trial = certificate::read(trial.0.der()).map_err(|error| invalid_file(&path, error))?;
         if !authority.has_issued(&trial) {
-            return Err(invalid_file(
-                &path,
-                "this CA was not created by zkctl tls init; use the tool that created it",
-            ));
+            let reason = "this CA was not created by zkctl tls init; use the tool that created it";
+            return Err(invalid_file(&path, reason));
         }
         Ok(authority)
     }
@@ -192,13 +190,10 @@ impl CertificateAuthority {
     ) -> Result<(rcgen::Certificate, KeyPair)> {
         let mut params = params(&subject.name, days);
         for host in &subject.hosts {
+            let invalid_name = |error| invalid_file(Path::new(host), error);
             params.subject_alt_names.push(match host.parse::<IpAddr>() {
                 Ok(address) => SanType::IpAddress(address),
-                Err(_) => SanType::DnsName(
-                    host.as_str()
-                        .try_into()
-                        .map_err(|error| invalid_file(Path::new(host), error))?,
-                ),
+                Err(_) => SanType::DnsName(host.as_str().try_into().map_err(invalid_name)?),
             });
         }
         if subject.name != "localhost" && is_local_host(&subject.name) {
@@ -259,10 +254,8 @@ fn lock(dir: &Path) -> Option<Flock<File>> {
         Flock::lock(file, FlockArg::LockExclusive).map_err(|(_, errno)| errno.into())
     });
     if let Err(error) = &locked {
-        print_notice(&format!(
-            "cannot lock {} ({error}); run one tls command at a time",
-            dir.display()
-        ));
+        let dir = dir.display();
+        print_notice(&format!("cannot lock {dir} ({error}); run one tls command at a time"));
     }
     locked.ok()
 }
@@ -291,11 +284,11 @@ pub fn issued(dir: &Path) -> Result<Vec<(CertificateSubject, i64)>> {
         if info.issuer_der != ca.subject_der {
             continue;
         }
-        let addresses = info.addresses.iter().map(ToString::to_string);
-        let hosts: Vec<String> = info.dns_names.iter().cloned().chain(addresses).collect();
-        let is_server = !hosts.is_empty();
-        issued
-            .push((CertificateSubject { name: name.to_owned(), hosts, is_server }, info.not_after));
+        let (name, hosts) = (name.to_owned(), alternative_names(&info));
+        issued.push((
+            CertificateSubject { name, is_server: !hosts.is_empty(), hosts },
+            info.not_after,
+        ));
     }
     issued.sort_by(|(a, _), (b, _)| a.name.cmp(&b.name));
     Ok(issued)
@@ -306,14 +299,19 @@ pub fn is_for_host(certificate: &CertificateInfo) -> bool {
     !certificate.dns_names.is_empty() || !certificate.addresses.is_empty()
 }
 
+/// Returns the host names and IP addresses among a certificate's subject alternative names.
+pub fn alternative_names(certificate: &CertificateInfo) -> Vec<String> {
+    let addresses = certificate.addresses.iter().map(ToString::to_string);
+    certificate.dns_names.iter().cloned().chain(addresses).collect()
+}
+
 /// Reads the first certificate in a file.
 pub fn read(path: &Path) -> Result<CertificateInfo> {
     let bytes = fs::read(path).map_err(|error| invalid_file(path, error))?;
     let loaded = store::load_trusted(&bytes, "").map_err(|error| invalid_file(path, error))?;
-    let first = loaded
-        .value
-        .first()
-        .ok_or_else(|| invalid_file(path, "the file contains no certificate"))?;
+    let Some(first) = loaded.value.first() else {
+        return Err(invalid_file(path, "the file contains no certificate"));
+    };
     certificate::read(first).map_err(|error| invalid_file(path, error))
 }
 
@@ -338,9 +336,8 @@ fn ca_params(name: &str) -> CertificateParams {
 
 /// Generates a P-256 key, which is the key type that costs servers the least CPU time.
 fn new_key() -> Result<KeyPair> {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|error| {
-        CommandFailure::new(exit::FAILED, format!("tls: cannot generate a key: {error}"))
-    })
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
+        .map_err(|error| CommandFailure::failed(format!("tls: cannot generate a key: {error}")))
 }
 
 /// Writes a file atomically. Fails if it exists, unless `replace` is set.

@@ -2,14 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use serde_json::{Value, json};
+use serde_json::json;
 use zk_secure::certificate::{self, CertificateInfo};
 use zk_secure::store;
 use zk_secure::tls::{TlsClient, TlsConfig};
 
+use super::authority::alternative_names;
 use super::probe::{self, CertificateCheck, with_expiry_check};
 use super::{check_config, crl, rejections};
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, exit, fail_with, refuse};
 use crate::ensemble::tls_stores;
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
@@ -55,14 +56,14 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &TlsCheckArgs) -> Result<()> {
         }
 
         problem_count += usize::from(fault.is_some());
-        let text = |text: Option<String>| text.map_or(Value::Null, Value::String);
-        let cell = |field: fn(&CertificateInfo) -> String| text(info.as_ref().map(field));
+
+        let cell = |field: fn(&CertificateInfo) -> String| json!(info.as_ref().map(field));
         rows.push(vec![
             json!(target),
             cell(|info| certificate::printable(&info.subject)),
             cell(|info| certificate::format_date(info.not_after)),
-            cell(names),
-            text(Some(fault.unwrap_or_else(|| "ok".to_owned()))),
+            cell(|info| certificate::printable(&alternative_names(info).join(" "))),
+            json!(fault.as_deref().unwrap_or("ok")),
         ]);
     }
 
@@ -73,20 +74,12 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &TlsCheckArgs) -> Result<()> {
     Ok(())
 }
 
-fn names(info: &CertificateInfo) -> String {
-    let addresses = info.addresses.iter().map(ToString::to_string);
-    let names: Vec<String> = info.dns_names.iter().cloned().chain(addresses).collect();
-    certificate::printable(&names.join(" "))
-}
-
 /// Checks one argument, and returns a labeled result for each certificate that it refers to.
 fn check(args: &TlsCheckArgs, target: &str) -> Vec<(String, CertificateCheck)> {
     let path = Path::new(target);
     let single = |result| vec![(target.to_owned(), result)];
-    if path
-        .extension()
-        .is_some_and(|extension| extension.eq_ignore_ascii_case("cfg") || extension == "properties")
-    {
+    let extension = path.extension().unwrap_or_default();
+    if extension.eq_ignore_ascii_case("cfg") || extension == "properties" {
         return check_config::check(path).unwrap_or_else(|failure| single(Err(failure)));
     }
     single(if path.exists() { check_file(args, path) } else { check_server(args, target) })
@@ -147,19 +140,15 @@ fn ca_file(args: &TlsCheckArgs, key_store: Option<&Path>) -> Result<PathBuf> {
     let sibling = key_store.map(|path| path.with_file_name("ca.pem")).filter(|path| path.exists());
     sibling.ok_or_else(|| {
         let message = format!("{DEFAULT_CA} does not exist; specify the CA certificate with --ca");
-        CommandFailure::new(exit::FAILED, message)
+        CommandFailure::failed(message)
     })
 }
 
 fn settings(args: &TlsCheckArgs, key_store: Option<&Path>) -> Result<TlsConfig> {
     let password = password(args)?;
     let ca = ca_file(args, key_store)?;
-    let open = |ca_password: &str| {
-        probe::open(
-            Some((&ca, ca_password.to_owned())),
-            key_store.map(|path| (path, password.clone())),
-        )
-    };
+    let key = key_store.map(|path| (path, password.clone()));
+    let open = |ca_password: &str| probe::open(Some((&ca, ca_password.to_owned())), key.clone());
     match &args.ca_password_file {
         Some(file) => open(&tls_stores::password(file)?),
         // Try the CA file without a password first, and then with the key store's password.
@@ -185,11 +174,9 @@ fn check_server(args: &TlsCheckArgs, address: &str) -> CertificateCheck {
     let Some((host, Ok(port))) = address.rsplit_once(':').map(|(host, port)| (host, port.parse()))
     else {
         let reason = "there is no such file, and it does not read host:port";
-        return Err(CommandFailure::new(exit::UNREACHABLE, reason.to_owned()));
+        return fail_with(exit::UNREACHABLE, reason);
     };
     let settings = settings(args, args.cert.as_deref())?;
-    with_expiry_check(
-        probe::fetch_certificate(&settings, host.trim_matches(['[', ']']), port, b"ruok")?,
-        None,
-    )
+    let info = probe::fetch_certificate(&settings, host.trim_matches(['[', ']']), port, b"ruok")?;
+    with_expiry_check(info, None)
 }

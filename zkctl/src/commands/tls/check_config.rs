@@ -20,7 +20,7 @@ use zk_wire::properties::PropertiesDocument;
 use super::config_state::{CLIENT_PORT_KEY_STORE, QUORUM_KEY_STORE, QuorumTlsStep, has_client_tls};
 use super::probe::{self, CertificateCheck, with_expiry_check};
 use super::rejections;
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{Result, refuse};
 use crate::base::read_access::ServerUser;
 use crate::base::zoo_cfg;
 use crate::ensemble::tls_stores;
@@ -50,10 +50,8 @@ pub fn check(path: &Path) -> Result<Vec<(String, CertificateCheck)>> {
         results.extend(file.check_members(path, step)?);
     }
 
-    let refused = find_rejected_certificates(&document)
-        .into_iter()
-        .map(|(key, reason)| (key.replace(".location", ""), reason));
-    for (store, reason) in refused {
+    for (key, reason) in find_rejected_certificates(&document) {
+        let store = key.replace(".location", "");
         match results.iter_mut().find(|(label, _)| *label == store) {
             Some((_, Ok((_, fault)))) => *fault = Some(reason),
             Some(_) => {}
@@ -133,13 +131,12 @@ impl CheckedConfig {
     }
 
     fn open_stores(&self, family: &str, [key_store, trust_store]: [&str; 2]) -> Result<TlsConfig> {
-        let (key_path, key_password) = self.store(family, key_store)?.ok_or_else(|| {
-            let message = format!(
+        let Some((key_path, key_password)) = self.store(family, key_store)? else {
+            return refuse(format!(
                 "{family}keyStore.location is not in this file; add it, or check the store by its \
                  path"
-            );
-            CommandFailure::new(exit::CHECK_FAILED, message)
-        })?;
+            ));
+        };
         let (trust_path, trust_password) = self.store(family, trust_store)?.unzip();
         let trust = trust_path.as_deref().zip(trust_password);
         let mut settings = probe::open(trust, Some((&key_path, key_password)))?;
@@ -162,9 +159,7 @@ impl CheckedConfig {
         }
         let data_dir = settings.path(DATA_DIR).unwrap_or_default();
         let data = Path::new(&data_dir);
-        let Some(server_user) = ServerUser::find(data, true, data) else {
-            return;
-        };
+        let Some(server_user) = ServerUser::find(data, true, data) else { return };
 
         let files = keys::all()
             .map(|key| key.name)
@@ -234,10 +229,8 @@ impl CheckedConfig {
         // certificate.
         let local_id = self.0.data_dir().ok().flatten().and_then(|data| zoo_cfg::stored_id(&data));
         let own = servers.iter().filter(|(id, _)| local_id.is_none_or(|local_id| local_id == **id));
-        let hosts: Vec<&str> = own
-            .flat_map(|(_, server)| &server.addresses)
-            .map(|address| address.host.as_str())
-            .collect();
+        let addresses = own.flat_map(|(_, server)| &server.addresses);
+        let hosts: Vec<&str> = addresses.map(|address| address.host.as_str()).collect();
         let mut certificates = vec![(TlsDirection::Incoming, TlsPeerRole::Server, &incoming)];
         let has_two = self.has_client_key_store(QUORUM_PREFIX);
         if has_two {

@@ -114,11 +114,8 @@ impl CrlFile {
         };
         let path = path(authority.dir());
         let signed = params.signed_by(authority.issuer()).and_then(|list| list.pem());
-        authority::update(
-            &path,
-            &signed.map_err(|error| invalid_file(&path, error))?,
-            PUBLIC_MODE,
-        )?;
+        let text = signed.map_err(|error| invalid_file(&path, error))?;
+        authority::update(&path, &text, PUBLIC_MODE)?;
         Ok(path)
     }
 
@@ -130,17 +127,13 @@ impl CrlFile {
             result => result.map_err(|error| invalid_file(&path, error))?,
         };
         let damaged = |cause: &dyn Display| {
-            invalid_file(
-                &path,
-                format!("the CRL is damaged ({cause}); restore it from a server's copy"),
-            )
+            let reason = format!("the CRL is damaged ({cause}); restore it from a server's copy");
+            invalid_file(&path, reason)
         };
         let lists = store::load_crls(&bytes).map_err(|error| damaged(&error))?;
         let [list] = lists.as_slice() else {
-            return Err(invalid_file(
-                &path,
-                "the file contains several CRLs; keep only this CA's CRL",
-            ));
+            let reason = "the file contains several CRLs; keep only this CA's CRL";
+            return Err(invalid_file(&path, reason));
         };
         let signed = SignedData::read(list, "envelope").map_err(|error| damaged(&error.field))?;
         let list = CrlFile::decode(list).map_err(|error| damaged(&error.field))?;

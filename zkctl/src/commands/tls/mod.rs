@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 use zk_secure::certificate;
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{Result, misuse};
 use crate::base::host::invalid_file;
 use crate::output::printer::print_notice;
 use crate::session::client_session::addresses;
@@ -72,14 +72,12 @@ fn server_subjects(args: &TlsInitArgs) -> Result<Vec<CertificateSubject>> {
         let hosts = [names_and_addresses(host), also.clone()].concat();
         let subject = CertificateSubject { name: validate_name(host)?, hosts, is_server: true };
         if subjects.iter().any(|other| other.name == subject.name) {
-            return Err(CommandFailure::usage(format!("tls: {host} is given twice")));
+            return misuse(format!("tls: {host} is given twice"));
         }
         subjects.push(subject);
     }
     if subjects.iter().any(|subject| subject.name == "client") {
-        return Err(CommandFailure::usage(
-            "tls: the name `client` is reserved for the client's certificate",
-        ));
+        return misuse("tls: the name `client` is reserved for the client's certificate");
     }
     Ok(subjects)
 }
@@ -87,26 +85,17 @@ fn server_subjects(args: &TlsInitArgs) -> Result<Vec<CertificateSubject>> {
 /// Creates a CA in `dir`, and issues `localhost.pem` for servers on loopback and `client.pem`.
 pub fn for_localhost(dir: &Path) -> Result<()> {
     let authority = CertificateAuthority::create(dir)?;
-    for (name, hosts) in [
-        ("localhost", vec!["localhost".to_owned(), "127.0.0.1".to_owned()]),
-        ("client", Vec::new()),
-    ] {
-        authority.issue(
-            &CertificateSubject { name: name.to_owned(), is_server: !hosts.is_empty(), hosts },
-            365,
-            false,
-        )?;
+    let hosts = vec!["localhost".to_owned(), "127.0.0.1".to_owned()];
+    let server = CertificateSubject { name: "localhost".to_owned(), hosts, is_server: true };
+    for subject in [server, CertificateSubject::client("client".to_owned())] {
+        authority.issue(&subject, 365, false)?;
     }
     Ok(())
 }
 
 fn init(ctx: &mut CommandContext<'_>, args: &TlsInitArgs) -> Result<()> {
     let mut subjects = server_subjects(args)?;
-    subjects.push(CertificateSubject {
-        name: "client".to_owned(),
-        hosts: Vec::new(),
-        is_server: false,
-    });
+    subjects.push(CertificateSubject::client("client".to_owned()));
     let named = addresses(&ctx.target.servers)?;
     let port = named[0].rsplit(':').next().expect("an address has a port");
     let authority = CertificateAuthority::create(&args.dir)?;
@@ -158,8 +147,7 @@ fn replace_host(
 ) -> Result<PathBuf> {
     let file = authority.file_of(&subject.name);
     let previous = authority::read(&file)?;
-    let is_client = previous.dns_names.is_empty() && previous.addresses.is_empty();
-    if is_client || !authority.has_issued(&previous) {
+    if !authority::is_for_host(&previous) || !authority.has_issued(&previous) {
         let reason = "this is not a host certificate of this CA; move it out of the directory";
         return Err(invalid_file(&file, reason));
     }
@@ -178,11 +166,7 @@ fn replace_host(
 }
 
 fn client(ctx: &mut CommandContext<'_>, args: &ClientCertificateArgs) -> Result<()> {
-    let subject = CertificateSubject {
-        name: validate_name(&args.name)?,
-        hosts: Vec::new(),
-        is_server: false,
-    };
+    let subject = CertificateSubject::client(validate_name(&args.name)?);
     let file = CertificateAuthority::open(&args.dir)?.issue(&subject, args.days, false)?;
     ctx.printer.list(vec![json!(file)])
 }
@@ -192,8 +176,7 @@ fn renew(ctx: &mut CommandContext<'_>, args: &RenewArgs) -> Result<()> {
     let mut issued = authority::issued(&args.dir)?;
     for name in &args.names {
         if !issued.iter().any(|(subject, _)| subject.name == *name) {
-            let message = format!("tls renew {name}: {} has no {name}.pem", args.dir.display());
-            return Err(CommandFailure::usage(message));
+            return misuse(format!("tls renew {name}: {} has no {name}.pem", args.dir.display()));
         }
     }
     issued.retain(|(subject, _)| args.names.is_empty() || args.names.contains(&subject.name));
@@ -215,11 +198,8 @@ fn renew(ctx: &mut CommandContext<'_>, args: &RenewArgs) -> Result<()> {
         let default_days = authority.renewal_days(previous.not_after - previous.not_before);
         let file = authority.issue(&subject, args.days.unwrap_or(default_days), true)?;
         let new_expiry = certificate::format_date(authority::read(&file)?.not_after);
-        rows.push(vec![
-            json!(file),
-            json!(certificate::format_date(old_expiry)),
-            json!(new_expiry),
-        ]);
+        let old_expiry = certificate::format_date(old_expiry);
+        rows.push(vec![json!(file), json!(old_expiry), json!(new_expiry)]);
     }
     ctx.printer.rows(&["file", "old_expiry", "new_expiry"], rows)
 }
@@ -227,15 +207,15 @@ fn renew(ctx: &mut CommandContext<'_>, args: &RenewArgs) -> Result<()> {
 /// Checks that a name can be used as a file name.
 pub fn validate_name(name: &str) -> Result<String> {
     if name == "ca" {
-        return Err(CommandFailure::usage(
+        return misuse(
             "tls: \"ca\" is not a valid certificate name, because ca.pem belongs to the CA",
-        ));
+        );
     }
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
     if name.is_empty() || name.starts_with('.') || !name.chars().all(is_allowed) {
-        return Err(CommandFailure::usage(format!(
+        return misuse(format!(
             "tls: {name:?} is not a valid certificate name; use letters, digits, dots and dashes"
-        )));
+        ));
     }
     Ok(name.to_owned())
 }

@@ -57,11 +57,8 @@ pub fn open(
 
 /// Parses the first certificate in a chain.
 pub fn leaf(chain: &[impl AsRef<[u8]>]) -> Result<CertificateInfo> {
-    let first = chain
-        .first()
-        .ok_or_else(|| CommandFailure::new(exit::FAILED, "there is no certificate".to_owned()))?;
-    certificate::read(first.as_ref())
-        .map_err(|error| CommandFailure::new(exit::FAILED, error.to_string()))
+    let first = chain.first().ok_or_else(|| CommandFailure::failed("there is no certificate"))?;
+    certificate::read(first.as_ref()).map_err(|error| CommandFailure::failed(error.to_string()))
 }
 
 /// Pairs a certificate with `fault`, or else with a warning about its expiry.
@@ -85,7 +82,7 @@ pub fn fetch_certificate(
     let handshake = || {
         let session = TlsClient::new(settings).and_then(|client| client.open(host));
         let mut session = session.map_err(io::Error::other)?;
-        let mut stream = connect(&join_host_port(host, &port.to_string()), REPLY_TIMEOUT)?;
+        let mut stream = connect(&join_host_port(host, port), REPLY_TIMEOUT)?;
         stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
         if !session.drive_handshake(&mut stream)? {
             return Err(ErrorKind::TimedOut.into());

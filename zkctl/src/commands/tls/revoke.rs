@@ -11,7 +11,7 @@ use super::args::RevokeArgs;
 use super::authority::{self, CertificateAuthority};
 use super::crl::CrlFile;
 use super::serials::{self, CertificateSerial};
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{Result, misuse};
 use crate::base::host::invalid_file;
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
@@ -54,11 +54,11 @@ pub fn find_serials(
     serial_numbers.extend(serials_with_common_name(authority, target)?);
     if serial_numbers.is_empty() {
         if !Path::new(target).exists() {
-            return Err(CommandFailure::usage(format!(
+            return misuse(format!(
                 "tls revoke {target}: {} has no certificate with this name, and there is no such \
                  file",
                 dir.display()
-            )));
+            ));
         }
         serial_numbers.insert(serial_in_file(authority, Path::new(target))?);
     }
@@ -92,10 +92,8 @@ fn serial_in_file(authority: &CertificateAuthority, path: &Path) -> Result<Certi
         return Err(invalid_file(path, "a CA cannot revoke itself; rotate the CA instead"));
     }
     if !authority.has_issued(&certificate) {
-        return Err(invalid_file(
-            path,
-            "another CA issued this certificate; select that CA with --dir",
-        ));
+        let reason = "another CA issued this certificate; select that CA with --dir";
+        return Err(invalid_file(path, reason));
     }
     Ok(CertificateSerial::of(&certificate))
 }

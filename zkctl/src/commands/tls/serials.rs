@@ -77,11 +77,8 @@ pub fn issued_to(dir: &Path, name: &str) -> io::Result<Vec<CertificateSerial>> {
 /// Returns the serial number and name on each intact line, oldest first.
 pub fn all(dir: &Path) -> io::Result<Vec<(CertificateSerial, String)>> {
     let text = read(dir)?;
-    Ok(text
-        .lines()
-        .filter_map(parse_line)
-        .map(|(serial, name)| (serial, name.to_owned()))
-        .collect())
+    let entries = text.lines().filter_map(parse_line);
+    Ok(entries.map(|(serial, name)| (serial, name.to_owned())).collect())
 }
 
 fn parse_line(line: &str) -> Option<(CertificateSerial, &str)> {

@@ -68,10 +68,8 @@ pub fn lines(detail: &ZnodeDetails, columns: usize) -> Vec<StyledLine> {
             let text = format_data(data).replace('\t', "    ");
             lines.extend(text.lines().flat_map(|line| wrapped(TextStyle::Plain, line, columns)));
             if data.len() > DATA_BYTES_MAX {
-                lines.push(StyledLine::new(
-                    TextStyle::Notice,
-                    "the rest is not shown; use zkctl get",
-                ));
+                let notice = "the rest is not shown; use zkctl get";
+                lines.push(StyledLine::new(TextStyle::Notice, notice));
             }
         }
         Err(error) => lines.push(name("data").with_span(TextStyle::Bad, &error.to_string())),

@@ -5,8 +5,9 @@ mod detail;
 mod tree;
 mod servers;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, exit, misuse};
 use crate::ensemble::admin::AdminClient;
+use crate::ensemble::member_probe::MemberProber;
 use crate::output::screen::{
     FullScreen, KeyPress, ScreenSize, ServerTable, SortableTable, StyledLine,
 };
@@ -51,7 +52,6 @@ pub struct UiArgs {
 }
 
 struct UiState {
-    servers: String,
     members: Vec<MonitoredMember>,
     target: ConnectOptions,
     local_socket: Option<AdminClient>,
@@ -66,9 +66,7 @@ struct UiState {
 
 pub fn ui(ctx: &mut CommandContext<'_>, args: &UiArgs) -> Result<()> {
     if !supports_escapes(&std::io::stdout()) || !FullScreen::has_keyboard() {
-        return Err(CommandFailure::usage(
-            "ui needs a terminal; in scripts use tree, sessions or health",
-        ));
+        return misuse("ui needs a terminal; in scripts use tree, sessions or health");
     }
     let start = ctx.path(args.path.as_deref().or(ctx.cwd.as_deref()).unwrap_or("/"))?;
     let conn = match ctx.conn() {
@@ -80,13 +78,9 @@ pub fn ui(ctx: &mut CommandContext<'_>, args: &UiArgs) -> Result<()> {
 
     let reader =
         TreeReader::new(ctx.target.clone(), conn.as_ref().map(|conn| conn.client().clone()));
+    let prober = MemberProber::new(ctx)?;
     let mut state = UiState {
-        servers: ctx.target.servers.clone(),
-        members: servers::members(
-            conn.as_deref(),
-            &crate::ensemble::member_probe::MemberProber::new(ctx)?,
-            &addresses(&ctx.target.servers)?,
-        ),
+        members: servers::members(conn.as_deref(), &prober, &addresses(&ctx.target.servers)?),
         target: ctx.target.clone(),
         local_socket: AdminClient::for_local_socket(ctx),
         page: 0,
@@ -114,12 +108,9 @@ pub fn ui(ctx: &mut CommandContext<'_>, args: &UiArgs) -> Result<()> {
 impl UiState {
     fn switch_to(&mut self, page: usize) -> Result<()> {
         if page != self.page {
+            let socket = self.local_socket.as_ref();
             self.server_table = match page {
-                SESSIONS => Some(servers::sessions(
-                    &self.members,
-                    &self.target,
-                    self.local_socket.as_ref(),
-                )?),
+                SESSIONS => Some(servers::sessions(&self.members, &self.target, socket)?),
                 ENSEMBLE => Some(servers::ensemble(&self.members, &self.target)?),
                 _ => None,
             };
@@ -179,7 +170,7 @@ impl UiState {
             let style = if is_current { TextStyle::Selected } else { TextStyle::Plain };
             line = line.with_span(style, &format!(" {} {name} {count}", index + 1));
         }
-        line.with_span(TextStyle::Faint, &format!("  {}  read-only", self.servers))
+        line.with_span(TextStyle::Faint, &format!("  {}  read-only", self.target.servers))
     }
 
     fn keys(&self) -> Vec<(&'static str, &'static str)> {

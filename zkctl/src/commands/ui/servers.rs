@@ -145,10 +145,7 @@ impl SessionSource {
             return Ok(connections);
         }
         let admin = self.find_admin_port().ok_or_else(|| {
-            CommandFailure::new(
-                exit::FAILED,
-                format!("{}: {}", self.server, forbidden_message("cons")),
-            )
+            CommandFailure::failed(format!("{}: {}", self.server, forbidden_message("cons")))
         })?;
         self.list_through(admin)
     }
