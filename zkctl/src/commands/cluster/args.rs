@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use zk_wire::ensemble::{Ensemble, MemberSpec};
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, misuse};
 use crate::base::{host, zoo_cfg};
 use crate::ensemble::client_addresses::join_host_port;
 
@@ -261,10 +261,8 @@ impl PortArgs {
         };
         let line = format!("{};{client}", join_host_port(host, &self.ports));
         MemberSpec::parse(&line, &zoo_cfg::RULES).map_err(|fault| {
-            CommandFailure::usage(format!(
-                "{}; specify hosts without ports",
-                fault.at(&format!("{line:?}"))
-            ))
+            let problem = fault.at(&format!("{line:?}"));
+            CommandFailure::usage(format!("{problem}; specify hosts without ports"))
         })
     }
 
@@ -279,7 +277,7 @@ impl PortArgs {
         for (id, host) in (1..).zip(hosts) {
             let server = self.server(host, is_plain)?;
             if membership.servers.values().any(|known| *known == server) {
-                return Err(CommandFailure::usage(format!("{host} is listed twice")));
+                return misuse(format!("{host} is listed twice"));
             }
             membership.servers.insert(id, server);
         }
@@ -293,9 +291,7 @@ impl PortArgs {
             _ => "more than one",
         };
         let remedy = format!("specify --id with a value from 1 to {}", hosts.len());
-        Err(CommandFailure::usage(format!(
-            "{matches} of the listed hosts matches this host; {remedy}"
-        )))
+        misuse(format!("{matches} of the listed hosts matches this host; {remedy}"))
     }
 
     /// Returns the non-default options, for use in a command that runs on another host.

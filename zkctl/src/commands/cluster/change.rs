@@ -19,7 +19,7 @@ use super::args::{START_COMMAND, STOP_COMMAND};
 use super::local_server::{LocalServerConfig, is_loopback, is_wildcard};
 use crate::base::ansible_role;
 use crate::base::config_warnings;
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, exit, fail, fail_with, misuse, refuse};
 use crate::base::host::{self, file_failure};
 use crate::base::zoo_cfg;
 use crate::output::printer::print_notice;
@@ -47,13 +47,6 @@ pub struct ServerChange {
     pub data: DataDirAction,
 }
 
-/// Prints a progress message, unless the output format is JSON.
-pub fn print_progress(ctx: &CommandContext<'_>, text: &str) {
-    if !ctx.printer.is_json() {
-        print_notice(text);
-    }
-}
-
 /// Asks the operator to confirm by typing the host name, unless `--yes` was given.
 pub fn confirm(yes: bool) -> Result<()> {
     let name = host::name();
@@ -63,7 +56,7 @@ pub fn confirm(yes: bool) -> Result<()> {
     {
         return Ok(());
     }
-    Err(CommandFailure::new(exit::UNCONFIRMED, "nothing was changed; to confirm, add --yes"))
+    fail_with(exit::UNCONFIRMED, "nothing was changed; to confirm, add --yes")
 }
 
 pub fn run_shell(command: &str) -> Result<()> {
@@ -166,7 +159,7 @@ impl ServerChange {
         local: &LocalServerConfig<'_>,
         host: Option<&str>,
         data: DataDirAction,
-    ) -> ServerChange {
+    ) -> Self {
         let mut settings = without_membership(local);
         settings.remove(|key| [RECONFIG_ENABLED, names::STANDALONE_ENABLED].contains(&key));
         let has_port = local.membership.is_none() && settings.value(names::CLIENT_PORT).is_some();
@@ -217,24 +210,22 @@ impl ServerChange {
             && !local.args.conf.exists()
             && local.data_dir.read_dir().is_ok_and(|mut entries| entries.next().is_some())
         {
-            let message = format!(
+            return fail(format!(
                 "{} does not exist, but {} holds a server's data; specify that server's \
                  configuration file with --conf, or recreate the file if it is lost",
                 local.args.conf.display(),
                 local.data_dir.display()
-            );
-            return Err(CommandFailure::new(exit::FAILED, message));
+            ));
         }
         if let (DataDirAction::Keep, Some(id), Some(other)) =
             (&self.data, self.id, zoo_cfg::stored_id(&local.data_dir))
             && id != other
         {
-            let message = format!(
+            return fail(format!(
                 "{}: the data belongs to another member (server {other}, not {id}); specify --id \
                  {other} or --set-aside",
                 local.data_dir.join("myid").display()
-            );
-            return Err(CommandFailure::new(exit::FAILED, message));
+            ));
         }
         if local.args.dry_run {
             return Ok(());
@@ -243,9 +234,7 @@ impl ServerChange {
             && stop_command(local).is_none()
             && local.running().is_some()
         {
-            return Err(CommandFailure::usage(
-                "the server is running; stop it, or specify both --stop and --start",
-            ));
+            return misuse("the server is running; stop it, or specify both --stop and --start");
         }
 
         // Put the trial configuration next to the real file so that relative paths resolve, and
@@ -265,10 +254,7 @@ impl ServerChange {
         let reason = output.stderr.replace(&*trial.path().to_string_lossy(), "the new zoo.cfg");
         match output.code {
             0 => self.check_certificate(&output.stdout),
-            _ => Err(CommandFailure::new(
-                exit::FAILED,
-                format!("the server rejects the new configuration: {reason}"),
-            )),
+            _ => fail(format!("the server rejects the new configuration: {reason}")),
         }
     }
 
@@ -293,10 +279,8 @@ impl ServerChange {
     ) -> Result<Option<LocalServerConfig<'a>>> {
         if local.args.dry_run {
             if self.data != DataDirAction::Keep {
-                print_progress(
-                    ctx,
-                    &format!("the data in {} would be set aside", local.data_dir.display()),
-                );
+                let dir = local.data_dir.display();
+                ctx.print_progress(&format!("the data in {dir} would be set aside"));
             }
             ctx.printer.text(&String::from_utf8_lossy(&self.settings.bytes()))?;
             return Ok(None);
@@ -336,10 +320,9 @@ impl ServerChange {
             warn_about_open_port(ctx, &endpoint);
         }
         if let (Some(HostPort { port, .. }), None) = (local.plain_port(), next.plain_port()) {
-            print_progress(
-                ctx,
-                &format!("port {port} is now closed because the members have no plaintext port"),
-            );
+            ctx.print_progress(&format!(
+                "port {port} is now closed because the members have no plaintext port"
+            ));
         }
         Ok(Some(next))
     }
@@ -360,7 +343,7 @@ impl ServerChange {
             .map_err(|failure| failure.with_context("after stopping the server"))?;
         let report: serde_json::Value = serde_json::from_str(&out).unwrap_or_default();
         if let Some(directory) = report["aside"].as_str() {
-            print_progress(ctx, &format!("{summary} in {directory}"));
+            ctx.print_progress(&format!("{summary} in {directory}"));
         }
         Ok(())
     }
@@ -391,13 +374,10 @@ fn start(command: &str) -> Result<()> {
         let journal = host::run(Command::new("journalctl").args(args));
         match journal.map(|output| output.stdout).unwrap_or_default().trim() {
             "" => failure,
-            reason => {
-                let message = format!(
-                    "the server failed to start: {reason}. Fix this, then run the same command \
+            reason => CommandFailure::failed(format!(
+                "the server failed to start: {reason}. Fix this, then run the same command \
                      again"
-                );
-                CommandFailure::new(exit::FAILED, message)
-            }
+            )),
         }
     })
 }
@@ -428,5 +408,5 @@ fn warn_about_open_port(ctx: &CommandContext<'_>, HostPort { host, port }: &Host
         "port {port} is open to {networks}, and any client that connects can change znodes that \
          have the default ACL; restrict access with {listen_hint}a firewall or authentication"
     );
-    print_progress(ctx, &text);
+    ctx.print_progress(&text);
 }

@@ -4,12 +4,10 @@
 use zk_wire::ensemble::Ensemble;
 
 use super::args::{ClusterResetArgs, JoinArgs};
-use super::change::{
-    DataDirAction, LOOPBACK, ServerChange, confirm, print_progress, with_active_membership,
-};
+use super::change::{DataDirAction, LOOPBACK, ServerChange, confirm, with_active_membership};
 use super::local_server::LocalServerConfig;
 use super::peers::share_a_member;
-use crate::base::failure::{CommandFailure, Result, refuse};
+use crate::base::failure::{Result, misuse, refuse};
 use crate::ensemble::member_probe::serving;
 use crate::ensemble::member_states::states;
 use crate::ensemble::servers::configuration;
@@ -20,9 +18,7 @@ use crate::session::context::CommandContext;
 /// Sets this member's data aside, so that it fetches a fresh copy from the leader.
 pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
     if args.id.is_some() || args.host.is_some() || args.observer {
-        return Err(CommandFailure::usage(
-            "--id, --host and --observer require the ID of a failed member",
-        ));
+        return misuse("--id, --host and --observer require the ID of a failed member");
     }
     let local = LocalServerConfig::read(ctx, &args.local)?;
     let membership = match local.active_membership() {
@@ -71,15 +67,12 @@ pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
         ));
     }
 
-    let change = ServerChange {
-        settings: with_active_membership(&local, &membership),
-        id: Some(id),
-        data: DataDirAction::SetAside,
-    };
+    let settings = with_active_membership(&local, &membership);
+    let change = ServerChange { settings, id: Some(id), data: DataDirAction::SetAside };
     change.check(&local)?;
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
     local.wait_until_serving(ctx)?;
-    print_progress(ctx, &format!("server {id} has copied the leader's data and is serving"));
+    ctx.print_progress(&format!("server {id} has copied the leader's data and is serving"));
     Ok(())
 }
 
@@ -106,6 +99,6 @@ pub fn reset(ctx: &mut CommandContext<'_>, args: &ClusterResetArgs) -> Result<()
 
     let Some(local) = change.apply(ctx, &local)? else { return Ok(()) };
     local.wait_until_serving(ctx)?;
-    print_progress(ctx, "the server is empty and standalone");
+    ctx.print_progress("the server is empty and standalone");
     Ok(())
 }

@@ -9,14 +9,12 @@ use zk_status::MemberStatus;
 use zk_wire::ensemble::{Ensemble, hosts_checksum};
 
 use super::args::ClusterInitArgs;
-use super::change::{
-    DataDirAction, RECONFIG_ENABLED, ServerChange, enable_service, print_progress,
-};
+use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, enable_service};
 use super::local_server::{LocalServerConfig, StoredDataSummary};
 use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer, is_just_recovered};
 use super::secured_root;
 use super::security_check::check_against_peers;
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{Result, exit, fail_with, refuse};
 use crate::base::zoo_cfg;
 use crate::commands::safe_to_stop;
 use crate::output::printer::date;
@@ -37,7 +35,7 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
     compare_memberships(ctx, &membership, &peers)?;
     if !local.serves_as_member() {
         for warning in check_against_peers(&local, &peers)? {
-            print_progress(ctx, &warning);
+            ctx.print_progress(&warning);
         }
     }
 
@@ -92,7 +90,7 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
                 "server {id} is already running with this membership; nothing was changed. To \
                  apply other configuration changes, reload or restart the server"
             );
-            print_progress(ctx, &text);
+            ctx.print_progress(&text);
             return Ok(());
         }
         check_restart(ctx, &local, &membership)?;
@@ -114,7 +112,7 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
     } else {
         "; start the others, then run: zkctl wait --quorum"
     };
-    print_progress(ctx, &format!("server {id} has started{contribution}{text}"));
+    ctx.print_progress(&format!("server {id} has started{contribution}{text}"));
     Ok(())
 }
 
@@ -160,7 +158,7 @@ fn compare_memberships(
         } else {
             "specify the same hosts in the same order everywhere"
         };
-        print_progress(ctx, &format!("{host} is running with a different membership; {remedy}"));
+        ctx.print_progress(&format!("{host} is running with a different membership; {remedy}"));
     }
     Ok(())
 }
@@ -255,7 +253,7 @@ fn member_data_action(
              host, you can instead repeat the recovery with --epoch {}",
             stored.epoch + RECOVERY_EPOCH_INCREASE
         );
-        return Err(CommandFailure::new(exit::EXISTS, message));
+        return fail_with(exit::EXISTS, message);
     }
 
     if is_copy || (is_compatible && has_own_znodes) {
@@ -276,7 +274,7 @@ fn member_data_action(
             "{conf} lists the members of an ensemble other than the recovered one, and this host's \
              data may be newer ({newest}); to discard this data, add --set-aside"
         );
-        return Err(CommandFailure::new(exit::EXISTS, message));
+        return fail_with(exit::EXISTS, message);
     }
     if is_compatible {
         return Ok(DataDirAction::Keep);
@@ -295,7 +293,7 @@ fn member_data_action(
         "if they cannot regain a quorum, run zkctl cluster recover with these hosts to keep this \
          host's data, or cluster reset to discard it"
     };
-    Err(CommandFailure::new(exit::EXISTS, format!("{conf} already lists members; {remedy}")))
+    fail_with(exit::EXISTS, format!("{conf} already lists members; {remedy}"))
 }
 
 /// Returns whether this host was just recovered while old members are still running. The server

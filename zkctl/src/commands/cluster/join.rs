@@ -13,14 +13,12 @@ use zk_wire::Code;
 use zk_wire::ensemble::{Ensemble, HostPort, MemberSpec};
 
 use super::args::JoinArgs;
-use super::change::{
-    DataDirAction, RECONFIG_ENABLED, ServerChange, enable_service, print_progress,
-};
+use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, enable_service};
 use super::leader_requests::{free_id, no_such_member, reconfig};
 use super::local_server::{LocalServerConfig, is_loopback, is_wildcard, wait_timeout};
 use super::peers::{find_member_id, share_a_member};
 use super::security_check::{check_client_security, check_quorum_settings};
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, exit, fail, fail_with, misuse, refuse};
 use crate::base::quoting::sh_quoted;
 use crate::base::zoo_cfg::set_client_port;
 use crate::base::{host, zoo_cfg};
@@ -33,6 +31,7 @@ use crate::session::context::CommandContext;
 use crate::session::four_letter;
 
 /// The ID and addresses with which this host joins the ensemble.
+#[derive(Clone)]
 struct JoiningMember {
     id: i64,
     server: MemberSpec,
@@ -122,19 +121,13 @@ pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) ->
     let role = if joining.server.observer { "an observer alongside" } else { "one of" };
     let instead =
         joining.dead.map(|dead| format!(", in place of server {dead}")).unwrap_or_default();
-    print_progress(
-        ctx,
-        &format!(
-            "server {id} is serving as {role} {} voters{instead}",
-            new_membership.voters().count()
-        ),
-    );
-    print_progress(
-        ctx,
+    let voters = new_membership.voters().count();
+    ctx.print_progress(&format!("server {id} is serving as {role} {voters} voters{instead}"));
+    ctx.print_progress(
         "only the membership was copied; make sure that the other settings match on all members",
     );
     if new_membership != membership && !local.settings.is_on(RECONFIG_ENABLED) {
-        print_progress(ctx, super::save_membership::SAVE_LIST_HINT);
+        ctx.print_progress(super::save_membership::SAVE_LIST_HINT);
     }
     Ok(())
 }
@@ -161,10 +154,10 @@ fn active_membership(ctx: &mut CommandContext<'_>) -> Result<Ensemble> {
     // A member may use a wildcard address in its own `server.N` line.
     for address in peer_addresses.filter(|address| is_wildcard(&address.host)) {
         let [only] = &named[..] else {
-            return Err(CommandFailure::usage(
+            return misuse(
                 "a member lists itself as 0.0.0.0, so its address must be taken from -s; specify \
                  only one server with -s",
-            ));
+            );
         };
         four_letter::host(only).clone_into(&mut address.host);
     }
@@ -228,12 +221,12 @@ fn plan_member(
     let id = match &listed {
         Some((id, _)) if args.id.is_some_and(|given| given != *id) => {
             let message = format!("this host is already server {id} of the ensemble; omit --id");
-            return Err(CommandFailure::new(exit::EXISTS, message));
+            return fail_with(exit::EXISTS, message);
         }
         Some((id, _)) if serving.contains(id) && local.id != Some(*id) => {
             let message =
                 format!("server {id} is already serving at this address; check --host and --ports");
-            return Err(CommandFailure::new(exit::EXISTS, message));
+            return fail_with(exit::EXISTS, message);
         }
         Some((id, _)) => *id,
         None => {
@@ -262,10 +255,8 @@ fn plan_member(
     }
     let joining = JoiningMember { id, server, plain_port, dead };
     joining.added_to(membership).complete(&zoo_cfg::RULES).map_err(|reason| {
-        CommandFailure::new(
-            exit::CHECK_FAILED,
-            format!("{reason}; edit the membership in the members' configuration files instead"),
-        )
+        let remedy = "edit the membership in the members' configuration files instead";
+        CommandFailure::new(exit::CHECK_FAILED, format!("{reason}; {remedy}"))
     })?;
     Ok(joining)
 }
@@ -289,7 +280,7 @@ fn replaces_observer(
                 "this host is already server {id}; run this command on the new host, or shrink \
                  the ensemble with: zkctl cluster remove {dead}"
             );
-            return Err(CommandFailure::new(exit::EXISTS, message));
+            return fail_with(exit::EXISTS, message);
         }
         Some((_, Some(line))) => line.observer,
         // An earlier run of this command has already replaced the member.
@@ -303,10 +294,9 @@ fn check_address(local: &LocalServerConfig<'_>, host: &str) -> Result<()> {
     let is_bound = !local.args.dry_run && !local.settings.is_on("quorumListenOnAllIPs");
     let is_elsewhere = |error: std::io::Error| error.kind() == ErrorKind::AddrNotAvailable;
     if is_bound && UdpSocket::bind((host, 0)).is_err_and(is_elsewhere) {
-        let message = format!(
+        return fail(format!(
             "{host} is not an address of this host; correct --host, or run this command there"
-        );
-        return Err(CommandFailure::new(exit::FAILED, message));
+        ));
     }
     Ok(())
 }
@@ -428,21 +418,14 @@ fn request_admission(
     observed: &[ObservedMember],
     joining: &JoiningMember,
 ) -> Result<()> {
-    let first = serving(observed)
-        .into_iter()
-        .chain(membership.voters())
-        .next()
-        .expect("a membership has at least one voter");
+    let mut members = serving(observed).into_iter().chain(membership.voters());
+    let first = members.next().expect("a membership has at least one voter");
     let mut words = vec![joining.server.addresses[0].host.clone(), format!("--id={}", joining.id)];
     words.extend(args.ports.non_default_options());
     let script: Vec<String> = words.iter().map(|word| sh_quoted(word)).collect();
-    let remote = RemoteHost::new(
-        &membership.servers[&first].addresses[0].host,
-        args.ssh.as_deref(),
-        args.sudo,
-    )?;
-    let result = remote.run(&format!("zkctl cluster admit {}", script.join(" ")), b"");
-    result.map(|_| ()).map_err(|failure| {
+    let host = &membership.servers[&first].addresses[0].host;
+    let remote = RemoteHost::new(host, args.ssh.as_deref(), args.sudo)?;
+    remote.execute(&format!("zkctl cluster admit {}", script.join(" "))).map_err(|failure| {
         let message = format!(
             "the ensemble accepts only hosts in its membership, and this host could not be added \
              ({failure}). Run the following command on a member, then try again: zkctl cluster \
@@ -492,11 +475,8 @@ fn join_by_socket(
     // make it a voter.
     if observes && !joining.server.observer && !new_membership.is_quorum(&others) {
         for (observer, membership) in [(true, &membership), (false, &new_membership)] {
-            let step = JoiningMember {
-                server: MemberSpec { observer, ..joining.server.clone() },
-                plain_port: joining.plain_port.clone(),
-                ..*joining
-            };
+            let mut step = joining.clone();
+            step.server.observer = observer;
             let local = LocalServerConfig::read(ctx, local.args)?;
             plan_change(&local, membership, &step, DataDirAction::Keep).apply(ctx, &local)?;
             local.wait_until_serving(ctx)?;

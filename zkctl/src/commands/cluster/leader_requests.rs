@@ -10,12 +10,12 @@ use zk_wire::Code;
 use zk_wire::ensemble::{Ensemble, MemberSpec};
 use zk_wire::request::ReconfigRequest;
 
-use super::args::{AdmitArgs, MoveLeaderArgs, RELOAD_COMMAND, RemoveMemberArgs, SaveListArgs};
-use super::change::{RECONFIG_ENABLED, print_progress};
+use super::args::{AdmitArgs, RELOAD_COMMAND, RemoveMemberArgs, SaveListArgs};
+use super::change::RECONFIG_ENABLED;
 use super::local_server::wait_timeout;
 use super::peers::find_member_id;
 use super::save_membership::{SAVE_LIST_HINT, save_membership};
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, exit, fail_with, refuse};
 use crate::base::zoo_cfg;
 use crate::ensemble::admin::{AdminClient, EnsembleReport, local_report};
 use crate::ensemble::demo_server;
@@ -69,10 +69,7 @@ pub fn free_id(
     let id = given
         .unwrap_or_else(|| known.chain(membership.servers.keys().copied()).max().unwrap_or(0) + 1);
     if membership.servers.contains_key(&id) {
-        return Err(CommandFailure::new(
-            exit::EXISTS,
-            format!("server {id} exists; choose another --id"),
-        ));
+        return fail_with(exit::EXISTS, format!("server {id} exists; choose another --id"));
     }
     Ok(id)
 }
@@ -94,21 +91,15 @@ pub fn admit(ctx: &mut CommandContext<'_>, args: &AdmitArgs) -> Result<()> {
 
     let host = &args.host;
     if (host.as_str(), 0).to_socket_addrs().is_err() {
-        print_progress(
-            ctx,
-            &format!(
-                "cannot resolve {host}; to remove this host from the membership, run: zkctl \
+        ctx.print_progress(&format!(
+            "cannot resolve {host}; to remove this host from the membership, run: zkctl \
                  cluster remove {id}"
-            ),
-        );
+        ));
     }
-    print_progress(
-        ctx,
-        &format!(
-            "{host} is listed as server {id}; on {host}, run zkctl cluster join or zkctl cluster \
+    ctx.print_progress(&format!(
+        "{host} is listed as server {id}; on {host}, run zkctl cluster join or zkctl cluster \
              replace"
-        ),
-    );
+    ));
     Ok(())
 }
 
@@ -128,18 +119,13 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
         (report.membership.as_ref() == Some(&membership)).then_some((client, report))
     });
 
-    let observed = states(
-        &member_prober(ctx, local.as_ref())?,
-        &membership,
-        local.as_ref().map(|(_, report)| report),
-    );
+    let report = local.as_ref().map(|(_, report)| report);
+    let observed = states(&member_prober(ctx, local.as_ref())?, &membership, report);
     let removed = membership.servers.remove(&id).ok_or_else(|| {
         let failure = no_such_member(&membership, id);
         let next = "zkctl cluster save-list on each member";
-        CommandFailure {
-            message: format!("{failure}. If the member was removed just now, run {next}"),
-            ..failure
-        }
+        let message = format!("{failure}. If the member was removed just now, run {next}");
+        CommandFailure { message, ..failure }
     })?;
     membership.groups.remove(&id);
     membership.weights.remove(&id);
@@ -161,15 +147,14 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
     }
 
     let local = local.filter(|(_, report)| report.synced.is_some());
+    let host = &removed.addresses[0].host;
     let text = match &local {
-        Some((client, _)) => client
-            .set_members(&membership, wait_timeout(ctx))?
-            .membership
-            .unwrap_or_default()
-            .to_string(),
+        Some((client, _)) => {
+            let report = client.set_members(&membership, wait_timeout(ctx))?;
+            report.membership.unwrap_or_default().to_string()
+        }
         None => reconfig(ctx, None, Some(id), -1).map_err(|failure| match failure.code {
             Some(code @ (Code::NO_AUTH | Code::RECONFIG_DISABLED)) => {
-                let host = &removed.addresses[0].host;
                 let remedy = format!("run zkctl ensemble remove-member {host}, or {AS_ROOT}");
                 // Enabling reconfiguration would take a restart, which neither remedy needs.
                 let message = if code == Code::RECONFIG_DISABLED {
@@ -184,14 +169,12 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
     };
 
     ctx.printer.line(&text)?;
-    ctx.printer.flush()?;
-    let host = &removed.addresses[0].host;
     let text = format!(
         "server {id} was removed. It no longer votes but may still serve clients; stop its \
          container, or on {host}, run systemctl disable --now zk-agent zk-agent-backup.timer \
          zk-agent-verify.timer"
     );
-    print_progress(ctx, &text);
+    ctx.print_progress(&text);
 
     let Some((client, report)) = local else { return Ok(()) };
     let service =
@@ -200,15 +183,12 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
         if membership.servers.contains_key(&report.id)
             && let Err(failure) = save_membership(ctx, &service)
         {
-            print_progress(
-                ctx,
-                &format!(
-                    "cannot update the membership in this host's configuration file: {failure}"
-                ),
-            );
+            ctx.print_progress(&format!(
+                "cannot update the membership in this host's configuration file: {failure}"
+            ));
         }
         if !zoo_cfg::read(&service.conf).is_ok_and(|settings| settings.is_on(RECONFIG_ENABLED)) {
-            print_progress(ctx, SAVE_LIST_HINT);
+            ctx.print_progress(SAVE_LIST_HINT);
         }
     }
     Ok(())
@@ -233,16 +213,13 @@ pub fn reconfig(
 }
 
 /// Transfers leadership to the given member.
-pub fn move_leader(
-    ctx: &mut CommandContext<'_>,
-    &MoveLeaderArgs { id }: &MoveLeaderArgs,
-) -> Result<()> {
+pub fn move_leader(ctx: &mut CommandContext<'_>, id: i64) -> Result<()> {
     let (client, report, membership) = local_member(ctx)?;
     if !membership.servers.contains_key(&id) {
         return Err(no_such_member(&membership, id));
     }
     client.set_leader(id, wait_timeout(ctx))?;
     let when = if report.leader == Some(id) { "already" } else { "now" };
-    print_progress(ctx, &format!("server {id} is {when} the leader"));
+    ctx.print_progress(&format!("server {id} is {when} the leader"));
     Ok(())
 }

@@ -19,13 +19,14 @@ use zk_wire::ensemble::{Ensemble, HostPort};
 use zk_wire::properties::PropertiesDocument;
 
 use super::args::LocalServerArgs;
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, exit, fail, fail_with, refuse};
 use crate::base::{host, zoo_cfg};
 use crate::ensemble::admin::{AdminClient, EnsembleReport};
 use crate::ensemble::client_addresses::join_host_port;
 use crate::ensemble::member_probe::{MemberProber, ServerFault, ServingState};
 use crate::ensemble::servers::request_timeout;
 use crate::ensemble::tls_stores;
+use crate::session::client_session::DEFAULT_SERVERS;
 use crate::session::context::CommandContext;
 use crate::session::four_letter::{Endpoint, ask_uninterrupted};
 
@@ -111,10 +112,7 @@ pub fn is_loopback(host: &str) -> bool {
 
 impl<'a> LocalServerConfig<'a> {
     /// Reads the configuration file and `myid`. Either file may be missing.
-    pub fn read(
-        ctx: &CommandContext<'_>,
-        args: &'a LocalServerArgs,
-    ) -> Result<LocalServerConfig<'a>> {
+    pub fn read(ctx: &CommandContext<'_>, args: &'a LocalServerArgs) -> Result<Self> {
         let conf = &args.conf;
         let exists = conf.try_exists().map_err(|error| host::file_failure(conf, &error))?;
         let settings = if exists { zoo_cfg::read(conf)? } else { PropertiesDocument::default() };
@@ -138,16 +136,7 @@ impl<'a> LocalServerConfig<'a> {
         };
         let endpoints = config.client_endpoints(&lines, id)?;
         let socket = socket(ctx, &settings, conf);
-        Ok(LocalServerConfig {
-            args,
-            settings,
-            config,
-            endpoints,
-            data_dir,
-            membership,
-            id,
-            socket,
-        })
+        Ok(Self { args, settings, config, endpoints, data_dir, membership, id, socket })
     }
 
     /// Returns the address of the plaintext client port.
@@ -189,11 +178,8 @@ impl<'a> LocalServerConfig<'a> {
             }
         }
         Ok(match (port, membership.servers.values().next()) {
-            (Some(port), Some(first))
-                if ctx.target.servers == crate::session::client_session::DEFAULT_SERVERS =>
-            {
-                prober
-                    .with_candidates(&[join_host_port(&first.addresses[0].host, &port.to_string())])
+            (Some(port), Some(first)) if ctx.target.servers == DEFAULT_SERVERS => {
+                prober.with_candidates(&[join_host_port(&first.addresses[0].host, port)])
             }
             _ => prober,
         })
@@ -213,31 +199,21 @@ impl<'a> LocalServerConfig<'a> {
     /// Returns the server's current state, or `None` if it does not answer.
     pub fn running(&self) -> Option<LiveServerState> {
         if let Some(EnsembleReport { membership, is_serving, data_problem, .. }) = self.report() {
-            return Some(LiveServerState {
-                is_member: membership.is_some(),
-                is_serving,
-                data_problem,
-            });
+            let is_member = membership.is_some();
+            return Some(LiveServerState { is_member, is_serving, data_problem });
         }
 
         let HostPort { host, port } = self.plain_port()?;
         let host = if is_wildcard(&host) { "localhost" } else { &host };
-        let endpoint = Endpoint::plain(&join_host_port(host, &port.to_string()), REPLY_TIMEOUT);
-        match ServingState::from_response(&ask_uninterrupted(&endpoint, "srvr")) {
-            ServingState::Serving { mode, .. } => {
-                let is_member = mode != ServerMode::Standalone;
-                Some(LiveServerState { is_member, is_serving: true, data_problem: None })
-            }
-            ServingState::Faulty(ServerFault::Unhealthy(data_problem)) => Some(LiveServerState {
-                is_member: true,
-                is_serving: false,
-                data_problem: Some(data_problem),
-            }),
-            ServingState::Faulty(_) => {
-                Some(LiveServerState { is_member: true, is_serving: false, data_problem: None })
-            }
-            ServingState::Unreachable(_) => None,
-        }
+        let endpoint = Endpoint::plain(&join_host_port(host, port), REPLY_TIMEOUT);
+        let state = ServingState::from_response(&ask_uninterrupted(&endpoint, "srvr"));
+        let (is_member, is_serving, data_problem) = match state {
+            ServingState::Serving { mode, .. } => (mode != ServerMode::Standalone, true, None),
+            ServingState::Faulty(ServerFault::Unhealthy(problem)) => (true, false, Some(problem)),
+            ServingState::Faulty(_) => (true, false, None),
+            ServingState::Unreachable(_) => return None,
+        };
+        Some(LiveServerState { is_member, is_serving, data_problem })
     }
 
     pub fn serves_as_member(&self) -> bool {
@@ -265,7 +241,7 @@ impl<'a> LocalServerConfig<'a> {
         }
         let message = "the server has started but is not serving yet; check its log (journalctl \
                        -u zk-agent), then run the same command again";
-        Err(CommandFailure::new(exit::TIMEOUT, message))
+        fail_with(exit::TIMEOUT, message)
     }
 
     /// Runs a `zk-agent` subcommand on the server's files, and returns its standard output.
@@ -281,25 +257,19 @@ impl<'a> LocalServerConfig<'a> {
         let reason = output.stderr.trim_start_matches(ERROR_PREFIX);
         match output.code {
             0 => Ok(output.stdout),
-            code => Err(CommandFailure::new(
-                exit::FAILED,
-                format!("{reason} (zk-agent: exit code {code})"),
-            )),
+            code => fail(format!("{reason} (zk-agent: exit code {code})")),
         }
     }
 
     /// Summarizes the stored data with a dry run of `zk-agent recover`, passing it `options`. This
     /// also works while the server is running.
     pub fn summarize_data(&self, options: &[OsString]) -> Result<StoredDataSummary> {
-        let out = self.run_agent_command(
-            "recover",
-            &[options, &["--dry-run".into(), "--json".into()]].concat(),
-        )?;
+        let options = [options, &["--dry-run".into(), "--json".into()]].concat();
+        let out = self.run_agent_command("recover", &options)?;
         let json = serde_json::from_str(&out).unwrap_or_default();
         let message = "cannot parse the output of zk-agent recover; install the same version of \
                        zk-agent and zkctl";
-        StoredDataSummary::from_json(&json)
-            .ok_or_else(|| CommandFailure::new(exit::FAILED, message))
+        StoredDataSummary::from_json(&json).ok_or_else(|| CommandFailure::failed(message))
     }
 
     /// Returns whether `dataLogDir` was set after the first start of a server that has no znodes.
@@ -356,11 +326,10 @@ fn resolve_data_dir(config: &ServerConfig, args: &LocalServerArgs) -> Result<Pat
             .map_err(|error| host::file_failure(&args.data_dir, &error));
     };
     if data_dir.is_relative() && !data_dir.is_dir() {
-        let message = format!(
+        return fail(format!(
             "dataDir={} was not found in the current directory; use an absolute path",
             data_dir.display()
-        );
-        return Err(CommandFailure::new(exit::FAILED, message));
+        ));
     }
     Ok(data_dir)
 }

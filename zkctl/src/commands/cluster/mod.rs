@@ -62,7 +62,7 @@ fn dispatch(ctx: &mut CommandContext<'_>, command: &ClusterCommand) -> Result<()
         },
         ClusterCommand::Recover(args) => ("recover", recover::recover(ctx, args)),
         ClusterCommand::MoveLeader(args) => {
-            ("move-leader", leader_requests::move_leader(ctx, args))
+            ("move-leader", leader_requests::move_leader(ctx, args.id))
         }
         ClusterCommand::Passwords(args) => ("passwords", passwords::passwords(ctx, args)),
         ClusterCommand::Reset(args) => ("reset", clear_data::reset(ctx, args)),

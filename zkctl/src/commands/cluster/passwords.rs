@@ -5,10 +5,9 @@ use std::time::{Duration, Instant};
 use serde_json::Map;
 
 use super::args::{PasswordChoice, PasswordsArgs};
-use super::change::print_progress;
 use super::leader_requests::local_admin;
 use super::local_server::wait_timeout;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail_with};
 use crate::ensemble::admin::{AdminClient, SessionPasswords};
 use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
@@ -32,7 +31,7 @@ pub fn passwords(ctx: &mut CommandContext<'_>, args: &PasswordsArgs) -> Result<(
         PasswordChoice::Formula => "ZooKeeper's formula",
         PasswordChoice::NewKey => "a new key",
     };
-    print_progress(ctx, &format!("session passwords are now derived from {source}"));
+    ctx.print_progress(&format!("session passwords are now derived from {source}"));
     Ok(())
 }
 
@@ -57,14 +56,11 @@ pub fn change_passwords(
 fn wait_for_transition(ctx: &CommandContext<'_>, client: &AdminClient) -> Result<()> {
     let started = Instant::now();
     let mut has_notified = false;
-    while client
-        .report()?
-        .is_some_and(|report| report.passwords == Some(SessionPasswords::Changing))
-    {
+    while client.report()?.and_then(|report| report.passwords) == Some(SessionPasswords::Changing) {
         if started.elapsed() > wait_timeout(ctx) {
             let message = "some sessions still have their old passwords; the servers complete the \
                 change once those sessions have reconnected or expired";
-            return Err(CommandFailure::new(exit::TIMEOUT, message));
+            return fail_with(exit::TIMEOUT, message);
         }
         if started.elapsed() > NOTICE_DELAY && !std::mem::replace(&mut has_notified, true) {
             print_notice("waiting until each client has reconnected once");

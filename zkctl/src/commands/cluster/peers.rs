@@ -4,7 +4,6 @@ use zk_status::MemberStatus;
 use zk_wire::Zxid;
 use zk_wire::ensemble::{Ensemble, MemberSpec};
 
-use super::change::print_progress;
 use super::local_server::LocalServerConfig;
 use crate::base::failure::Result;
 use crate::base::parallel::in_parallel;
@@ -68,7 +67,7 @@ pub fn find_running(
         } else {
             ", so it is assumed to be down"
         };
-        print_progress(ctx, &format!("cannot resolve {host}{hint}"));
+        ctx.print_progress(&format!("cannot resolve {host}{hint}"));
     }
 
     let own_address =
@@ -80,7 +79,7 @@ pub fn find_running(
         let is_foreign = member.address.is_none() && own_address.as_ref() != Some(&client);
         let peer = RunningPeer {
             host: address.host.clone(),
-            election_address: join_host_port(&address.host, &address.election_port.to_string()),
+            election_address: join_host_port(&address.host, address.election_port),
             is_serving: member.status.mode().is_some(),
             is_silent: member.address.is_some()
                 && matches!(member.status, ServingState::Unreachable(_)),
@@ -97,16 +96,13 @@ pub fn find_running(
 
 /// Returns the ID of the entry in `membership` that has the same addresses as `server`.
 pub fn find_member_id(membership: &Ensemble, server: &MemberSpec) -> Option<i64> {
-    membership
-        .servers
-        .iter()
-        .find(|(_, known)| known.addresses == server.addresses)
-        .map(|(id, _)| *id)
+    let (id, _) =
+        membership.servers.iter().find(|(_, known)| known.addresses == server.addresses)?;
+    Some(*id)
 }
 
 /// Returns whether two memberships have a server in common, ignoring `local_id` in `own`.
 pub fn share_a_member(own: &Ensemble, local_id: Option<i64>, remote: &Ensemble) -> bool {
-    own.servers
-        .iter()
-        .any(|(id, server)| Some(*id) != local_id && find_member_id(remote, server).is_some())
+    let mut others = own.servers.iter().filter(|(id, _)| Some(**id) != local_id);
+    others.any(|(_, server)| find_member_id(remote, server).is_some())
 }

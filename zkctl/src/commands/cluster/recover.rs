@@ -11,10 +11,10 @@ use zk_wire::Zxid;
 use zk_wire::ensemble::Ensemble;
 
 use super::args::RecoverArgs;
-use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, confirm, print_progress};
+use super::change::{DataDirAction, RECONFIG_ENABLED, ServerChange, confirm};
 use super::local_server::{LocalServerConfig, StoredDataSummary};
 use super::peers::{self, RECOVERY_EPOCH_INCREASE, RunningPeer};
-use crate::base::failure::{CommandFailure, Result, refuse};
+use crate::base::failure::{Result, misuse, refuse};
 use crate::base::host::file_failure;
 use crate::output::printer::{date, print_notice, printable};
 use crate::session::context::CommandContext;
@@ -41,10 +41,10 @@ pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
     let peer_epoch_max = check_peers(ctx, args, &local, new.as_ref(), &stored)?;
     let epoch = args.epoch.unwrap_or(peer_epoch_max.max(stored.epoch) + RECOVERY_EPOCH_INCREASE);
     if epoch <= peer_epoch_max {
-        return Err(CommandFailure::usage(format!(
+        return misuse(format!(
             "--epoch {epoch}: a member has already reached epoch {peer_epoch_max}; specify a \
              higher one"
-        )));
+        ));
     }
 
     let options = with_epoch(epoch);
@@ -91,10 +91,9 @@ pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
         } else {
             "add the other hosts with zkctl ensemble add-member or zkctl cluster join"
         };
-        print_progress(
-            ctx,
-            &format!("the server is serving on its own in epoch {epoch} or later; {next}"),
-        );
+        ctx.print_progress(&format!(
+            "the server is serving on its own in epoch {epoch} or later; {next}"
+        ));
         return Ok(());
     }
     let mut words = [args.hosts.clone(), args.ports.non_default_options()].concat();
@@ -102,7 +101,7 @@ pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
         words.push("--reconfig".to_owned());
     }
     let next = format!("on each of the other hosts, run: zkctl cluster init {}", words.join(" "));
-    print_progress(ctx, &format!("the server has started in epoch {epoch}; {next}"));
+    ctx.print_progress(&format!("the server has started in epoch {epoch}; {next}"));
     Ok(())
 }
 
@@ -178,12 +177,10 @@ fn check_peers(
                     ));
                 }
                 Some(info) if info.last_txn > stored.zxid => {
-                    let zxids = format!(
-                        "zxid {}, compared with {} on this host",
-                        info.last_txn, stored.zxid
-                    );
                     return refuse(format!(
-                        "{host} has newer data: {zxids}; run this command there"
+                        "{host} has newer data: zxid {}, compared with {} on this host; run this \
+                         command there",
+                        info.last_txn, stored.zxid
                     ));
                 }
                 Some(info) => epoch = epoch.max(info.epoch),

@@ -1,9 +1,7 @@
 //! Implements `cluster save-list`, which updates the membership in the local configuration file.
 
 use super::args::{DEFAULT_DATA_DIR, LocalServerArgs, SaveListArgs};
-use super::change::{
-    DataDirAction, ServerChange, print_progress, run_shell, with_active_membership,
-};
+use super::change::{DataDirAction, ServerChange, run_shell, with_active_membership};
 use super::local_server::LocalServerConfig;
 use crate::base::failure::{Result, refuse};
 use crate::base::host;
@@ -26,39 +24,25 @@ pub fn save_membership(
         dry_run: false,
     };
     let local = LocalServerConfig::read(ctx, &server)?;
-    let membership = match local.report() {
-        Some(EnsembleReport {
-            id,
-            is_serving: true,
-            is_changing: false,
-            membership: Some(membership),
-            ..
-        }) if local.id == Some(id)
-            && local.membership.is_some()
-            && membership.servers.contains_key(&id) =>
-        {
-            membership
-        }
-        Some(EnsembleReport { id, membership: Some(membership), .. })
-            if !membership.servers.contains_key(&id) =>
-        {
-            return refuse(format!(
-                "server {id} is not in the active membership; run this command on the members"
-            ));
-        }
-        _ => {
-            return refuse(
-                "no serving member answers on the local admin socket, or the \
-                           membership is changing; run zkctl cluster status as root for details",
-            );
-        }
+    let report = local.report();
+    if let Some(EnsembleReport { id, membership: Some(membership), .. }) = &report
+        && !membership.servers.contains_key(id)
+    {
+        return refuse(format!(
+            "server {id} is not in the active membership; run this command on the members"
+        ));
+    }
+    let settled = report.filter(|report| report.is_serving && !report.is_changing);
+    let own = settled.filter(|report| local.id == Some(report.id) && local.membership.is_some());
+    let Some(membership) = own.and_then(|report| report.membership) else {
+        return refuse(
+            "no serving member answers on the local admin socket, or the membership is changing; \
+             run zkctl cluster status as root for details",
+        );
     };
 
-    let change = ServerChange {
-        settings: with_active_membership(&local, &membership),
-        id: local.id,
-        data: DataDirAction::Keep,
-    };
+    let settings = with_active_membership(&local, &membership);
+    let change = ServerChange { settings, id: local.id, data: DataDirAction::Keep };
     if change.settings != local.settings {
         change.check(&local)?;
         host::write_like(conf, &change.settings.bytes(), conf)?;
@@ -66,6 +50,6 @@ pub fn save_membership(
     // Reload now. If the server first read this file after the next membership change, it would
     // mistake the contents for an operator's edit.
     run_shell(reload)?;
-    print_progress(ctx, &format!("{} contains the active membership", conf.display()));
+    ctx.print_progress(&format!("{} contains the active membership", conf.display()));
     Ok(())
 }

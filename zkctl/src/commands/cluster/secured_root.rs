@@ -70,7 +70,7 @@ fn protect_root(
     if local.settings.value(LEADER_SERVES) == Some("no") {
         hosts.extend(membership.servers.values().map(|server| server.addresses[0].host.as_str()));
     }
-    let servers = hosts.iter().map(|host| join_host_port(host, &port.to_string()));
+    let servers = hosts.iter().map(|host| join_host_port(host, port));
     let servers = Vec::from_iter(servers).join(",");
     // The certificate does not name the loopback address.
     let target = ConnectOptions { servers, auth: Vec::new(), sasl: None, ..ctx.target.clone() }

@@ -47,10 +47,9 @@ pub fn check_client_security(
     local: &LocalServerConfig<'_>,
     is_tls_only: bool,
 ) -> Result<()> {
-    let target = &ctx.target;
     let members_require_login = || {
-        let conn =
-            ClientSession::open(&ConnectOptions { auth: Vec::new(), sasl: None, ..target.clone() });
+        let anonymous = ConnectOptions { auth: Vec::new(), sasl: None, ..ctx.target.clone() };
+        let conn = ClientSession::open(&anonymous);
         let error = conn.and_then(|conn| conn.stat("/").and_then(|_| conn.close())).err();
         error.is_some_and(|failure| failure.code == Some(Code::SESSION_CLOSED_REQUIRE_SASL_AUTH))
     };

@@ -5,7 +5,7 @@ use zk_status::ServerMode;
 use zk_status::diagnosis::{FindingKind, certificate_remark};
 use zk_wire::ensemble::Ensemble;
 
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{Result, exit, fail_with, refuse};
 use crate::ensemble::member_probe::{ObservedMember, ServingState, serving};
 use crate::ensemble::member_states::{role, standalone_failure};
 use crate::ensemble::reachability::PeerReachability;
@@ -27,12 +27,8 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
     let witnessed =
         PeerReachability::from_reports(&all, report.as_ref().filter(|own| own.is_serving));
     let columns = ["id", "role", "client", "mode", "zxid", "may_stop", "remark"];
-    ctx.printer.rows(
-        &columns,
-        all.iter()
-            .map(|server| row(server, &all, membership.as_ref(), &reachability, &witnessed))
-            .collect(),
-    )?;
+    let row = |server| row(server, &all, membership.as_ref(), &reachability, &witnessed);
+    ctx.printer.rows(&columns, all.iter().map(row).collect())?;
     ctx.printer.flush()?;
     // The local server's warnings are printed as they are, so the diagnosis leaves them out.
     let own_id = report.as_ref().map(|own| own.id);
@@ -72,10 +68,7 @@ pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
         }
         let running = all.iter().filter(|member| !is_silent(member)).count();
         let count = describe_missing_quorum(running, all.len(), membership.as_ref());
-        return Err(CommandFailure::new(
-            exit::NO_QUORUM,
-            format!("cluster: there is no quorum: {count}"),
-        ));
+        return fail_with(exit::NO_QUORUM, format!("cluster: there is no quorum: {count}"));
     }
     refuse(format!("cluster: {serving} of {} members are serving", all.len()))
 }
