@@ -15,10 +15,10 @@ use zk_config::keys::{self, SettingKey};
 use zk_config::names::ADMIN_SWITCH;
 use zk_wire::properties::is_secret;
 
-use super::discovered_settings::{DiscoveredSettings, ResolvedSettings, names_a_file};
+use super::discovered_settings::{DiscoveredSettings, ResolvedSettings, is_on, names_a_file};
 use super::newest_data::ServerProgram;
 use super::process::ServerProcess;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, exit, fail};
 use crate::base::host;
 use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE};
 use crate::ensemble::servers::CONFIG_ZNODE;
@@ -68,35 +68,26 @@ impl RequiredSettings {
         program: ServerProgram,
         actual: &ResolvedSettings,
     ) -> Vec<(String, bool)> {
+        let is_agent = program == ServerProgram::ZkAgent;
         let grants_privilege =
             |key: &str| key.contains("super") || key == "skipACL" && actual[key] == "yes";
-        let extra_keys = actual.keys().filter(|key| {
-            controls_access(key) && (program == ServerProgram::ZkAgent || grants_privilege(key))
-        });
+        let extra_keys =
+            actual.keys().filter(|key| controls_access(key) && (is_agent || grants_privilege(key)));
         let keys: BTreeSet<&String> = self.settings.keys().chain(extra_keys).collect();
         let has_admin = match actual.get(ADMIN_SWITCH) {
             Some(value) => value.eq_ignore_ascii_case("true"),
             None => actual.keys().any(|key| key.starts_with("admin.")),
         };
 
-        let differs = |key: &String| match self.settings.get(key) {
-            Some(value) if key == ADMIN_SWITCH => value.eq_ignore_ascii_case("true") != has_admin,
-            Some(path)
-                if actual.get(key).is_some_and(|other| have_same_contents(key, path, other)) =>
-            {
-                false
+        let differs = |key: &String| match (self.settings.get(key), actual.get(key)) {
+            (Some(value), _) if key == ADMIN_SWITCH => {
+                value.eq_ignore_ascii_case("true") != has_admin
             }
-            Some(value)
-                if program == ServerProgram::ZkAgent
-                    && !actual.contains_key(key)
-                    && is_off_by_default(key, value) =>
-            {
-                false
-            }
-            value => value != actual.get(key) && !self.ignored_keys.contains(key),
+            (Some(path), Some(other)) if have_same_contents(key, path, other) => false,
+            (Some(value), None) if is_agent && is_off_by_default(key, value) => false,
+            (required, actual) => required != actual && !self.ignored_keys.contains(key),
         };
-        let opens =
-            |key: &str| key == ADMIN_SWITCH && has_admin && program == ServerProgram::ZkAgent;
+        let opens = |key: &str| key == ADMIN_SWITCH && has_admin && is_agent;
         let keys = keys.into_iter().filter(|key| differs(key));
         keys.map(|key| (key.clone(), controls_access(key) || opens(key))).collect()
     }
@@ -107,16 +98,11 @@ impl RequiredSettings {
         program: ServerProgram,
         actual: &ResolvedSettings,
     ) -> Option<String> {
-        let keys = self
-            .differences(program, actual)
-            .into_iter()
-            .filter(|(_, affects_access)| *affects_access);
+        let keys = self.differences(program, actual).into_iter();
+        let keys = keys.filter(|(_, affects_access)| *affects_access);
         let pair = |(key, _): (String, bool)| {
-            format!(
-                "{} instead of {}",
-                format_setting(&key, actual.get(&key)),
-                format_setting(&key, self.settings.get(&key))
-            )
+            let required = format_setting(&key, self.settings.get(&key));
+            format!("{} instead of {required}", format_setting(&key, actual.get(&key)))
         };
         let pairs: Vec<String> = keys.map(pair).collect();
         if pairs.is_empty() { None } else { Some(pairs.join(", ")) }
@@ -175,11 +161,8 @@ impl AnonymousAccess {
     /// Fails if `settings` are more permissive than the running server. This can happen if
     /// `zoo.cfg` was edited after the server read it.
     pub fn check_settings(&self, settings: &ResolvedSettings) -> Result<()> {
-        let has_value = |key, required| {
-            settings.get(key).is_some_and(|value| value.eq_ignore_ascii_case(required))
-        };
-        let requires_login = has_value("sessionRequireClientSASLAuth", "true")
-            || has_value("enforce.auth.enabled", "true");
+        let requires_login = is_on(settings, "sessionRequireClientSASLAuth")
+            || is_on(settings, "enforce.auth.enabled");
         let cause = match (self.is_served, self.skips_acls) {
             (Some(false), _) if !requires_login => {
                 "requires a login, but neither sessionRequireClientSASLAuth nor \
@@ -190,11 +173,10 @@ impl AnonymousAccess {
             }
             _ => return Ok(()),
         };
-        let message = format!(
+        fail(format!(
             "the running server {cause}; correct zoo.cfg, or restart the server with the current \
              zoo.cfg first"
-        );
-        Err(CommandFailure::new(exit::FAILED, message))
+        ))
     }
 
     fn difference(&self, before: &AnonymousAccess) -> Option<String> {
@@ -249,9 +231,7 @@ impl AccessBaseline {
         let new = program.name();
         let old = program.other().name();
         let remedy = "correct its settings or its start command";
-        let message =
-            format!("{new} does not admit the same clients as {old}: {cause}; {state}; {remedy}");
-        Err(CommandFailure::new(exit::FAILED, message))
+        fail(format!("{new} does not admit the same clients as {old}: {cause}; {state}; {remedy}"))
     }
 
     fn difference(

@@ -58,10 +58,8 @@ pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to, conf, force }: &GuardAr
 
     let packaged = if to == SERVICE_CONFIG { LoadedUnit::query(AGENT_UNIT) } else { None };
     let agent_unit = agent.pid.and_then(LoadedUnit::of_process).or(packaged);
-    let agent_service = ServerService {
-        unit: agent_unit.map(|unit| unit.name),
-        ..ServerService::agent(None, None)
-    };
+    let mut agent_service = ServerService::agent(None, None);
+    agent_service.unit = agent_unit.map(|unit| unit.name);
     let mut zookeeper_service =
         ServerService::zookeeper(None, zookeeper.pid, &zookeeper.conf, recorded);
     // ZooKeeper's usual unit cannot be the one that used the packaged service's file.

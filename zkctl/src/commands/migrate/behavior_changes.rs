@@ -3,7 +3,7 @@
 use zk_config::names::{ADMIN_SWITCH, CLIENT_PORT_ADDRESS, SECURE_CLIENT_PORT_ADDRESS};
 use zk_config::zookeeper::enables_purging;
 
-use super::discovered_settings::ResolvedSettings;
+use super::discovered_settings::{ResolvedSettings, has_value};
 
 /// The first ZooKeeper release that limits a multiRead by default.
 const RELEASE_3_9_7: &[u32] = &[3, 9, 7];
@@ -27,8 +27,7 @@ fn implies_admin_port(old: &ResolvedSettings) -> bool {
 /// `release` contains the numbers of ZooKeeper's version, and is empty if the version is unknown.
 pub fn for_settings(old: &ResolvedSettings, release: &[u32]) -> Vec<(&'static str, &'static str)> {
     let has = |key: &str| old.contains_key(key);
-    let has_value =
-        |key: &str, wanted| old.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted));
+    let has_value = |key, wanted| has_value(old, key, wanted);
     let had_admin = if release >= RELEASE_3_10 {
         has_value(ADMIN_SWITCH, "true")
     } else {
@@ -109,10 +108,7 @@ pub fn for_settings(old: &ResolvedSettings, release: &[u32]) -> Vec<(&'static st
              ssl.quorum.members=warn to accept other certificates",
         ),
     ];
-    all.into_iter()
-        .filter(|(applies, ..)| *applies)
-        .map(|(_, key, message)| (key, message))
-        .collect()
+    all.into_iter().filter_map(|(applies, key, text)| applies.then_some((key, text))).collect()
 }
 
 #[cfg(test)]

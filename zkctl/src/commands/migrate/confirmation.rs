@@ -2,7 +2,7 @@
 
 use super::args::CommonMigrateArgs;
 use super::installation::ServerInstallation;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail_with, refuse};
 use crate::base::host;
 use crate::commands::safe_to_stop::verdict_from_client_ports;
 use crate::session::context::CommandContext;
@@ -18,7 +18,7 @@ pub fn confirm(common: &CommonMigrateArgs, question: &str) -> Result<()> {
         return Ok(());
     }
     let message = "migrate: nothing was changed; add --yes to proceed";
-    Err(CommandFailure::new(exit::UNCONFIRMED, message))
+    fail_with(exit::UNCONFIRMED, message)
 }
 
 /// Requires a confirmation, and a quorum without this member if the member is serving.
@@ -39,7 +39,5 @@ pub fn confirm_stop(
         return Ok(());
     }
     let reason = verdict.reason();
-    let message =
-        format!("migrate: it is not safe to stop {address} now: {reason}; wait, or add --force");
-    Err(CommandFailure::new(exit::CHECK_FAILED, message))
+    refuse(format!("migrate: it is not safe to stop {address} now: {reason}; wait, or add --force"))
 }

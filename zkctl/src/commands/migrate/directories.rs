@@ -111,17 +111,17 @@ impl AgentDirectories {
         }
         for (key, dir) in self.all() {
             let resolved = resolve(dir);
-            let problem =
-                if [&source.data_dir, &source.log_dir].iter().any(|old| resolve(old) == resolved) {
-                    Some(
-                        "ZooKeeper uses this directory; choose a new one, or migrate in place"
-                            .to_owned(),
-                    )
-                } else if dir == Path::new(DEFAULT_DATA_DIR) {
-                    None
-                } else {
-                    self.access_problem(&resolved)?
-                };
+            let old_dirs = [&source.data_dir, &source.log_dir];
+            let problem = if old_dirs.iter().any(|old| resolve(old) == resolved) {
+                Some(
+                    "ZooKeeper uses this directory; choose a new one, or migrate in place"
+                        .to_owned(),
+                )
+            } else if dir == Path::new(DEFAULT_DATA_DIR) {
+                None
+            } else {
+                self.access_problem(&resolved)?
+            };
             if let Some(problem) = problem {
                 let remark = format!("{}: {problem}", dir.display());
                 plan.mark(key, SettingDisposition::Unsupported, &remark);
@@ -137,9 +137,8 @@ impl AgentDirectories {
             match &self.server_user {
                 Some(ServerUser { user, .. }) if user.uid != geteuid() => {
                     let owner = [format!("--owner={}", user.uid), format!("--group={}", user.gid)];
-                    run_checked(
-                        Command::new("install").args(owner).args(["-d", "-m750", "--"]).arg(dir),
-                    )?;
+                    let mut install = Command::new("install");
+                    run_checked(install.args(owner).args(["-d", "-m750", "--"]).arg(dir))?;
                     sync_directory(host::parent(dir)).map_err(|error| file_failure(dir, &error))?;
                 }
                 _ => host::create_dir(dir)?,
@@ -162,10 +161,8 @@ impl AgentDirectories {
             (resolve(&source.log_dir), "--data-log-dir")
         };
         let disk = device(&old.join("version-2"));
-        if ["/tmp", "/var/tmp"]
-            .iter()
-            .any(|top| old.starts_with(top) && device(Path::new(top)) == disk)
-        {
+        let is_below = |top: &str| old.starts_with(top) && device(Path::new(top)) == disk;
+        if is_below("/tmp") || is_below("/var/tmp") {
             return Ok(None);
         }
 

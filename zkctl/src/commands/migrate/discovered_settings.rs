@@ -22,6 +22,16 @@ use crate::ensemble::client_addresses::join_host_port;
 /// The effective value of each key that is set. Paths are absolute, with symbolic links resolved.
 pub type ResolvedSettings = BTreeMap<String, String>;
 
+/// Returns whether a setting has the given value, ignoring case.
+pub fn has_value(settings: &ResolvedSettings, key: &str, wanted: &str) -> bool {
+    settings.get(key).is_some_and(|value| value.eq_ignore_ascii_case(wanted))
+}
+
+/// Returns whether a setting is `true`.
+pub fn is_on(settings: &ResolvedSettings, key: &str) -> bool {
+    has_value(settings, key, "true")
+}
+
 /// Extracts the path from a setting's value. For the JAAS file, Java also accepts a URL and an
 /// extra leading `=`.
 pub fn path_of(key: &str, value: &str) -> PathBuf {
@@ -60,13 +70,12 @@ impl DiscoveredSettings {
         options: &[String],
         working_dir: &Path,
     ) -> DiscoveredSettings {
-        let discovered = DiscoveredSettings {
-            file,
+        let discovered = DiscoveredSettings::from_file(file).with_options(options.to_vec());
+        DiscoveredSettings {
             working_dir: Some(working_dir.to_owned()),
             is_running: true,
-            ..DiscoveredSettings::default()
-        };
-        discovered.with_options(options.to_vec())
+            ..discovered
+        }
     }
 
     /// Collects the settings that a stopped server would start with.
@@ -100,10 +109,8 @@ impl DiscoveredSettings {
 
     /// Returns the value of the option `-Dname`.
     pub fn property(&self, name: &str) -> Option<&str> {
-        self.properties
-            .iter()
-            .find(|(existing, _)| existing == name)
-            .map(|(_, value)| value.as_str())
+        let (_, value) = self.properties.iter().find(|(existing, _)| existing == name)?;
+        Some(value)
     }
 
     /// Resolves a relative path against the server's working directory. Other values are returned
@@ -166,12 +173,11 @@ impl DiscoveredSettings {
     /// Returns the address that local clients connect to, and whether it requires TLS.
     pub fn address(&self, id: Option<i64>) -> (String, bool) {
         let endpoints = self.endpoints(id);
-        let (host, port) = endpoints
-            .iter()
-            .next()
-            .map_or(("::", DEFAULT_PORT), |endpoint| (&endpoint.host, endpoint.port));
+        let first = endpoints.iter().next();
+        let (host, port) =
+            first.map_or(("::", DEFAULT_PORT), |endpoint| (&endpoint.host, endpoint.port));
         let host = if is_wildcard(host) { "127.0.0.1" } else { host };
-        (join_host_port(host, &port.to_string()), endpoints.tls_only().is_some())
+        (join_host_port(host, port), endpoints.tls_only().is_some())
     }
 }
 

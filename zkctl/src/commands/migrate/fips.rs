@@ -7,7 +7,7 @@ use zk_config::keys;
 use zk_config::names::SASL_USERS;
 use zk_secure::sasl::jaas::SaslMechanism;
 
-use super::discovered_settings::{DiscoveredSettings, JAAS_FILE};
+use super::discovered_settings::{DiscoveredSettings, JAAS_FILE, is_on};
 use super::file_access::read_jaas;
 use super::newest_data::ServerProgram;
 
@@ -45,9 +45,7 @@ fn uses_passwords(discovered: &DiscoveredSettings, program: ServerProgram) -> bo
         let name = settings.get(key).map(String::as_str).or(default);
         name.and_then(|name| jaas.section(name)?.mechanism()) == Some(SaslMechanism::DigestMd5)
     };
-    let has_quorum_sasl = settings
-        .get("quorum.auth.enableSasl")
-        .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    let has_quorum_sasl = is_on(&settings, "quorum.auth.enableSasl");
     names_digest_section("sasl.serverconfig")
         || (has_quorum_sasl && names_digest_section("quorum.auth.server.saslLoginContext"))
 }

@@ -18,7 +18,7 @@ use super::steps::{self, print_progress};
 use super::switch::ServerSwitch;
 use super::undo::UndoStack;
 use super::{active_membership, file_access, own_files, records};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::host::{self, find_agent};
 use crate::session::context::CommandContext;
 
@@ -87,12 +87,11 @@ fn check_is_unused(program: &Path, config: &Path) -> Result<()> {
     if active_membership::stored_data(program, config).is_ok_and(|data| data.is_unused()) {
         return Ok(());
     }
-    let message = format!(
+    refuse(format!(
         "zk-agent already has data of its own on this host; to replace it with ZooKeeper's, stop \
          zk-agent and run zk-agent set-aside --config {}",
         config.display()
-    );
-    Err(CommandFailure::new(exit::CHECK_FAILED, message))
+    ))
 }
 
 /// Starts zk-agent on the data that it already has.

@@ -20,7 +20,7 @@ use zk_config::stored_data::{
 
 use super::newest_data::{MigrationDataDirs, ServerProgram};
 use crate::base::durable_file::{create_dirs, sync_directory};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, refuse};
 use crate::base::host::{self, file_failure};
 
 /// The file that marks a guard as [`GuardState::Paused`].
@@ -116,13 +116,12 @@ pub fn current_program(data_dirs: &MigrationDataDirs) -> Result<Option<ServerPro
         (Open, _) | (Paused, Outdated) => (agent, zookeeper),
         (_, Open) | (Outdated, Paused) => (zookeeper, agent),
         (Paused, Paused) | (Outdated, Outdated) => {
-            let message = format!(
+            return refuse(format!(
                 "the files of both servers are guarded, so it is unknown which are newer; remove \
                  {} to use zk-agent's, or {} to use ZooKeeper's",
                 agent.path().display(),
                 zookeeper.path().display()
-            );
-            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+            ));
         }
     };
     // A guard does not stop a ZooKeeper that is already running.
@@ -131,14 +130,13 @@ pub fn current_program(data_dirs: &MigrationDataDirs) -> Result<Option<ServerPro
         && let Ok(note) = replaced.path().join(GUARD_NOTE_FILE).metadata()
         && data_dirs.has_zookeeper_logged_after(note.modified()?)
     {
-        let message = format!(
+        return refuse(format!(
             "ZooKeeper's logs are newer than its guard, so it has kept writing, or they were copied; \
              to keep zk-agent's data, stop ZooKeeper and move those logs away. To keep ZooKeeper's \
              data, stop zk-agent, move {} away, and remove {ZOOKEEPER_GUARD} from ZooKeeper's \
              version-2 directories",
             current.dirs[0].display()
-        );
-        return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+        ));
     }
     let is_switching = [&current, &replaced].iter().any(|guard| guard.state() == Paused);
     if is_switching
@@ -147,15 +145,14 @@ pub fn current_program(data_dirs: &MigrationDataDirs) -> Result<Option<ServerPro
     {
         return Ok(Some(current.program));
     }
-    let message = format!(
+    refuse(format!(
         "{} has replaced {} on this host, but {} holds no data; mount that directory, or correct \
          the configuration. If the data is lost, remove {} to accept the outdated files beside it",
         current.program.name(),
         replaced.program.name(),
         current.dirs[0].display(),
         replaced.path().display()
-    );
-    Err(CommandFailure::new(exit::CHECK_FAILED, message))
+    ))
 }
 
 fn mark(guard: &Path, state: GuardState) -> std::io::Result<()> {

@@ -31,7 +31,8 @@ use super::steps::{self, print_progress};
 use super::switch::ServerSwitch;
 use super::systemd_units::SystemdUnit;
 use super::undo::UndoStack;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::duration::whole_seconds;
+use crate::base::failure::{CommandFailure, Result, fail};
 use crate::base::host;
 use crate::commands::safe_to_stop;
 use crate::ensemble::member_probe::server_id_byte;
@@ -74,7 +75,7 @@ pub struct InPlaceArgs {
         long,
         value_name = "DURATION",
         default_value = "120s",
-        value_parser = crate::base::duration::whole_seconds
+        value_parser = whole_seconds
     )]
     pub wait: u32,
     /// Migrate this member even if it is the leader. Use this after migrating all other members
@@ -141,15 +142,11 @@ pub fn run(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<()> {
         }
     };
     let caught_up = switched.and_then(|()| wait_caught_up(ctx, args, &member));
-    caught_up.map_err(|failure| failed(failure.message))?;
+    caught_up.map_err(|failure| CommandFailure::failed(failure.message))?;
     if member.target == ServerProgram::ZkAgent {
         steps::back_up(ctx, &args.config, &member.old.data_dir, false);
     }
     Ok(())
-}
-
-fn failed(message: String) -> CommandFailure {
-    CommandFailure::new(exit::FAILED, message)
 }
 
 fn srvr(address: &str) -> Option<ServingStatus> {
@@ -170,7 +167,7 @@ fn find_member(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<LocalMemb
     // stopped.
     host::run(Command::new(&agent).arg("--version"))?;
     if !old.data_dir.is_dir() {
-        return Err(failed(format!("dataDir {} is not a directory", old.data_dir.display())));
+        return fail(format!("dataDir {} is not a directory", old.data_dir.display()));
     }
     old.read_release(ctx);
     Ok(LocalMember { agent, target, old, addresses })
@@ -223,8 +220,7 @@ fn check(
     }
     let is_known =
         old.settings.is_running || target == ServerProgram::ZkAgent && !args.options_taken;
-    baseline.required =
-        if is_known && old.inspection_error.is_none() { Some(required) } else { None };
+    baseline.required = (is_known && old.inspection_error.is_none()).then_some(required);
 
     if !args.force {
         let statuses: Vec<_> = addresses.iter().map(|address| srvr(address)).collect();
@@ -263,11 +259,8 @@ fn check_for_zk_agent(
 
     let required = plan.required_settings();
     let options = start_options(&args.start)?;
-    let actual = DiscoveredSettings::from_process(
-        old.settings.file.clone(),
-        &options,
-        &std::env::current_dir()?,
-    );
+    let file = old.settings.file.clone();
+    let actual = DiscoveredSettings::from_process(file, &options, &std::env::current_dir()?);
     let actual = actual.effective_settings(ServerProgram::ZkAgent);
     let mut keys = required.differences(ServerProgram::ZkAgent, &actual);
     // `--options-taken` cannot waive an access setting that was read from the running server.
@@ -278,13 +271,8 @@ fn check_for_zk_agent(
         let option =
             plan.rows.iter().find(|row| row.key.starts_with("-D") && row.key.ends_with(&key));
         let name = option.map_or(&key, |row| &row.key);
-        let location = old
-            .settings
-            .scripts
-            .variables
-            .location_of(name)
-            .map(|source| format!("{source}: "))
-            .unwrap_or_default();
+        let source = old.settings.scripts.variables.location_of(name);
+        let location = source.map(|source| format!("{source}: ")).unwrap_or_default();
         let remedy = match required.settings.get(&key) {
             None => "remove this setting from zk-agent's options".to_owned(),
             value => format!("write {} into {config}", format_setting(&key, value)),
@@ -295,14 +283,14 @@ fn check_for_zk_agent(
         ));
     }
     if !causes.is_empty() {
-        return Err(failed(causes.join("; ")));
+        return fail(causes.join("; "));
     }
 
     // Show the output of `check-config`, which warns about keys that will have no effect.
     let mut command = check_config(agent, &args.config, &options);
     let status = command.stdout(std::io::stderr()).status()?;
     if !status.success() {
-        return Err(failed(format!("zk-agent check-config {config} failed ({status})")));
+        return fail(format!("zk-agent check-config {config} failed ({status})"));
     }
     Ok(required)
 }
@@ -319,12 +307,12 @@ fn check_for_zookeeper(
     if !args.options_taken
         && let Some(reason) = &old.inspection_error
     {
-        return Err(failed(reason.clone()));
+        return fail(reason.clone());
     }
     let settings = old.settings.effective_settings(ServerProgram::ZkAgent);
     if settings.contains_key("sasl.users") && !args.options_taken {
         let remedy = "add the users to ZooKeeper's JAAS file, then add --options-taken";
-        return Err(failed(format!("sasl.users: ZooKeeper does not read this file; {remedy}")));
+        return fail(format!("sasl.users: ZooKeeper does not read this file; {remedy}"));
     }
     active_membership::check_is_in_file(ctx, old, agent)?;
     if !args.force {
@@ -362,7 +350,9 @@ fn required_of_zookeeper(agent: &ServerInstallation) -> RequiredSettings {
 fn start_options(start: &str) -> Result<Vec<String>> {
     let inherited = match SystemdUnit::named(start, &["start", "restart", "enable"]) {
         Some(unit) => unit.agent_options().map_err(|problem| {
-            failed(format!("{problem}, so zk-agent's options are unknown; move them to zoo.cfg"))
+            CommandFailure::failed(format!(
+                "{problem}, so zk-agent's options are unknown; move them to zoo.cfg"
+            ))
         })?,
         None if start.contains("systemctl") => Vec::new(),
         None => agent_options(|name| std::env::var(name).unwrap_or_default(), Path::to_path_buf),
@@ -386,19 +376,15 @@ fn check_ensemble(
 ) -> Result<()> {
     if let Some(index) = modes.iter().position(Option::is_none) {
         let address = &addresses[index];
-        return Err(failed(format!("{address} is not serving; all members must be up")));
+        return fail(format!("{address} is not serving; all members must be up"));
     }
     let is_leader = |mode: &Option<ServerMode>| *mode == Some(ServerMode::Leader);
     let leaders = modes.iter().filter(|mode| is_leader(mode)).count();
     if leaders != 1 {
-        return Err(failed(format!(
-            "the members report {leaders} leaders; there must be exactly one"
-        )));
+        return fail(format!("the members report {leaders} leaders; there must be exactly one"));
     }
     if is_leader(&modes[0]) && !leader_last {
-        return Err(failed(
-            "this member is the leader; migrate it last, with --leader-last".into(),
-        ));
+        return fail("this member is the leader; migrate it last, with --leader-last");
     }
     Ok(())
 }
@@ -427,20 +413,20 @@ fn check_ids(
         // If closing fails, the session expires on its own.
         let _ = conn.close();
         if let Some(other) = seen.insert(id, address) {
-            return Err(failed(format!("{other} and {address} are the same server (ID {id})")));
+            return fail(format!("{other} and {address} are the same server (ID {id})"));
         }
         if let Some(myid) = myid.filter(|myid| index == 0 && myid & 0xff != id) {
-            return Err(failed(format!(
+            return fail(format!(
                 "{address} is server {id}, but myid is {myid}; list this member first"
-            )));
+            ));
         }
     }
 
     let named = members.iter().filter(|(_, status)| status.mode != ServerMode::Observer).count();
     if named < voters {
-        return Err(failed(format!(
+        return fail(format!(
             "--members includes only {named} of {voters} voters; list all members"
-        )));
+        ));
     }
     Ok(())
 }
@@ -454,7 +440,7 @@ fn wait(
     if host::wait_for(Duration::from_secs(args.wait.into()), condition) {
         return Ok(());
     }
-    Err(failed(format!("{local_address} {failure} within {} s", args.wait)))
+    fail(format!("{local_address} {failure} within {} s", args.wait))
 }
 
 /// Prepares the stopped server's data for the new one.

@@ -25,7 +25,7 @@ use super::request_limit;
 use super::start_scripts::StartScripts;
 use super::systemd_units::SystemdUnit;
 use crate::base::config_warnings;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, fail, misuse, refuse};
 use crate::base::host;
 use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE};
 use crate::commands::tls;
@@ -85,8 +85,7 @@ fn locate(
     discovered: &mut DiscoveredSettings,
 ) -> Result<(PathBuf, Option<PathBuf>, Option<i64>)> {
     let Some(data) = discovered.directory("dataDir") else {
-        let message = format!("{} has no dataDir; specify the server's zoo.cfg", conf.display());
-        return Err(CommandFailure::new(exit::FAILED, message));
+        return fail(format!("{} has no dataDir; specify the server's zoo.cfg", conf.display()));
     };
     let dynamic = discovered.file.path(DYNAMIC_CONFIG_FILE).and_then(|path| {
         DynamicFileLookup::Migration
@@ -148,14 +147,8 @@ impl ServingStatus {
         let program =
             if status.is_zk_agent() { ServerProgram::ZkAgent } else { ServerProgram::ZooKeeper };
         let release = version.chars().take_while(|c| c.is_ascii_digit() || *c == '.').collect();
-        Some(ServingStatus {
-            mode,
-            znodes: status.znodes,
-            connections: status.connections,
-            zxid: status.zxid,
-            program,
-            release,
-        })
+        let (znodes, connections, zxid) = (status.znodes, status.connections, status.zxid);
+        Some(ServingStatus { mode, znodes, connections, zxid, program, release })
     }
 
     fn release_numbers(&self) -> Vec<u32> {
@@ -174,12 +167,11 @@ impl ServingStatus {
             [3, ..5, ..] | [3, 5, ..5, ..] => "cannot run in an ensemble with zk-agent",
             _ => return Ok(()),
         };
-        let message = format!(
+        refuse(format!(
             "{address} runs release {}, which {reason}; upgrade ZooKeeper first, or stop all \
              members and migrate each with --force",
             self.release
-        );
-        Err(CommandFailure::new(exit::CHECK_FAILED, message))
+        ))
     }
 }
 
@@ -218,22 +210,18 @@ impl ServerInstallation {
             [&data_dir, &log_dir].into_iter().find(|dir| dir.is_relative() && !dir.is_dir())
         {
             let key = if *dir == data_dir { "dataDir" } else { "dataLogDir" };
-            let message = format!(
+            return refuse(format!(
                 "{key} {} is not a directory relative to the current directory; use an absolute \
                  path",
                 dir.display()
-            );
-            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+            ));
         }
         // In Debian's package, `myid` links to a file in `/etc` that initially contains
         // instructions instead of a number.
         if id.is_none() && settings.members().is_some_and(|list| list.servers.len() > 1) {
             let remedy = "write this server's ID (the N in server.N) to the file";
-            let message = format!(
-                "{}: the file does not contain a number; {remedy}",
-                data_dir.join("myid").display()
-            );
-            return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+            let file = data_dir.join("myid").display().to_string();
+            return refuse(format!("{file}: the file does not contain a number; {remedy}"));
         }
 
         let (address, is_tls_only) = match given_address {
@@ -371,7 +359,7 @@ impl ServerInstallation {
         let mut warnings = config_warnings::parse(&output.stdout).ok_or_else(|| {
             let message = "cannot parse the output of zk-agent check-config; install the same \
                            version of zk-agent and zkctl";
-            CommandFailure::new(exit::FAILED, message)
+            CommandFailure::failed(message)
         })?;
         warnings.retain(|(key, _)| overrides.value(key).is_none());
         Ok(ConfigCheckResult::Accepted(warnings))
@@ -487,12 +475,11 @@ impl ServerInstallation {
                 _ => return Ok(()),
             }
         };
-        let message = format!(
+        misuse(format!(
             "migrate: {} accepts only TLS{cause}; specify --ca and --cert, and add --any-name if \
              the server's certificate does not contain this address",
             self.address
-        );
-        Err(CommandFailure::usage(message))
+        ))
     }
 
     /// Returns notes and warnings for the operator.
@@ -521,10 +508,8 @@ impl ServerInstallation {
             remarks.push(format!("the membership is read from {}", path.display()));
         }
         if !self.data_dir.join("version-2").is_dir() {
-            remarks.push(format!(
-                "{} has no version-2 directory, so there is no data yet",
-                self.data_dir.display()
-            ));
+            let dir = self.data_dir.display();
+            remarks.push(format!("{dir} has no version-2 directory, so there is no data yet"));
         }
         remarks
     }

@@ -2,13 +2,13 @@
 
 use zk_config::names::PRIVATE_SUBTREES;
 
-use super::discovered_settings::DiscoveredSettings;
+use super::discovered_settings::{DiscoveredSettings, is_on};
 use super::installation::ServerInstallation;
 use super::newest_data::ServerProgram;
 use super::running_units::LoadedUnit;
 use super::service::ServerService;
 use super::switch::ServerSwitch;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, exit, fail_with};
 use crate::commands::tls::crl::CrlFile;
 use crate::ensemble::admin::SessionPasswords;
 use crate::session::client_session::ClientSession;
@@ -28,9 +28,8 @@ pub struct LostProtections {
 impl LostProtections {
     pub fn find(ctx: &CommandContext<'_>, agent: &ServerInstallation) -> LostProtections {
         let settings = agent.settings.effective_settings(ServerProgram::ZkAgent);
-        let is_on = |key| settings.get(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let mut configured = Vec::new();
-        if is_on(PRIVATE_SUBTREES) {
+        if is_on(&settings, PRIVATE_SUBTREES) {
             let session = ClientSession::open(&agent.connect_options(ctx));
             configured.push(describe_loss(session.as_ref().map_err(Clone::clone), "ZooKeeper"));
             // If closing fails, the session expires on its own.
@@ -45,7 +44,7 @@ impl LostProtections {
                 ));
             }
         }
-        if is_on(LINEARIZABLE_READS) {
+        if is_on(&settings, LINEARIZABLE_READS) {
             configured
                 .push(format!("ZooKeeper has no {LINEARIZABLE_READS}, so reads could be stale"));
         }
@@ -108,6 +107,6 @@ impl LostProtections {
         }
         let message = "ZooKeeper would lack the protections in the warnings above; to give \
                        them up, add --drop-protections";
-        Err(CommandFailure::new(exit::UNCONFIRMED, message))
+        fail_with(exit::UNCONFIRMED, message)
     }
 }

@@ -9,7 +9,7 @@ use std::time::SystemTime;
 
 use zk_config::stored_data::{AGENT_GUARD, ZOOKEEPER_GUARD};
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, refuse};
 
 /// A server implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,11 +35,7 @@ impl ServerProgram {
     }
 
     pub fn other(self) -> ServerProgram {
-        if self == ServerProgram::ZooKeeper {
-            ServerProgram::ZkAgent
-        } else {
-            ServerProgram::ZooKeeper
-        }
+        if self == Self::ZooKeeper { Self::ZkAgent } else { Self::ZooKeeper }
     }
 }
 
@@ -54,11 +50,7 @@ pub struct MigrationDataDirs {
 impl MigrationDataDirs {
     /// Locates the files from each server's `dataDir` and `dataLogDir`. `agent` is the path of the
     /// zk-agent executable.
-    pub fn new(
-        agent: &Path,
-        agent_dirs: [&Path; 2],
-        zookeeper_dirs: [&Path; 2],
-    ) -> MigrationDataDirs {
+    pub fn new(agent: &Path, agent_dirs: [&Path; 2], zookeeper_dirs: [&Path; 2]) -> Self {
         MigrationDataDirs {
             agent: agent.to_owned(),
             agent_dirs: agent_dirs.map(|dir| dir.join("zk-agent")),
@@ -108,10 +100,8 @@ impl MigrationDataDirs {
     /// Returns whether `program` has logged transactions that the other program's files lack.
     pub fn is_ahead(&self, program: ServerProgram) -> bool {
         let last_modified = |program| {
-            self.files(program, "log")
-                .chain(self.files(program, "snapshot"))
-                .map(|(_, modified)| modified)
-                .max()
+            let files = self.files(program, "log").chain(self.files(program, "snapshot"));
+            files.map(|(_, modified)| modified).max()
         };
         last_modified(program) > last_modified(program.other()) && self.has_logged(program)
     }
@@ -143,26 +133,22 @@ impl MigrationDataDirs {
         serving: Option<ServerProgram>,
     ) -> Result<()> {
         if serving == Some(target) {
-            return Err(CommandFailure::new(
-                exit::CHECK_FAILED,
-                format!(
-                    "{} is already serving on this host; to keep {} from starting, run zkctl \
+            return refuse(format!(
+                "{} is already serving on this host; to keep {} from starting, run zkctl \
                      migrate guard",
-                    target.name(),
-                    target.other().name()
-                ),
+                target.name(),
+                target.other().name()
             ));
         }
         if !self.is_ahead(target) {
             return Ok(());
         }
-        let message = format!(
+        refuse(format!(
             "{} already has the newest data; start it without migrating, or move {} away to \
              discard that data",
             target.name(),
             self.dirs(target)[1].display()
-        );
-        Err(CommandFailure::new(exit::CHECK_FAILED, message))
+        ))
     }
 
     /// Returns the warning to print after `target` has failed to start properly, or `None` if it is

@@ -13,6 +13,7 @@ use zk_config::warning_kind::{WarningKind, WarningText};
 use zk_secure::store::NO_TRUST_ATTRIBUTE_WARNING;
 use zk_wire::properties::{PropertiesDocument, is_secret};
 
+use self::SettingDisposition::{Changed, Ignored, Kept, Renamed, Unknown, Unreadable, Unsupported};
 use super::access_check::{RequiredSettings, controls_access};
 use super::behavior_changes;
 use super::discovered_settings::{DiscoveredSettings, is_ignored_in_file, key_of_option};
@@ -59,12 +60,12 @@ impl SettingDisposition {
     /// Returns the label that is shown in the plan.
     pub fn name(self) -> &'static str {
         match self {
-            SettingDisposition::Kept => "kept",
-            SettingDisposition::Renamed => "renamed",
-            SettingDisposition::Changed => "changed",
-            SettingDisposition::Ignored => "ignored",
-            SettingDisposition::Unreadable => "unreadable",
-            SettingDisposition::Unsupported | SettingDisposition::Unknown => "unsupported",
+            Kept => "kept",
+            Renamed => "renamed",
+            Changed => "changed",
+            Ignored => "ignored",
+            Unreadable => "unreadable",
+            Unsupported | Unknown => "unsupported",
         }
     }
 }
@@ -93,7 +94,7 @@ impl PlanRow {
 
     /// Returns the corresponding key in zk-agent's configuration file, if there is one.
     pub fn new_key(&self) -> Option<&str> {
-        if self.disposition == SettingDisposition::Ignored {
+        if self.disposition == Ignored {
             return None;
         }
         match self.key.strip_prefix("-D") {
@@ -104,7 +105,7 @@ impl PlanRow {
 
     /// Returns whether this setting blocks the migration.
     pub fn blocks_migration(&self) -> bool {
-        self.disposition >= SettingDisposition::Unreadable
+        self.disposition >= Unreadable
     }
 }
 
@@ -150,7 +151,7 @@ impl MigrationPlan {
                 row.disposition = disposition;
                 row.remark = remark.to_owned();
             }
-            Some(row) if row.remark == remark || disposition < SettingDisposition::Unreadable => {}
+            Some(row) if row.remark == remark || disposition < Unreadable => {}
             _ => self.rows.push(PlanRow::new(key, "", disposition, remark)),
         }
     }
@@ -168,22 +169,20 @@ impl MigrationPlan {
                     // its own.
                     let reason = "no such file next to zoo.cfg or in its parent directory; use an \
                                   absolute path in zoo.cfg";
-                    (SettingDisposition::Unsupported, None, reason.to_owned())
+                    (Unsupported, None, reason.to_owned())
                 }
                 (DYNAMIC_CONFIG_FILE, Some(DestinationPaths { dynamic: Some(path), .. }))
                 | ("dataLogDir", Some(DestinationPaths { log: Some(path), .. }))
-                | ("dataDir", Some(DestinationPaths { data: path, .. })) => (
-                    SettingDisposition::Renamed,
-                    Some(path.display().to_string()),
-                    path.display().to_string(),
-                ),
+                | ("dataDir", Some(DestinationPaths { data: path, .. })) => {
+                    (Renamed, Some(path.display().to_string()), path.display().to_string())
+                }
                 ("dataLogDir", Some(DestinationPaths { data, .. })) => (
-                    SettingDisposition::Renamed,
+                    Renamed,
                     None,
                     format!("{}: logs are stored with the snapshots", data.display()),
                 ),
                 _ if is_ignored_in_file(key) && discovered.property(key).is_some() => {
-                    (SettingDisposition::Ignored, None, format!("ZooKeeper reads -D{key} instead"))
+                    (Ignored, None, format!("ZooKeeper reads -D{key} instead"))
                 }
                 _ if is_ignored_in_file(key)
                     && controls_access(key)
@@ -193,16 +192,14 @@ impl MigrationPlan {
                     let reason = "ZooKeeper ignores this key, but zk-agent would apply it, which \
                                   changes which clients have access; remove the key, and add it \
                                   again after the migration";
-                    (SettingDisposition::Unsupported, None, reason.to_owned())
+                    (Unsupported, None, reason.to_owned())
                 }
                 _ if is_ignored_in_file(key) => {
                     let message = "zk-agent applies this key, but ZooKeeper ignores it in zoo.cfg";
-                    (SettingDisposition::Changed, Some(resolved), message.to_owned())
+                    (Changed, Some(resolved), message.to_owned())
                 }
-                _ if resolved != value => {
-                    (SettingDisposition::Renamed, Some(resolved.clone()), resolved)
-                }
-                _ => (SettingDisposition::Kept, Some(resolved), String::new()),
+                _ if resolved != value => (Renamed, Some(resolved.clone()), resolved),
+                _ => (Kept, Some(resolved), String::new()),
             };
 
             let is_repeated =
@@ -229,30 +226,27 @@ impl MigrationPlan {
                     let reason = "Java uses this option for access control, and zk-agent has no \
                                   equivalent key; configure the same restriction in zoo.cfg or \
                                   krb5.conf, then add --options-taken";
-                    (SettingDisposition::Unknown, reason.to_owned())
+                    (Unknown, reason.to_owned())
                 }
                 (None, _) if name.starts_with("zookeeper.") => {
-                    (SettingDisposition::Ignored, "ZooKeeper does not read this option".to_owned())
+                    (Ignored, "ZooKeeper does not read this option".to_owned())
                 }
-                (None, _) => (SettingDisposition::Ignored, JVM_ONLY_REMARK.to_owned()),
-                (Some(key), _) if is_logging(&key) => {
-                    (SettingDisposition::Ignored, JVM_ONLY_REMARK.to_owned())
-                }
+                (None, _) => (Ignored, JVM_ONLY_REMARK.to_owned()),
+                (Some(key), _) if is_logging(&key) => (Ignored, JVM_ONLY_REMARK.to_owned()),
                 (Some(key), _) if self.file.entries().any(|(existing, _)| existing == key) => {
-                    (SettingDisposition::Ignored, format!("zoo.cfg sets {key}"))
+                    (Ignored, format!("zoo.cfg sets {key}"))
                 }
                 (Some(_), true) => {
                     let option = format!("-D{name}={value}");
-                    (SettingDisposition::Unknown, discovered.scripts.describe_unknown(&option))
+                    (Unknown, discovered.scripts.describe_unknown(&option))
                 }
                 (Some(key), false) => {
                     self.file.set(key, &discovered.resolve_path(key, value));
-                    (SettingDisposition::Renamed, format!("{key} in zoo.cfg"))
+                    (Renamed, format!("{key} in zoo.cfg"))
                 }
             };
             // Hide the values of unknown properties, because a JAAS file may use them as passwords.
-            let is_known =
-                key_of_option(name).is_some() || disposition != SettingDisposition::Ignored;
+            let is_known = key_of_option(name).is_some() || disposition != Ignored;
             let shown = if is_known { value.replace(UNKNOWN, "?") } else { String::new() };
             self.rows.push(PlanRow::new(&format!("-D{name}"), &shown, disposition, remark));
         }
@@ -268,9 +262,9 @@ impl MigrationPlan {
             let may_set = !option.starts_with('-') || option.starts_with("-D");
             if may_set && option.contains(UNKNOWN) || option_file(option).is_some() {
                 let remark = discovered.scripts.describe_unknown(option);
-                self.rows.push(PlanRow::new(key, "", SettingDisposition::Unknown, remark));
+                self.rows.push(PlanRow::new(key, "", Unknown, remark));
             } else {
-                self.rows.push(PlanRow::new(key, "", SettingDisposition::Ignored, JVM_ONLY_REMARK));
+                self.rows.push(PlanRow::new(key, "", Ignored, JVM_ONLY_REMARK));
             }
         }
     }
@@ -289,12 +283,7 @@ impl MigrationPlan {
             };
             let entries = zk_wire::properties::parse_bytes(&file.bytes()).unwrap_or_default();
             let Some(entry) = entries.into_iter().find(|entry| entry.line == line_number) else {
-                self.rows.push(PlanRow::new(
-                    "zoo.cfg",
-                    "",
-                    SettingDisposition::Unsupported,
-                    reason,
-                ));
+                self.rows.push(PlanRow::new("zoo.cfg", "", Unsupported, reason));
                 return Ok(Vec::new());
             };
 
@@ -303,12 +292,12 @@ impl MigrationPlan {
             if self.rows.iter().any(is_option) && !controls_access(&entry.key) {
                 self.mark(
                     &entry.key,
-                    SettingDisposition::Unknown,
+                    Unknown,
                     &format!("{reason}, or add --options-taken to drop it"),
                 );
                 self.file.remove(|key| key == entry.key);
             } else {
-                self.mark(&entry.key, SettingDisposition::Unsupported, &reason);
+                self.mark(&entry.key, Unsupported, &reason);
             }
             file.remove(|key| key == entry.key);
         }
@@ -317,17 +306,13 @@ impl MigrationPlan {
     fn add_warning(&mut self, key: &str, kind: WarningKind, text: &str) {
         if text.ends_with(NO_TRUST_ATTRIBUTE_WARNING) {
             // Warnings about the trust store are reported under the key store's key.
-            self.mark(
-                &key.replace("keyStore", "trustStore"),
-                SettingDisposition::Unsupported,
-                text,
-            );
+            self.mark(&key.replace("keyStore", "trustStore"), Unsupported, text);
         } else if kind == WarningKind::FailsOnHost
             || kind == WarningKind::NotImplemented && controls_access(key)
         {
-            self.mark(key, SettingDisposition::Unsupported, text);
+            self.mark(key, Unsupported, text);
         } else if matches!(kind, WarningKind::Unused | WarningKind::NotImplemented) {
-            self.mark(key, SettingDisposition::Ignored, text);
+            self.mark(key, Ignored, text);
             // Java's security keys are always compared, because their files determine client
             // identities.
             if !key.starts_with("java.security.") {
@@ -337,7 +322,7 @@ impl MigrationPlan {
             || key.ends_with("enabledProtocols")
             || key == REQUEST_LIMIT
         {
-            self.mark(key, SettingDisposition::Changed, text);
+            self.mark(key, Changed, text);
         } else if let Some(row) = self.rows.iter().find(|row| row.new_key() == Some(key)) {
             self.mark(key, row.disposition, text);
         }
@@ -370,7 +355,7 @@ pub fn plan(
     {
         let log = log.display().to_string();
         plan.file.set("dataLogDir", &log);
-        plan.mark("dataLogDir", SettingDisposition::Renamed, &log);
+        plan.mark("dataLogDir", Renamed, &log);
     }
     plan.add_options(discovered);
     let mut old = discovered.effective_settings(ServerProgram::ZooKeeper);
@@ -379,7 +364,7 @@ pub fn plan(
         old.insert(ADMIN_SWITCH.to_owned(), "false".to_owned());
         plan.file.set(ADMIN_SWITCH, "false");
         let remark = "false, because ZooKeeper's admin port is closed";
-        plan.mark(ADMIN_SWITCH, SettingDisposition::Renamed, remark);
+        plan.mark(ADMIN_SWITCH, Renamed, remark);
     }
     for (key, WarningText { kind, text }) in plan.drop_refused(check)? {
         plan.add_warning(&key, kind, &text);
@@ -387,7 +372,7 @@ pub fn plan(
     for (key, message) in behavior_changes::for_settings(&old, &discovered.release) {
         // zk-agent's default does not apply if the file has a value that ZooKeeper has ignored.
         if !is_ignored_in_file(key) || plan.file.value(key).is_none() {
-            plan.mark(key, SettingDisposition::Changed, message);
+            plan.mark(key, Changed, message);
         }
     }
     Ok(plan)

@@ -47,11 +47,8 @@ impl ServerProcess {
         let by_socket = servers.iter().find(|process| process.owns_any_socket(&sockets));
         // Search backward, because a wrapper such as sudo has the same arguments and is listed
         // before its child.
-        let by_file = || {
-            servers
-                .iter()
-                .rfind(|process| process.conf().is_some_and(|path| is_same_file(&path, conf)))
-        };
+        let is_conf = |path: PathBuf| is_same_file(&path, conf);
+        let by_file = || servers.iter().rfind(|process| process.conf().is_some_and(is_conf));
         by_socket.or_else(by_file).map(CandidateProcess::read).transpose()
     }
 
@@ -141,11 +138,8 @@ impl CandidateProcess {
 
     fn owns_any_socket(&self, sockets: &BTreeSet<PathBuf>) -> bool {
         let open = std::fs::read_dir(format!("/proc/{}/fd", self.pid)).into_iter().flatten();
-        !sockets.is_empty()
-            && open
-                .flatten()
-                .flat_map(|entry| entry.path().read_link())
-                .any(|target| sockets.contains(&target))
+        let mut targets = open.flatten().flat_map(|entry| entry.path().read_link());
+        !sockets.is_empty() && targets.any(|target| sockets.contains(&target))
     }
 
     fn conf(&self) -> Option<PathBuf> {
@@ -193,11 +187,8 @@ impl CandidateProcess {
                     [options_in("JDK_JAVA_OPTIONS")?, self.expand_option_files(&self.arguments)?]
                         .concat();
                 let (options, conf) = parse_java_args(&line);
-                (
-                    [options_in("JAVA_TOOL_OPTIONS")?, options, options_in("_JAVA_OPTIONS")?]
-                        .concat(),
-                    conf,
-                )
+                let all = [options_in("JAVA_TOOL_OPTIONS")?, options, options_in("_JAVA_OPTIONS")?];
+                (all.concat(), conf)
             }
         };
 

@@ -191,5 +191,5 @@ fn check_options(
         return Ok(());
     }
     let remedy = "add them to its java.env or to --start, or confirm them with --options-taken";
-    Err(CommandFailure::new(exit::CHECK_FAILED, format!("{message}; {remedy}")))
+    refuse(format!("{message}; {remedy}"))
 }

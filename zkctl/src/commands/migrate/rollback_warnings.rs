@@ -1,6 +1,6 @@
 //! Warns before a rollback about the features of zk-agent that ZooKeeper would lack.
 
-use super::discovered_settings::DiscoveredSettings;
+use super::discovered_settings::{DiscoveredSettings, is_on};
 use super::fips;
 use super::newest_data::ServerProgram;
 
@@ -20,8 +20,7 @@ pub fn print(agent: &DiscoveredSettings, zookeeper: &DiscoveredSettings, start_c
 /// the setting does not show which features ClickHouse uses.
 fn keeper_warning(agent: &DiscoveredSettings) -> Option<&'static str> {
     let settings = agent.effective_settings(ServerProgram::ZkAgent);
-    let value = settings.get("agent.keeperFeatures")?;
-    value.eq_ignore_ascii_case("true").then_some(KEEPER_WARNING)
+    is_on(&settings, "agent.keeperFeatures").then_some(KEEPER_WARNING)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::undo::UndoStack;
 use crate::base::failure::Result;
 use crate::base::host::{self, run_checked};
 
@@ -169,6 +170,14 @@ pub fn set_drop_in(path: &Path, text: Option<&str>) -> Result<()> {
         None => return Ok(()),
     }
     systemctl(&["daemon-reload"])
+}
+
+/// Writes or removes a drop-in like [`set_drop_in`], and records how to undo that.
+pub fn replace_drop_in(path: PathBuf, text: Option<&str>, undo: &mut UndoStack) -> Result<()> {
+    let previous = host::read(&path).ok();
+    set_drop_in(&path, text)?;
+    undo.push(move || set_drop_in(&path, previous.as_deref()));
+    Ok(())
 }
 
 /// Returns the system service in the contents of `/proc/PID/cgroup`.

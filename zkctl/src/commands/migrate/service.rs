@@ -8,7 +8,7 @@ use super::newest_data::ServerProgram;
 use super::running_units::{self, DependentUnit, LoadedUnit, drop_in_path, set_drop_in, systemctl};
 use super::systemd_units::SystemdUnit;
 use super::undo::UndoStack;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{Result, fail, refuse};
 use crate::base::host::{self, run_checked};
 
 pub const AGENT_UNIT: &str = "zk-agent.service";
@@ -84,13 +84,12 @@ impl ServerService {
         if self.unit.is_some() || self.command.is_some() {
             return Ok(());
         }
-        let message = format!(
+        refuse(format!(
             "no systemd unit was found that runs only {}; specify a command with {option}, as in {option} \
              'systemctl {} NAME'",
             self.program.name(),
             option.trim_start_matches('-')
-        );
-        Err(CommandFailure::new(exit::CHECK_FAILED, message))
+        ))
     }
 
     /// Returns other software's units that depend on this server.
@@ -111,13 +110,12 @@ impl ServerService {
         };
         for (unit, named) in [(&one, &other), (&other, &one)] {
             if unit.conflicts_with(named) {
-                let message = format!(
+                return refuse(format!(
                     "an attempt to start the replaced server would stop the current one; remove \
                      Conflicts={} from {} or its drop-in, and run systemctl daemon-reload",
                     named.name,
                     unit.file()
-                );
-                return Err(CommandFailure::new(exit::CHECK_FAILED, message));
+                ));
             }
         }
         Ok(())
@@ -262,7 +260,7 @@ impl ServerService {
             Ok(status) => status.to_string(),
             Err(error) => error.to_string(),
         };
-        Err(CommandFailure::new(exit::FAILED, format!("the {purpose} command failed ({problem})")))
+        fail(format!("the {purpose} command failed ({problem})"))
     }
 }
 
@@ -284,9 +282,8 @@ fn active_dependents(mut dependents: Vec<DependentUnit>) -> BTreeSet<String> {
 fn named_in(command: &str) -> Option<LoadedUnit> {
     // `supervisorctl stop zookeeper` does not refer to a unit, even if one has that name.
     command.find("systemctl")?;
-    SystemdUnit::names_in(command, &["start", "restart", "enable", "stop", "disable"])
-        .iter()
-        .find_map(|name| LoadedUnit::query(name))
+    let verbs = ["start", "restart", "enable", "stop", "disable"];
+    SystemdUnit::names_in(command, &verbs).iter().find_map(|name| LoadedUnit::query(name))
 }
 
 /// Implements [`ServerService::check_dependents`]. `file_of` locates a unit's file.
@@ -313,12 +310,11 @@ fn describe_dependents(
     if changes.is_empty() {
         return Ok(remarks);
     }
-    let message = format!(
+    refuse(format!(
         "other units would stop working without {}; {}, and run systemctl daemon-reload",
         replaced.name(),
         changes.join(", ")
-    );
-    Err(CommandFailure::new(exit::CHECK_FAILED, message))
+    ))
 }
 
 #[cfg(test)]

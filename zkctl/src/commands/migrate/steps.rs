@@ -16,11 +16,11 @@ use super::file_access;
 use super::installation::ServerInstallation;
 use super::newest_data::ServerProgram;
 use super::plan::MigrationPlan;
-use super::running_units::{drop_in_path, is_enabled, set_drop_in, systemctl};
+use super::running_units::{drop_in_path, is_enabled, replace_drop_in, systemctl};
 use super::service::{AGENT_UNIT, BACKUP_TIMER};
 use super::undo::UndoStack;
 use crate::base::durable_file::{create_dirs, sync_directory};
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, fail};
 use crate::base::host::{self, file_failure, find_agent, run_checked, with_suffix};
 use crate::base::service_directories::{self, DROP_IN_NAME};
 use crate::session::context::CommandContext;
@@ -73,10 +73,8 @@ pub fn move_data_aside(
     let failed = with_suffix(&aside, ".failed");
     let has_moved = move_contents(dir, &aside, program)?;
     if has_moved {
-        print_progress(
-            ctx,
-            &format!("moved the files in {} to {}", dir.display(), aside.display()),
-        );
+        let (from, to) = (dir.display(), aside.display());
+        print_progress(ctx, &format!("moved the files in {from} to {to}"));
     }
     let dir = dir.to_owned();
     undo.push(move || {
@@ -161,11 +159,10 @@ fn copy_owner(tree: &Path, reference: &Path) -> Result<()> {
 /// Builds the error for a zk-agent command that did not report a zxid. Without that zxid, lost
 /// transactions could go unnoticed.
 fn missing_zxid(command: &str) -> CommandFailure {
-    let message = format!(
+    CommandFailure::failed(format!(
         "zk-agent {command} did not report the newest zxid; install the same version of zk-agent \
          and zkctl"
-    );
-    CommandFailure::new(exit::FAILED, message)
+    ))
 }
 
 /// Writes zk-agent's configuration, and gives the packaged service access to its directories.
@@ -222,14 +219,11 @@ fn write_drop_in(
     undo: &mut UndoStack,
 ) -> Result<()> {
     let path = drop_in_path(AGENT_UNIT, DROP_IN_NAME);
-    let previous = host::read(&path).ok();
     let text = (!directories.is_empty()).then(|| service_directories::drop_in(directories));
     if text.is_some() {
         print_progress(ctx, &format!("writing {}", path.display()));
     }
-    set_drop_in(&path, text.as_deref())?;
-    undo.push(move || set_drop_in(&path, previous.as_deref()));
-    Ok(())
+    replace_drop_in(path, text.as_deref(), undo)
 }
 
 /// Copies snapshots and logs, and runs `zk-agent verify` on the copy. Returns its newest zxid.
@@ -344,7 +338,7 @@ pub fn install_export(
         .map_err(|error| file_failure(data, &error))?;
     let exported = host::run(export.arg(work.path()))?;
     if exported.code != 0 {
-        return Err(CommandFailure::new(exit::FAILED, format!("export: {}", exported.stderr)));
+        return fail(format!("export: {}", exported.stderr));
     }
     // Warnings about uncommitted transactions and TTLs are printed in every output format.
     if !exported.stderr.is_empty() {
@@ -390,10 +384,8 @@ pub fn back_up(ctx: &CommandContext<'_>, config: &Path, data_dir: &Path, is_pack
         })
     };
     if is_packaged && !is_enabled(BACKUP_TIMER) {
-        print_progress(
-            ctx,
-            &format!("for a daily backup, run: systemctl enable --now {BACKUP_TIMER}"),
-        );
+        let command = format!("systemctl enable --now {BACKUP_TIMER}");
+        print_progress(ctx, &format!("for a daily backup, run: {command}"));
     }
     if let Err(failure) = result {
         eprintln!(
@@ -405,6 +397,7 @@ pub fn back_up(ctx: &CommandContext<'_>, config: &Path, data_dir: &Path, is_pack
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::failure::exit;
 
     #[test]
     fn an_export_is_undone_also_in_a_separate_log_directory() {

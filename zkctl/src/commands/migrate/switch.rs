@@ -16,7 +16,7 @@ use super::newest_data::{MigrationDataDirs, ServerProgram};
 use super::service::ServerService;
 use super::steps::print_progress;
 use super::undo::UndoStack;
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, exit, fail, fail_with, refuse};
 use crate::base::host::{self, wait_for};
 use crate::session::context::CommandContext;
 use crate::session::four_letter::connect;
@@ -85,10 +85,8 @@ impl<'a> ServerSwitch<'a> {
         self.new.check_is_known("--start")?;
         self.old.check_no_conflict(&self.new)?;
         if let Some(unit) = &self.old.unit {
-            eprintln!(
-                "zkctl: {} runs as {unit}, which will not start again",
-                self.old.program.name()
-            );
+            let name = self.old.program.name();
+            eprintln!("zkctl: {name} runs as {unit}, which will not start again");
         }
         for remark in self.old.check_dependents()? {
             eprintln!("zkctl: {remark}");
@@ -267,12 +265,11 @@ impl<'a> ServerSwitch<'a> {
             return Err(with_log(CommandFailure::new(exit::TIMEOUT, message)));
         };
         if status.program != target {
-            let message = format!(
+            return fail(format!(
                 "{} is serving at {address}, not {}; check --stop and --start",
                 status.program.name(),
                 target.name()
-            );
-            return Err(CommandFailure::new(exit::FAILED, message));
+            ));
         }
         self.check_access(baseline)?;
         let znodes = status.znodes.map(|count| format!(", {count} znodes")).unwrap_or_default();
@@ -326,7 +323,7 @@ impl<'a> ServerSwitch<'a> {
         if wait_for(self.step_timeout, || !self.is_port_open()) {
             return Ok(());
         }
-        Err(CommandFailure::new(exit::TIMEOUT, format!("{} did not stop", self.server.address)))
+        fail_with(exit::TIMEOUT, format!("{} did not stop", self.server.address))
     }
 
     /// Returns the last error that the new server's unit has logged since a given time.
@@ -361,11 +358,10 @@ fn check_no_data_lost(
     }
     let new = after.program.name();
     let old = after.program.other().name();
-    let message = format!(
+    fail(format!(
         "migrate: {old} has the newest data, up to zxid {old_zxid}, but {new} has transactions \
          only up to {new_zxid}; stop {new} now, and check which dataDir it was started with"
-    );
-    Err(CommandFailure::new(exit::FAILED, message))
+    ))
 }
 
 #[cfg(test)]

@@ -215,11 +215,8 @@ impl SystemdUnit {
         let Some(command) = self.values("ExecStart").last() else { return environment };
         let mut arguments = self.arguments(command, variables)?;
         let program = self.words(command)?.into_iter().take(1);
-        select_script_dir(
-            &Vec::from_iter(program.chain(arguments.clone())),
-            &command.location,
-            variables,
-        );
+        let command_line = Vec::from_iter(program.chain(arguments.clone()));
+        select_script_dir(&command_line, &command.location, variables);
         let may_be_option = |word: &&str| {
             word.starts_with(UNKNOWN) || word.contains("-D") || option_file(word).is_some()
         };

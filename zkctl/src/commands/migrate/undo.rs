@@ -39,9 +39,7 @@ impl UndoStack {
                 format!("the changes could not be reverted: {cleanup_failure}")
             }
         };
-        CommandFailure::new(
-            failure.exit_code,
-            format!("migrate: {failure}; {} has the newest data; {outcome}", old.name()),
-        )
+        let message = format!("migrate: {failure}; {} has the newest data; {outcome}", old.name());
+        CommandFailure::new(failure.exit_code, message)
     }
 }

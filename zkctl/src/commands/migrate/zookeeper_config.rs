@@ -20,16 +20,16 @@ use zk_wire::properties::{PropertiesDocument, is_secret};
 use super::access_check::{RequiredSettings, controls_access, format_setting, have_same_contents};
 use super::active_membership;
 use super::discovered_settings::{
-    DiscoveredSettings, ResolvedSettings, is_ignored_in_file, names_a_file, path_of,
+    DiscoveredSettings, ResolvedSettings, is_ignored_in_file, is_on, names_a_file, path_of,
 };
 use super::installation::ServerInstallation;
 use super::newest_data::ServerProgram;
-use super::running_units::{drop_in_path, set_drop_in};
+use super::running_units::{drop_in_path, replace_drop_in};
 use super::steps::replace_file;
 use super::undo::UndoStack;
 use super::zookeeper_logins::{self, JaasForUsers};
 use crate::base::durable_file::{FileAccess, IfExists, write_file};
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{Result, refuse};
 use crate::base::host::{self, file_failure};
 
 /// The settings that do not control access, but that clients or other members rely on.
@@ -95,10 +95,6 @@ fn may_be_extra(key: &str) -> bool {
     SHARED_KEYS.contains(&key)
         || key.starts_with("authProvider.")
         || key.ends_with("ostnameVerification")
-}
-
-fn is_on(settings: &ResolvedSettings, key: &str) -> bool {
-    settings.get(key).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
 impl<'a> ZooKeeperConfig<'a> {
@@ -273,12 +269,11 @@ impl<'a> ZooKeeperConfig<'a> {
             Some(location) => format!("{key} ({location})"),
             None => key.clone(),
         };
-        let message = format!(
+        refuse(format!(
             "ZooKeeper would not admit the same clients as zk-agent; remove the Java options that \
              set {}",
             Vec::from_iter(extra.iter().map(locate)).join(", ")
-        );
-        Err(CommandFailure::new(exit::CHECK_FAILED, message))
+        ))
     }
 
     /// Returns the Java options that ZooKeeper lacks, as they appear on a command line.
@@ -354,11 +349,7 @@ impl<'a> ZooKeeperConfig<'a> {
         let value = words.join(" ").replace('\\', "\\\\").replace('"', "\\\"").replace('%', "%%");
         let text = format!("[Service]\nEnvironment=\"{OPTIONS_VARIABLE}={value}\"\n");
 
-        let path = drop_in_path(unit, OPTIONS_DROP_IN);
-        let previous = host::read(&path).ok();
-        set_drop_in(&path, Some(&text))?;
-        undo.push(move || set_drop_in(&path, previous.as_deref()));
-        Ok(())
+        replace_drop_in(drop_in_path(unit, OPTIONS_DROP_IN), Some(&text), undo)
     }
 }
 
