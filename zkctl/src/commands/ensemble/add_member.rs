@@ -37,6 +37,9 @@ const SHARED_FILES: [&str; 5] =
     [TRUST_STORE, CRL_FILE, SASL_USERS, "passwordPath", "java.security.auth.login.config"];
 const MANUAL_REMEDY: &str = "prepare the host yourself, and run zkctl cluster join there";
 
+/// The endings of the keys whose values are addresses to listen on.
+const ADDRESS_KEY_ENDINGS: [&str; 3] = ["PortAddress", ".serverAddress", ".httpHost"];
+
 /// Adds the host, and writes the new membership to every member's configuration file.
 pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     let name = &args.host;
@@ -57,7 +60,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     listed.retain(|member| !member.is_on(name) && Some(member.id) != args.replace);
     let others = members::reach(job, listed)?;
     let serving = others.iter().filter(|member| member.listed.is_serving);
-    let Some(model) = serving.max_by_key(|member| member.listed.is_leader) else {
+    let Some(model) = serving.clone().max_by_key(|member| member.listed.is_leader) else {
         return refuse("no other member is serving; see zkctl cluster status");
     };
     let mut conf = members::read_host(job, name)?;
@@ -73,10 +76,8 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
     })?;
     job.step(name, "join the ensemble, and start the timers", |job| {
         // A leader may refuse sessions.
-        let contact = others
-            .iter()
-            .filter(|member| member.listed.is_serving)
-            .max_by_key(|member| (!member.listed.is_leader, member.listed.is_voter));
+        let contact =
+            serving.max_by_key(|member| (!member.listed.is_leader, member.listed.is_voter));
         join(job, args, model, contact.unwrap_or(model), &conf.remote)?;
         members::wait_until_synced(job, &conf.remote)?;
         copy_standalone_setting(model, &conf)?;
@@ -88,7 +89,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
         members::save_membership(job, remote)?;
     }
     let uses_tls = job.ctx.target.tls().is_some();
-    let address = join_host_port(name, &model.client_port(uses_tls).to_string());
+    let address = join_host_port(name, model.client_port(uses_tls));
     saved_context::follow_membership(job, Some(&address), &replaced, &address)?;
     let mut hosts: Vec<&str> = others.iter().map(ManagedMember::name).collect();
     let own_id = own_entry.as_ref().map_or(i64::MAX, |member| member.id);
@@ -248,10 +249,8 @@ fn issue_certificate(
     let authority = CertificateAuthority::open(dir)?;
     let key_store_count = stores::paths(&model.conf, KEY_STORE).len();
     if stores::certificates(model, &[authority.info()])?.len() < key_store_count {
-        return refuse(format!(
-            "{} has a certificate from another CA; {MANUAL_REMEDY}",
-            model.name()
-        ));
+        let name = model.name();
+        return refuse(format!("{name} has a certificate from another CA; {MANUAL_REMEDY}"));
     }
     let mut subject = host_subject(dir, &args.host)?;
     if let Ok(previous) = authority::read(&authority.file_of(&subject.name)) {
@@ -264,15 +263,11 @@ fn issue_certificate(
     let mut record = IssuedRecord::merged(dir, others)?;
 
     revocation::merge_lists(job, &authority, others)?;
-    job.step(
-        &dir.display().to_string(),
-        &format!("issue a certificate for {}", args.host),
-        |_| {
-            let days = record.days(&authority, &subject.name, args.issuer.days);
-            // A replacement must not get the key that is still on the failed host's disk.
-            authority.issue(&subject, days, true).map(drop)
-        },
-    )?;
+    job.step(dir.display(), &format!("issue a certificate for {}", args.host), |_| {
+        let days = record.days(&authority, &subject.name, args.issuer.days);
+        // A replacement must not get the key that is still on the failed host's disk.
+        authority.issue(&subject, days, true).map(drop)
+    })?;
     record.publish(job, dir, others)?;
     Ok(record)
 }
@@ -323,9 +318,7 @@ fn adapted_settings(model: &ManagedMember, host: &str, key_store: &str) -> Prope
     let mut adapted = settings.clone();
     for (key, _) in settings.entries() {
         let Some(value) = settings.value(key) else { continue };
-        let is_address = ["PortAddress", ".serverAddress", ".httpHost"]
-            .iter()
-            .any(|ending| key.ends_with(ending));
+        let is_address = ADDRESS_KEY_ENDINGS.iter().any(|ending| key.ends_with(ending));
         if key.ends_with(KEY_STORE) {
             adapted.set(key, key_store);
         } else if is_address && is_host_specific(value) {

@@ -108,7 +108,7 @@ pub fn sessions_after_closing(
     sessions
 }
 
-fn list_sessions(member: &ManagedMember) -> Result<Vec<Value>> {
+pub fn list_sessions(member: &ManagedMember) -> Result<Vec<Value>> {
     query(member.remote(), &zkctl(&["sessions"]), |rows| rows.as_array().cloned())
 }
 

@@ -121,11 +121,8 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<(
         } else {
             authority.issue_unless_valid(&subject, days)?;
         }
-        write_settings(
-            &settings_dir,
-            &settings,
-            &known_servers(authority.dir(), &servers, &members),
-        )
+        let known = known_servers(authority.dir(), &servers, &members);
+        write_settings(&settings_dir, &settings, &known)
     })?;
     record.publish(job, authority.dir(), &members)?;
     let reminder =
@@ -345,13 +342,7 @@ fn check_name(member: &ManagedMember, name: &str) -> Result<()> {
 
 /// Sets a quota that the application cannot change.
 fn set_quota(session: &ClientSession, path: &str, args: &AddApplicationArgs) -> Result<()> {
-    let mut limits = QuotaRecord::none();
-    if let Some(count) = args.hard_count {
-        limits.set_count_hard(count.into());
-    }
-    if let Some(bytes) = args.hard_bytes {
-        limits.set_bytes_hard(bytes);
-    }
+    let limits = QuotaRecord::hard(args.hard_count, args.hard_bytes);
     for warning in quota::set_limits(session, path, &limits)? {
         print_notice(&warning);
     }

@@ -12,6 +12,7 @@ use crate::base::failure::{Result, refuse};
 use crate::ensemble::remote_config::RemoteConfig;
 
 /// The merged record of some members.
+#[derive(Default)]
 pub struct ApplicationRecord<'a> {
     pub paths: ApplicationPaths,
     /// Each member with the contents of its file, which are empty if it has none.
@@ -20,16 +21,13 @@ pub struct ApplicationRecord<'a> {
 
 impl<'a> ApplicationRecord<'a> {
     pub fn merged(members: &'a [ManagedMember]) -> Result<ApplicationRecord<'a>> {
-        let mut record =
-            ApplicationRecord { paths: ApplicationPaths::default(), files: Vec::new() };
+        let mut record = ApplicationRecord::default();
         for member in members {
             let path = member.conf.sibling_path(FILE_NAME);
             let bytes = member.remote().read_file(&path)?;
             for number in record.paths.merge(&bytes) {
-                checks::warn(
-                    member.name(),
-                    &format!("skipping the damaged line {number} of {path}"),
-                );
+                let warning = format!("skipping the damaged line {number} of {path}");
+                checks::warn(member.name(), &warning);
             }
             record.files.push((member, bytes));
         }

@@ -60,6 +60,18 @@ pub fn recorded_clients(record: &IssuedRecord, revoked: &CrlFile) -> Vec<Certifi
     valid.map(IssuedCertificate::subject).collect()
 }
 
+/// Adds the subjects whose names are not in the list yet.
+pub fn add_subjects(
+    subjects: &mut Vec<CertificateSubject>,
+    more: impl IntoIterator<Item = CertificateSubject>,
+) {
+    for subject in more {
+        if !subjects.iter().any(|known| known.name == subject.name) {
+            subjects.push(subject);
+        }
+    }
+}
+
 /// Replaces one of a member's certificates with the CA's current certificate for the same name.
 pub fn install(
     member: &ManagedMember,
@@ -90,11 +102,7 @@ pub fn renew(job: &mut EnsembleJob<'_, '_>, args: &RenewEverywhereArgs) -> Resul
         recorded = record.newest_of_clients().map(IssuedCertificate::subject).collect();
     }
     // Another copy of the directory may have issued a client's certificate.
-    for client in recorded {
-        if !subjects.iter().any(|known| known.name == client.name) {
-            subjects.push(client);
-        }
-    }
+    add_subjects(&mut subjects, recorded);
     let mut installations = Vec::new();
     for member in members {
         for installed in stores::certificates(member, &[authority.info()])? {
@@ -104,9 +112,7 @@ pub fn renew(job: &mut EnsembleJob<'_, '_>, args: &RenewEverywhereArgs) -> Resul
                 stores::check_separate(member)?;
                 installations.push((member, installed));
             }
-            if !subjects.iter().any(|known| known.name == subject.name) {
-                subjects.push(subject);
-            }
+            add_subjects(&mut subjects, [subject]);
         }
     }
     subjects.retain(|subject| is_selected(&subject.name));
@@ -135,7 +141,7 @@ pub fn renew(job: &mut EnsembleJob<'_, '_>, args: &RenewEverywhereArgs) -> Resul
 
     if !subjects.is_empty() {
         let names: Vec<_> = subjects.iter().map(|subject| subject.name.as_str()).collect();
-        job.step(&dir.display().to_string(), &format!("renew {}", names.join(", ")), |_| {
+        job.step(dir.display(), &format!("renew {}", names.join(", ")), |_| {
             subjects.iter().try_for_each(|subject| {
                 let days = record.days(&authority, &subject.name, args.issuer.days);
                 authority.issue(subject, days, true).map(drop)

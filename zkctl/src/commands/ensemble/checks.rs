@@ -39,8 +39,7 @@ pub fn resolve_names(remote: &RemoteHost, names: &[&str]) -> Result<Vec<IpAddr>>
         "for h in {}; do getent ahosts \"$h\" | head -n 1 | grep . || echo; done",
         command_line(names)
     );
-    let output = remote.run(&script, b"")?;
-    let output = String::from_utf8_lossy(&output);
+    let output = remote.output(&script)?;
     let mut addresses = Vec::new();
     for (name, line) in names.iter().zip(output.lines()) {
         let resolved = line.split([' ', '%']).next().unwrap_or_default();
@@ -58,7 +57,7 @@ pub fn resolve_names(remote: &RemoteHost, names: &[&str]) -> Result<Vec<IpAddr>>
 
 /// Fails if this host has no route to a server's port. The port may still be closed.
 pub fn check_route_from_here(host: &str, port: u16) -> Result<()> {
-    let address = join_host_port(host, &port.to_string());
+    let address = join_host_port(host, port);
     match connect(&address, Duration::from_secs(ROUTE_TIMEOUT_S)) {
         Err(error) if error.kind() != ErrorKind::ConnectionRefused => refuse(format!(
             "{}; this job needs a direct route to port {port} as well as SSH, so open the port in \
@@ -89,14 +88,14 @@ pub fn check_routes(remote: &RemoteHost, peers: &[&str], ports: &[u16]) -> Resul
         command_line(&peers),
         ports.join(" ")
     );
-    let blocked = remote.run(&script, b"")?;
+    let blocked = remote.output(&script)?;
     if blocked.is_empty() {
         return Ok(());
     }
     refuse(format!(
         "{} cannot reach {}; check the address, and open the port in the firewall",
         remote.name,
-        String::from_utf8_lossy(&blocked).trim()
+        blocked.trim()
     ))
 }
 
@@ -104,7 +103,7 @@ pub fn check_routes(remote: &RemoteHost, peers: &[&str], ports: &[u16]) -> Resul
 pub fn listening_ports(remote: &RemoteHost) -> Result<BTreeMap<u16, bool>> {
     let script = format!("grep -hs ' {TCP_LISTEN} ' /proc/net/tcp /proc/net/tcp6 || true");
     let mut ports = BTreeMap::new();
-    for line in String::from_utf8_lossy(&remote.run(&script, b"")?).lines() {
+    for line in remote.output(&script)?.lines() {
         if let Some((address, port)) =
             line.split_whitespace().nth(1).and_then(|own| own.split_once(':'))
             && let Ok(port) = u16::from_str_radix(port, 16)
@@ -180,9 +179,8 @@ pub fn unreachable_members(remote: &RemoteHost) -> Result<BTreeMap<i64, String>>
     query(remote, &format!("{} || true", zkctl(&["cluster", "status"])), |rows| {
         let faults = rows.as_array()?.iter().filter_map(|row| {
             let remark = row["remark"].as_str()?;
-            remark
-                .starts_with(UNREACHABLE_FROM_PEER)
-                .then_some((row["id"].as_i64()?, remark.to_owned()))
+            let id = row["id"].as_i64()?;
+            remark.starts_with(UNREACHABLE_FROM_PEER).then(|| (id, remark.to_owned()))
         });
         Some(faults.collect())
     })
@@ -191,8 +189,7 @@ pub fn unreachable_members(remote: &RemoteHost) -> Result<BTreeMap<i64, String>>
 /// Returns what `cluster status` warns about on a host.
 fn server_warnings(remote: &RemoteHost) -> Result<BTreeSet<String>> {
     let script = format!("{} 2>&1 > /dev/null || true", zkctl(&["cluster", "status"]));
-    let output = remote.run(&script, b"")?;
-    let output = String::from_utf8_lossy(&output);
+    let output = remote.output(&script)?;
     // The command's own verdict about the members is not one of the server's warnings.
     let lines = output.lines().filter_map(|line| line.strip_prefix("zkctl: "));
     Ok(lines.filter(|line| !line.starts_with("cluster: ")).map(str::to_owned).collect())

@@ -129,7 +129,7 @@ pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Resul
 }
 
 fn tls_address(host: &str) -> String {
-    join_host_port(host, &TLS_PORT.to_string())
+    join_host_port(host, TLS_PORT)
 }
 
 /// Returns whether another program has a quorum or election port on another address of a new host.
@@ -142,7 +142,7 @@ fn shares_peer_port(conf: &RemoteConfig) -> Result<bool> {
     let listening = checks::listening_ports(&conf.remote)?;
     let taken: Vec<_> = PEER_PORTS.iter().filter(|port| listening.contains_key(port)).collect();
     let is_on_own_address = |port: &&u16| {
-        listening[*port] || connect(&join_host_port(name, &port.to_string()), PROBE_TIMEOUT).is_ok()
+        listening[*port] || connect(&join_host_port(name, port), PROBE_TIMEOUT).is_ok()
     };
     if taken.is_empty() || taken.iter().any(is_on_own_address) {
         return Ok(false);

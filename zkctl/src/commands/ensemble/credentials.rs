@@ -29,8 +29,7 @@ pub fn host_subject(dir: &Path, host: &str) -> Result<CertificateSubject> {
 
 /// Returns the subject for a client's certificate from the CA in `dir`.
 pub fn client_subject(dir: &Path, name: &str) -> Result<CertificateSubject> {
-    let name = validate_name(name)?;
-    check_name(dir, CertificateSubject { name, hosts: Vec::new(), is_server: false })
+    check_name(dir, CertificateSubject::client(validate_name(name)?))
 }
 
 /// Fails if a client and a host would share a name, because the client could then act as a member.

@@ -9,7 +9,7 @@ use zk_status::diagnosis::{CertificateFacts, EnsembleFacts, Renewal, diagnose};
 
 use super::checks;
 use super::issued_record::IssuedRecord;
-use super::stores::{self, KEY_STORE, TRUST_STORE};
+use super::stores::{self, KEY_STORE};
 use crate::base::failure::Result;
 use crate::commands::tls::authority::{self, now_s};
 use crate::commands::tls::crl::CrlFile;
@@ -55,10 +55,7 @@ pub fn certificates_in_use(hosts: &[RemoteConfig]) -> Result<Vec<CertificateFact
     }
     let Some((conf, own)) = own else { return Ok(in_use) };
 
-    let mut trusted = Vec::new();
-    for path in stores::paths(conf, TRUST_STORE) {
-        trusted.extend(stores::read_certificates(&conf.remote, &path).unwrap_or_default());
-    }
+    let mut trusted = Vec::from_iter(stores::trust_stores(conf).into_iter().flatten());
     trusted.retain(|ca| ca.subject_der == own.issuer_der);
     if let Some(ca) = trusted.iter().max_by_key(|ca| ca.not_after) {
         in_use.push(facts_of("the CA", ca));

@@ -49,7 +49,7 @@ pub struct IssuedRecord {
 impl IssuedCertificate {
     /// Returns the subject with which a client's certificate can be issued again.
     pub fn subject(&self) -> CertificateSubject {
-        CertificateSubject { name: self.name.clone(), hosts: Vec::new(), is_server: false }
+        CertificateSubject::client(self.name.clone())
     }
 
     fn parse(line: &str) -> Option<IssuedCertificate> {

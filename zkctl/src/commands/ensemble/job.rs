@@ -2,12 +2,13 @@
 //!
 //! Every change must be made in [`EnsembleJob::step`], which a dry run skips.
 
+use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 
 use super::args::JobArgs;
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail, fail_with};
 use crate::base::host::ask_confirmation;
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::output::printer::print_notice;
@@ -56,10 +57,8 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
                 return failure;
             }
             let period = if failure.message.ends_with('?') { "" } else { "." };
-            CommandFailure {
-                message: format!("{failure}{period} {}", job.describe_changes()),
-                ..failure
-            }
+            let message = format!("{failure}{period} {}", job.describe_changes());
+            CommandFailure { message, ..failure }
         })
     }
 
@@ -79,20 +78,21 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
     /// Announces a change to `target`, and makes it unless this is a dry run.
     pub fn step(
         &mut self,
-        target: &str,
+        target: impl Display,
         description: &str,
         change: impl FnOnce(&mut Self) -> Result<()>,
     ) -> Result<()> {
+        let target = target.to_string();
         self.ctx.check_interrupt()?;
-        self.report(target, description)?;
+        self.report(&target, description)?;
         if self.args.dry_run {
             return Ok(());
         }
-        self.unfinished = Some(target.to_owned());
+        self.unfinished = Some(target.clone());
         change(self)?;
         self.unfinished = None;
-        if !self.changed.iter().any(|changed| changed == target) {
-            self.changed.push(target.to_owned());
+        if !self.changed.contains(&target) {
+            self.changed.push(target);
         }
         Ok(())
     }
@@ -135,8 +135,7 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
         if self.left.is_empty() {
             return Ok(());
         }
-        let message = format!("the job is incomplete: {}", self.left.join("; "));
-        Err(CommandFailure::new(exit::FAILED, message))
+        fail(format!("the job is incomplete: {}", self.left.join("; ")))
     }
 
     /// Prints the result of the job. Fails if any work is left.
@@ -145,10 +144,8 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
         let dry_run = self.args.dry_run;
         let summary = if dry_run { "This was a dry run, so nothing was changed." } else { summary };
         if self.ctx.printer.is_json() {
-            return self
-                .ctx
-                .printer
-                .value(&json!({ "event": "done", "dry_run": dry_run, "summary": summary }));
+            let event = json!({ "event": "done", "dry_run": dry_run, "summary": summary });
+            return self.ctx.printer.value(&event);
         }
         self.ctx.printer.line(summary)
     }
@@ -162,7 +159,7 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
         if ask_confirmation(&format!("Warning: {consequence}. Continue?"))? {
             return Ok(());
         }
-        Err(CommandFailure::new(exit::UNCONFIRMED, format!("{consequence}; add --yes to confirm")))
+        fail_with(exit::UNCONFIRMED, format!("{consequence}; add --yes to confirm"))
     }
 
     /// Repeats `attempt` until it succeeds. Returns its last error once `--wait` has passed.

@@ -16,7 +16,7 @@ use zk_wire::ensemble::Ensemble;
 use zk_wire::properties::PropertiesDocument;
 
 use super::job::EnsembleJob;
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, refuse};
 use crate::base::quoting::sh_quoted;
 use crate::base::zoo_cfg::{self, DYNAMIC_CONFIG_FILE, SERVICE_CONFIG};
 use crate::ensemble::client_addresses::join_host_port;
@@ -125,7 +125,7 @@ impl ManagedMember {
 
     /// Returns the address for clients that use TLS, or for clients that do not.
     pub fn client_address(&self, uses_tls: bool) -> String {
-        join_host_port(self.name(), &self.client_port(uses_tls).to_string())
+        join_host_port(self.name(), self.client_port(uses_tls))
     }
 
     pub fn client_port(&self, uses_tls: bool) -> u16 {
@@ -199,9 +199,10 @@ pub fn query<T>(
     interpret: impl FnOnce(Value) -> Option<T>,
 ) -> Result<T> {
     serde_json::from_slice(&remote.run(script, b"")?).ok().and_then(interpret).ok_or_else(|| {
-        let message =
-            format!("{}: unexpected output from {script}; upgrade the packages", remote.name);
-        CommandFailure::new(exit::FAILED, message)
+        let name = &remote.name;
+        CommandFailure::failed(format!(
+            "{name}: unexpected output from {script}; upgrade the packages"
+        ))
     })
 }
 

@@ -51,6 +51,11 @@ pub fn create_directory_script(directory: &str) -> String {
     format!("install -d -o zk-agent -g zk-agent -m 750 {}", sh_quoted(directory))
 }
 
+/// Returns a script that sets the data of a stopped server aside.
+pub fn set_aside_script(conf: &RemoteConfig) -> String {
+    command_line(&["zk-agent", "set-aside", "--config", &conf.path])
+}
+
 /// Fails if ZooKeeper is the host's server, because only a migration carries its data over.
 pub fn check_not_zookeeper(conf: &RemoteConfig) -> Result<()> {
     let is_member = has_membership(&conf.document);
@@ -58,7 +63,7 @@ pub fn check_not_zookeeper(conf: &RemoteConfig) -> Result<()> {
     if is_member {
         script = format!("systemctl is-active --quiet zk-agent && exit; {script}");
     }
-    let facts = zookeeper_host::facts(&String::from_utf8_lossy(&conf.remote.run(&script, b"")?));
+    let facts = zookeeper_host::facts(&conf.remote.output(&script)?);
     let name = &conf.remote.name;
     let remedy = "to switch it to zk-agent with its data, run zkctl migrate from-zookeeper there";
     if facts.is_running {
@@ -101,9 +106,9 @@ pub fn check(conf: &RemoteConfig, next: &PropertiesDocument) -> Result<()> {
                 "{name}: {directory} does not exist; mount its disk or create it"
             ));
         }
-        let listing = conf.remote.run(&command_line(&["ls", "-A", directory]), b"")?;
+        let listing = conf.remote.output(&command_line(&["ls", "-A", directory]))?;
         // One directory may contain the other, which this loop checks separately.
-        let is_empty = String::from_utf8_lossy(&listing).lines().all(|entry| {
+        let is_empty = listing.lines().all(|entry| {
             let path = Path::new(directory).join(entry);
             entry == "lost+found" || directories.iter().any(|other| Path::new(other) == path)
         });
@@ -144,10 +149,8 @@ pub fn check_ports(
             ));
         }
         let remedy = format!("stop that program, or set {ADMIN_PORT} in {}", conf.path);
-        checks::warn(
-            &conf.remote.name,
-            &format!("{conflict}, so the server will have no admin port; {remedy}"),
-        );
+        let warning = format!("{conflict}, so the server will have no admin port; {remedy}");
+        checks::warn(&conf.remote.name, &warning);
     }
     Ok(())
 }
@@ -228,7 +231,7 @@ pub fn configure(conf: &mut RemoteConfig, next: &PropertiesDocument) -> Result<(
     for directory in directories.iter().map(String::as_str).chain([DEFAULT_DATA_DIR]) {
         script.push(create_directory_script(directory));
     }
-    script.push(command_line(&["zk-agent", "set-aside", "--config", &conf.path]));
+    script.push(set_aside_script(conf));
     let mut drop_in = String::new();
     if !directories.is_empty() {
         drop_in = service_directories::drop_in(&directories);

@@ -3,15 +3,13 @@
 use zk_secure::certificate::CertificateInfo;
 
 use super::members::ManagedMember;
-use super::stores::{self, TRUST_STORE};
+use super::stores::{self};
 use crate::commands::tls::authority;
 
 /// Returns the CAs of zkctl that a member trusts, and that were created after the CA `own`.
 pub fn trusted_by(member: &ManagedMember, own: &CertificateInfo) -> Vec<CertificateInfo> {
     // A rotation cannot change a store that a job cannot read, such as a systemd credential.
-    let trusted = stores::paths(&member.conf, TRUST_STORE)
-        .into_iter()
-        .flat_map(|path| stores::read_certificates(member.remote(), &path).unwrap_or_default());
+    let trusted = stores::trust_stores(&member.conf).into_iter().flatten();
     let newer = trusted.filter(|ca| {
         authority::is_zkctl_ca(&ca.subject)
             && ca.subject_der != own.subject_der

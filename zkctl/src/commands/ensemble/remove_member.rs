@@ -77,11 +77,10 @@ pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &RemoveHostArgs) -> Result<()
     }
 
     for member in &removed {
-        job.step(
-            model.name(),
-            &format!("remove server {} from the membership", member.id),
-            |_| model.remote().execute(&zkctl(&["cluster", "remove", &member.id.to_string()])),
-        )?;
+        let id = member.id.to_string();
+        job.step(model.name(), &format!("remove server {id} from the membership"), |_| {
+            model.remote().execute(&zkctl(&["cluster", "remove", &id]))
+        })?;
     }
     for member in serving.iter().filter(|member| !ansible_role::manages(&member.conf.document)) {
         members::save_membership(job, member.remote())?;

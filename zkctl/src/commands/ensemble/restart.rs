@@ -12,7 +12,7 @@ use super::checks;
 use super::job::EnsembleJob;
 use super::members::{self, ListedMember, ManagedMember, zkctl};
 use super::rolling_change::{ConfiguredServer, RollingChange};
-use crate::base::failure::{CommandFailure, Result, refuse};
+use crate::base::failure::{Result, misuse, refuse};
 use crate::commands::safe_to_stop::CANNOT_REJOIN_FIELD;
 use crate::ensemble::remote_config::RemoteConfig;
 use crate::ensemble::servers::CONFIG_ZNODE;
@@ -55,9 +55,9 @@ impl SettingChanges {
     fn from_args(args: &RestartArgs) -> Result<SettingChanges> {
         let mut changes: Vec<_> = args.unset.iter().map(|key| (key.clone(), None)).collect();
         for setting in &args.set {
-            let (key, value) = setting
-                .split_once('=')
-                .ok_or_else(|| CommandFailure::usage("--set needs the form KEY=VALUE"))?;
+            let Some((key, value)) = setting.split_once('=') else {
+                return misuse("--set needs the form KEY=VALUE");
+            };
             changes.push((key.trim().to_owned(), Some(value.trim().to_owned())));
         }
         for (key, value) in &changes {
@@ -73,7 +73,7 @@ impl SettingChanges {
             } else {
                 continue;
             };
-            return Err(CommandFailure::usage(format!("{key:?} {reason}")));
+            return misuse(format!("{key:?} {reason}"));
         }
         Ok(SettingChanges(changes))
     }
@@ -178,10 +178,8 @@ impl<'a> RollingRestart<'a> {
 
     fn leader(&self, job: &EnsembleJob<'_, '_>) -> Result<ListedMember> {
         let hosts: Vec<_> = self.members.iter().map(|member| member.name().to_owned()).collect();
-        match members::list_from(job, &hosts)?.into_iter().find(|member| member.is_leader) {
-            Some(leader) => Ok(leader),
-            None => refuse("there is no leader"),
-        }
+        let leader = members::list_from(job, &hosts)?.into_iter().find(|member| member.is_leader);
+        leader.map_or_else(|| refuse("there is no leader"), Ok)
     }
 
     /// Waits until a restarted member is in sync and accepts the job's login.

@@ -21,7 +21,7 @@ use super::checks;
 use super::job::EnsembleJob;
 use super::members::{self, ManagedMember, command_line, query};
 use super::new_host::{self, SUMMARY_COMMAND};
-use crate::base::failure::{CommandFailure, Result, refuse};
+use crate::base::failure::{CommandFailure, Result, misuse, refuse};
 use crate::base::quoting::sh_quoted;
 use crate::commands::cluster::{RECOVERY_EPOCH_INCREASE, StoredDataSummary};
 use crate::output::acl_text;
@@ -54,11 +54,8 @@ impl<'a> BackupSource<'a> {
         let mut voters = members.iter().filter(|member| member.listed.is_voter);
         if Path::new(backup).is_file() {
             let member = voters.next().expect("a membership has a voter");
-            return Ok(BackupSource {
-                member,
-                local_file: Some(backup.into()),
-                path: "./0*".to_owned(),
-            });
+            let path = "./0*".to_owned();
+            return Ok(BackupSource { member, local_file: Some(backup.into()), path });
         }
         let on_member = backup.split_once(":/").and_then(|(host, path)| {
             let member =
@@ -89,10 +86,8 @@ impl<'a> BackupSource<'a> {
         let json: Value =
             serde_json::from_str(lines.next().unwrap_or_default()).unwrap_or_default();
         let Some(mut summary) = StoredDataSummary::from_json(&json) else {
-            return refuse(format!(
-                "{}: unexpected output from zk-agent recover",
-                self.member.name()
-            ));
+            let name = self.member.name();
+            return refuse(format!("{name}: unexpected output from zk-agent recover"));
         };
         let warnings: Vec<&str> = lines
             .map(|line| line.trim_start_matches(ERROR_PREFIX).trim_start_matches("warning: "))
@@ -278,10 +273,10 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
             return refuse_other_backup(&members[holder]);
         }
         Err(RestoreRefusal::UsedEpoch { wanted, highest }) => {
-            return Err(CommandFailure::usage(format!(
+            return misuse(format!(
                 "--epoch {wanted}: a member or the backup has already reached epoch {highest}; \
                  specify a higher one"
-            )));
+            ));
         }
     };
     let epoch = plan.epoch;
@@ -318,34 +313,25 @@ pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Res
             })?;
         }
         job.step(source.member.name(), &format!("restore the backup in epoch {epoch}"), |_| {
-            source
-                .member
-                .remote()
-                .install(&progress_file, format!("{epoch}{backup_id}").as_bytes())?;
+            let progress = format!("{epoch}{backup_id}");
+            source.member.remote().install(&progress_file, progress.as_bytes())?;
             source.restore(epoch, &backup)
         })?;
     }
     for member in outdated.iter().filter(|member| !is_restored_on(member)) {
         job.step(member.name(), "set the old data aside", |_| {
-            member.remote().execute(&command_line(&[
-                "zk-agent",
-                "set-aside",
-                "--config",
-                &member.conf.path,
-            ]))
+            member.remote().execute(&new_host::set_aside_script(&member.conf))
         })?;
     }
     let first = resumed.unwrap_or(source.member);
     start_all(job, &members, first)?;
     if !job.args.dry_run {
         confirm_restored(first, epoch)?;
-    }
-    // A failure here must not invite another run, which might find no record of this one.
-    if !job.args.dry_run
-        && let Err(failure) = delete_progress(first)
-    {
-        let file = first.conf.sibling_path(PROGRESS_FILE);
-        checks::warn(&failure.message, &format!("delete {file} there"));
+        // A failure here must not invite another run, which might find no record of this one.
+        if let Err(failure) = delete_progress(first) {
+            let file = first.conf.sibling_path(PROGRESS_FILE);
+            checks::warn(&failure.message, &format!("delete {file} there"));
+        }
     }
     job.finish(&plan.summary(&Vec::from_iter(members.iter().map(ManagedMember::name))))
 }

@@ -380,7 +380,7 @@ fn save_list(
     list: &CrlFile,
 ) -> Result<PathBuf> {
     let mut file = PathBuf::new();
-    job.step(&authority.dir().display().to_string(), "update the revocation list", |_| {
+    job.step(authority.dir().display(), "update the revocation list", |_| {
         file = list.save(authority)?;
         Ok(())
     })?;

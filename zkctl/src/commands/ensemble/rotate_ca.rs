@@ -105,16 +105,12 @@ fn start(
             elsewhere.push(installed.subject()?);
         }
     }
-    for subject in elsewhere {
-        if !subjects.iter().any(|known| known.name == subject.name) {
-            subjects.push(subject);
-        }
-    }
+    certificates::add_subjects(&mut subjects, elsewhere);
     let old_ca = first_certificate(&bundle)?;
     let trust_stores = InstalledTrustStore::trusting(members, &old_ca)?;
 
     let mut new_ca = Vec::new();
-    job.step(&next_dir.display().to_string(), "create the new CA and certificates", |_| {
+    job.step(next_dir.display(), "create the new CA and certificates", |_| {
         let next = CertificateAuthority::open_or_create(&next_dir)?;
         new_ca = first_certificate(&next.path())?;
         if new_ca == old_ca {
@@ -182,7 +178,7 @@ fn fetch_lost_ca(job: &mut EnsembleJob<'_, '_>, dir: &Path, member: &ManagedMemb
         dir.display()
     ))?;
     job.step(
-        &dir.display().to_string(),
+        dir.display(),
         &format!("copy the old CA's certificate from {}", member.name()),
         |_| {
             create_dirs(dir, 0o750).map_err(|error| invalid_file(dir, error))?;
@@ -201,7 +197,7 @@ fn clients_of_other_copies(
     let mut subjects = certificates::recorded_clients(record, revoked);
     // An ensemble that an earlier release has created may have no record.
     if let Some(Ok(name)) = administrator(&members[0]).map(validate_name) {
-        subjects.push(CertificateSubject { name, hosts: Vec::new(), is_server: false });
+        subjects.push(CertificateSubject::client(name));
     }
     subjects
 }
@@ -308,11 +304,8 @@ fn promote(next_dir: &Path, dir: &Path) -> Result<()> {
         let target = dir.join(entry.file_name());
         let text = host::read(&source)?;
         authority::keep_access(&target, |previous| {
-            host::write_like(
-                &target,
-                text.as_bytes(),
-                if previous.is_some() { &target } else { &source },
-            )
+            let model = if previous.is_some() { &target } else { &source };
+            host::write_like(&target, text.as_bytes(), model)
         })?;
     }
     let discarded = tempfile::tempdir_in(dir).map_err(|error| invalid_file(dir, error))?;

@@ -83,7 +83,7 @@ fn update(
         return Ok(());
     }
     let remedy = format!("to update it, run zkctl ensemble add-app {name} --dir {}", sh_path(dir));
-    job.step(&settings_dir.display().to_string(), "update the servers in the settings", |_| {
+    job.step(settings_dir.display(), "update the servers in the settings", |_| {
         for (path, updated) in &updates {
             // The membership has already changed, and the file may be managed by someone else.
             if let Err(failure) = host::write(path, updated) {

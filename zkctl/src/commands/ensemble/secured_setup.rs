@@ -13,7 +13,7 @@ use super::job::EnsembleJob;
 use super::new_host::ADMIN_ADDRESS;
 use super::stores::{CRL_FILE, KEY_STORE, TRUST_STORE};
 use super::{expiry, users};
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{Result, misuse};
 use crate::base::host;
 use crate::commands::context::{self, ContextOptions};
 use crate::commands::tls::authority::{
@@ -88,8 +88,7 @@ pub fn subjects(dir: &Path, hosts: &[&str]) -> Result<Vec<CertificateSubject>> {
     let mut subjects = vec![client_subject(dir, ADMINISTRATOR)?];
     for name in hosts {
         if subjects.iter().any(|subject| subject.name.eq_ignore_ascii_case(name)) {
-            let message = format!("{name} is listed twice, or is the administrator's name");
-            return Err(CommandFailure::usage(message));
+            return misuse(format!("{name} is listed twice, or is the administrator's name"));
         }
         subjects.push(host_subject(dir, name)?);
     }
@@ -138,7 +137,7 @@ pub fn create_credentials(
     issuer: &IssuerArgs,
     subjects: &[CertificateSubject],
 ) -> Result<()> {
-    job.step(&issuer.dir.display().to_string(), "create the CA and the credentials", |_| {
+    job.step(issuer.dir.display(), "create the CA and the credentials", |_| {
         let authority = CertificateAuthority::open_or_create(&issuer.dir)?;
         for subject in subjects {
             authority.issue_unless_valid(subject, issuer.days.unwrap_or(DEFAULT_DAYS))?;

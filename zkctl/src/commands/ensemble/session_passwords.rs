@@ -23,10 +23,8 @@ pub fn replace_key(job: &mut EnsembleJob<'_, '_>, members: &[ManagedMember]) -> 
             ),
             // Some ensembles cannot have a key, for example if only their clients use TLS.
             Err(failure) if !has_key => {
-                checks::warn(
-                    "session passwords still follow ZooKeeper's formula",
-                    &failure.message,
-                );
+                let problem = "session passwords still follow ZooKeeper's formula";
+                checks::warn(problem, &failure.message);
             }
             Err(failure) => return Err(failure),
         }

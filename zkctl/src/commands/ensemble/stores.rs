@@ -104,6 +104,13 @@ pub fn client_ca_subjects(member: &ManagedMember) -> Vec<String> {
     trusted.map(|ca| ca.subject).collect()
 }
 
+/// Returns the certificates in each of a host's trust stores. A store that a job cannot read
+/// appears to be empty.
+pub fn trust_stores(conf: &RemoteConfig) -> Vec<Vec<CertificateInfo>> {
+    let paths = paths(conf, TRUST_STORE);
+    paths.iter().map(|path| read_certificates(&conf.remote, path).unwrap_or_default()).collect()
+}
+
 /// Returns the script that [`read_certificates`] runs.
 pub fn certificates_script(path: &str) -> String {
     command_line(&["sed", "-n", "--", "/BEGIN CERTIFICATE/,/END CERTIFICATE/p", path])

@@ -12,7 +12,7 @@ use super::job::EnsembleJob;
 use super::members;
 use super::restart::{RollingRestart, SettingChanges};
 use super::rolling_change::RollingChange;
-use crate::base::failure::{CommandFailure, Result, refuse};
+use crate::base::failure::{Result, misuse, refuse};
 use crate::ensemble::remote::RemoteHost;
 
 /// Prints the installed version, and then `current` if the service is running that program. If the
@@ -40,8 +40,7 @@ pub struct InstalledVersion {
 
 impl InstalledVersion {
     pub fn read(remote: &RemoteHost) -> Result<InstalledVersion> {
-        let output = remote.run(VERSION_SCRIPT, b"")?;
-        let output = String::from_utf8_lossy(&output);
+        let output = remote.output(VERSION_SCRIPT)?;
         Ok(InstalledVersion {
             number: output.split_whitespace().nth(1).unwrap_or("unknown").to_owned(),
             is_running: output.lines().nth(1) == Some("current"),
@@ -141,7 +140,7 @@ fn install_script(args: &UpgradeArgs, is_trial: bool) -> Result<String> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || ".+-~:".contains(c);
     let command = match &args.to {
         Some(version) if version.is_empty() || !version.chars().all(is_allowed) => {
-            return Err(CommandFailure::usage(format!("--to {version:?} is not a version number")));
+            return misuse(format!("--to {version:?} is not a version number"));
         }
         Some(version) => {
             let pattern = deb_version_pattern(version);
@@ -157,7 +156,7 @@ fn install_script(args: &UpgradeArgs, is_trial: bool) -> Result<String> {
         None if are_all("rpm") => {
             format!("{dnf} '--setopt=*.skip_if_unavailable=1' install ./*.rpm")
         }
-        None => return Err(CommandFailure::usage("specify either .deb files or .rpm files")),
+        None => return misuse("specify either .deb files or .rpm files"),
     };
     Ok(detached(&command))
 }

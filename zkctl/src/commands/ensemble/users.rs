@@ -72,7 +72,7 @@ pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddEnsembleUserArgs) -> Result<
     }
     if has_password_file {
         let file = args.dir.join(format!("{ADMINISTRATOR}.pw"));
-        job.step(&file.display().to_string(), "save the password", |_| {
+        job.step(file.display(), "save the password", |_| {
             // The members already have the new password, and the directory may be read-only.
             if let Err(failure) = authority::write(&file, &format!("{password}\n"), KEY_MODE, true)
             {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use zk_wire::ensemble::{Ensemble, MemberSpec, is_wildcard};
 
 use super::settings::DesiredTlsSettings;
-use crate::base::failure::{CommandFailure, Result, exit, refuse};
+use crate::base::failure::{CommandFailure, Result, exit, fail, refuse};
 use crate::commands::ensemble::rolling_change::ConfiguredServer;
 use crate::commands::tls::TlsEnableArgs;
 use crate::commands::tls::authority::{self, now_s};
@@ -52,11 +52,10 @@ pub struct RolloutMembers {
 }
 
 /// Returns the name of the certificate in `dir` that covers every name in `hosts`.
-fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<String> {
+fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[&str]) -> Result<String> {
     let init_command = format!("zkctl tls init {} --dir {}", all_hosts.join(" "), dir.display());
     if !dir.join("ca.pem").exists() {
-        let message = format!("{}: no certificates; create them: {init_command}", dir.display());
-        return Err(CommandFailure::new(exit::FAILED, message));
+        return fail(format!("{}: no certificates; create them: {init_command}", dir.display()));
     }
 
     let is_same_host = |a: &str, b: &str| match (a.parse::<IpAddr>(), b.parse::<IpAddr>()) {
@@ -73,21 +72,17 @@ fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[String]) -> Result<
         Some((subject, expires_at_s)) if *expires_at_s > now_s() => Ok(subject.name.clone()),
         Some((subject, _)) => {
             let name = &subject.name;
-            let message = format!(
+            fail(format!(
                 "{}/{name}.pem has expired; renew it: zkctl tls renew {name} --dir {0}",
                 dir.display()
-            );
-            Err(CommandFailure::new(exit::FAILED, message))
+            ))
         }
-        None => {
-            let message = format!(
-                "{}: no certificate is valid for {} as listed in the membership; create \
+        None => fail(format!(
+            "{}: no certificate is valid for {} as listed in the membership; create \
                  certificates in a new directory: {init_command}-2",
-                dir.display(),
-                hosts.join(" and ")
-            );
-            Err(CommandFailure::new(exit::FAILED, message))
-        }
+            dir.display(),
+            hosts.join(" and ")
+        )),
     }
 }
 
@@ -104,7 +99,7 @@ fn check_is_zk_agent(ctx: &CommandContext<'_>, address: &str) -> Result<()> {
         // The quorum is checked before each restart.
         return Ok(());
     };
-    Err(CommandFailure::new(exit::FAILED, format!("tls enable {address}: {message}")))
+    fail(format!("tls enable {address}: {message}"))
 }
 
 impl RolloutMember {
@@ -112,7 +107,7 @@ impl RolloutMember {
         args: &TlsEnableArgs,
         (id, address): (i64, String),
         hosts: &[&str],
-        all_hosts: &[String],
+        all_hosts: &[&str],
     ) -> Result<RolloutMember> {
         let remote = args.remote.host(hosts[0])?;
         let conf = RemoteConfig::read(&remote, &args.conf)?;
@@ -130,13 +125,8 @@ impl RolloutMember {
         let key_store = conf.sibling_path(&file);
         let ca = conf.sibling_path("ca.pem");
         let certificate_to_copy = needs_certificate.then(|| args.dir.join(&file));
-        Ok(RolloutMember {
-            id,
-            address,
-            conf,
-            target: DesiredTlsSettings { port: args.port, key_store, ca },
-            certificate_to_copy,
-        })
+        let target = DesiredTlsSettings { port: args.port, key_store, ca };
+        Ok(RolloutMember { id, address, conf, target, certificate_to_copy })
     }
 }
 
@@ -182,12 +172,7 @@ pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<Rol
             "localhost" => nix::unistd::gethostname().unwrap_or_default().display().to_string(),
             name => name.to_owned(),
         };
-        let member = RolloutMember::find(
-            args,
-            (0, named[0].clone()),
-            &[&name],
-            std::slice::from_ref(&name),
-        )?;
+        let member = RolloutMember::find(args, (0, named[0].clone()), &[&name], &[&name])?;
         return Ok(RolloutMembers { ensemble: None, servers: vec![member] });
     };
 
@@ -201,12 +186,7 @@ pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<Rol
     }
 
     replace_wildcards(ctx, &mut ensemble)?;
-    let all_hosts: Vec<String> = ensemble
-        .servers
-        .keys()
-        .flat_map(|id| hosts_of(&ensemble, *id))
-        .map(str::to_owned)
-        .collect();
+    let all_hosts = Vec::from_iter(ensemble.servers.keys().flat_map(|id| hosts_of(&ensemble, *id)));
     let mut servers = Vec::new();
     for ObservedMember { id, address, status, .. } in MemberProber::new(ctx)?.members(&ensemble) {
         let address = address.ok_or_else(|| {
@@ -214,12 +194,8 @@ pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<Rol
             CommandFailure::new(exit::CHECK_FAILED, format!("tls enable: server {id} is {reason}"))
         })?;
         check_is_zk_agent(ctx, &address)?;
-        servers.push(RolloutMember::find(
-            args,
-            (id, address),
-            &hosts_of(&ensemble, id),
-            &all_hosts,
-        )?);
+        let hosts = hosts_of(&ensemble, id);
+        servers.push(RolloutMember::find(args, (id, address), &hosts, &all_hosts)?);
     }
     check_stores(&servers)?;
     Ok(RolloutMembers { ensemble: Some(ensemble), servers })

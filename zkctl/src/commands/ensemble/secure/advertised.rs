@@ -67,20 +67,17 @@ pub fn withdraw(
     if !is_advertised {
         return Ok(false);
     }
-    job.step(
-        "ensemble",
-        "move the plaintext ports from the server.N lines to clientPort",
-        |job| {
-            members.iter().try_for_each(update_files)?;
-            if !members.iter().all(|member| member.conf.document.is_on(RECONFIG_ENABLED)) {
-                return Ok(());
-            }
-            reconfigure(&secured_setup::as_administrator(job, dir, &servers.join(","))?)?;
-            checks::confirm_in_sync(job, members)?;
-            // A server that saves a membership with its own address removes `clientPort` again.
-            members.iter().try_for_each(update_files)
-        },
-    )?;
+    let description = "move the plaintext ports from the server.N lines to clientPort";
+    job.step("ensemble", description, |job| {
+        members.iter().try_for_each(update_files)?;
+        if !members.iter().all(|member| member.conf.document.is_on(RECONFIG_ENABLED)) {
+            return Ok(());
+        }
+        reconfigure(&secured_setup::as_administrator(job, dir, &servers.join(","))?)?;
+        checks::confirm_in_sync(job, members)?;
+        // A server that saves a membership with its own address removes `clientPort` again.
+        members.iter().try_for_each(update_files)
+    })?;
     Ok(true)
 }
 

@@ -189,10 +189,8 @@ fn check_hosts(members: &[&ManagedMember]) -> Result<()> {
         }
         let grants = secured_setup::existing_grants(conf)?;
         if !grants.is_empty() {
-            checks::warn(
-                member.name(),
-                &format!("keeps giving access through {}", grants.join(", ")),
-            );
+            let grants = grants.join(", ");
+            checks::warn(member.name(), &format!("keeps giving access through {grants}"));
         }
     }
     Ok(())

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::base::failure::{Result, refuse};
 use crate::base::host;
+use crate::commands::ensemble::affected_clients::list_sessions;
 use crate::commands::ensemble::checks;
 use crate::commands::ensemble::job::EnsembleJob;
 use crate::commands::ensemble::members::{ManagedMember, query, zkctl};
@@ -22,9 +23,8 @@ pub fn check(job: &mut EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result
     for member in members.iter().filter(|member| member.listed.is_serving) {
         let mut rejected = Ok(Vec::new());
         host::wait_for(timeout, || {
-            rejected = query(member.remote(), &zkctl(&["sessions"]), |rows| {
-                Some(Vec::from_iter(rows.as_array()?.iter().filter_map(describe_if_rejected)))
-            });
+            rejected = list_sessions(member)
+                .map(|sessions| Vec::from_iter(sessions.iter().filter_map(describe_if_rejected)));
             rejected.as_ref().is_ok_and(Vec::is_empty)
         });
         for client in rejected? {

@@ -41,7 +41,7 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
     for member in &members {
         let port = tls_port(member, args.port);
         check_host(member, dir, port)?;
-        servers.push(join_host_port(member.name(), &port.to_string()));
+        servers.push(join_host_port(member.name(), port));
     }
     let options = secured_setup::context_options(dir, &servers)?;
     let context_name = choose_context(job, args, &options)?;
@@ -49,10 +49,8 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
     if !is_complete(&members, args.port)? {
         secured_setup::confirm_shared_ca(job, dir, &names)?;
         let edits = members.iter().map(|member| {
-            (
-                &member.conf,
-                with_tls(member, &member.conf.document, QuorumTlsStep::TlsOnly, args.port),
-            )
+            let conf = &member.conf;
+            (conf, with_tls(member, &conf.document, QuorumTlsStep::TlsOnly, args.port))
         });
         checks::confirm_edits(job, edits)?;
         // Each restart is followed by a login like that of the existing clients.

@@ -15,7 +15,7 @@ use crate::base::parallel::in_parallel;
 use crate::commands::ensemble::certificates::{next_ca_dir, with_installed_revocations};
 use crate::commands::ensemble::issued_record::IssuedRecord;
 use crate::commands::ensemble::members::ManagedMember;
-use crate::commands::ensemble::stores::{self, KEY_STORE, TRUST_STORE};
+use crate::commands::ensemble::stores::{self, KEY_STORE, trust_stores};
 use crate::commands::ensemble::{expiry, revocation};
 use crate::commands::tls::authority;
 use crate::commands::tls::crl::CrlFile;
@@ -68,22 +68,12 @@ pub fn add_certificates(
     Ok(())
 }
 
-/// Returns the certificates in each of a member's trust stores. A store that a job cannot read
-/// appears to be empty.
-fn trust_stores(member: &ManagedMember) -> Vec<Vec<CertificateInfo>> {
-    let paths = stores::paths(&member.conf, TRUST_STORE);
-    paths
-        .iter()
-        .map(|path| stores::read_certificates(member.remote(), path).unwrap_or_default())
-        .collect()
-}
-
 /// Returns whether a certificate is from a CA of zkctl that no member trusts. Another CA may be
 /// trusted through a chain, and a store that a job cannot read may contain any CA.
 fn is_from_retired_ca(own: &CertificateInfo, members: &[ManagedMember]) -> bool {
     let admits = |ca: &CertificateInfo| ca.subject_der == own.issuer_der || ca.key == own.key;
     let rejects = |member: &ManagedMember| {
-        let stores = trust_stores(member);
+        let stores = trust_stores(&member.conf);
         !stores.is_empty()
             && stores.iter().all(|trusted| !trusted.is_empty() && !trusted.iter().any(admits))
     };
@@ -107,17 +97,14 @@ pub fn add_revocations(
     }
     let is_recorded = |ca: &&CertificateInfo| record.has_issuer(&ca.subject);
     facts.is_rotating_ca |=
-        trust_stores(&members[0]).iter().any(|cas| cas.iter().filter(is_recorded).count() > 1);
+        trust_stores(&members[0].conf).iter().any(|cas| cas.iter().filter(is_recorded).count() > 1);
 
     let in_effect = with_installed_revocations(CrlFile::empty(&own.issuer_der), members)?;
     // A tool that rewrites the configuration leaves the file of revocations behind.
     let mut issued = CrlFile::empty(&own.issuer_der);
     for member in members {
-        stores::merge_revocations(
-            member.remote(),
-            &member.conf.sibling_path("revoked.crl"),
-            &mut issued,
-        )?;
+        let path = member.conf.sibling_path("revoked.crl");
+        stores::merge_revocations(member.remote(), &path, &mut issued)?;
     }
     let local = own_file.and_then(|path| std::fs::read(path.with_file_name("revoked.crl")).ok());
     for encoded in zk_secure::store::load_crls(&local.unwrap_or_default()).unwrap_or_default() {

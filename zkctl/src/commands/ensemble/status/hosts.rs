@@ -146,7 +146,7 @@ fn probe_host(
     scripts.extend([VERSION_SCRIPT.to_owned(), script.clone()]);
     remote.prefetch(ROOT_SCRIPT, &scripts)?;
 
-    ProbeOutput(&String::from_utf8_lossy(&remote.run(&script, b"")?)).add_to(facts, now_s());
+    ProbeOutput(&remote.output(&script)?).add_to(facts, now_s());
     let Some(Ok(host)) = &mut facts.host else { return Ok(()) };
     if host.installed_version.is_some() {
         let installed = InstalledVersion::read(remote)?;

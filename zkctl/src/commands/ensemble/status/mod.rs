@@ -22,7 +22,7 @@ use crate::base::failure::{Result, refuse};
 use crate::ensemble::member_facts::add_private_warnings;
 use crate::ensemble::member_probe::ServingState;
 use crate::ensemble::survey::{EnsembleSurvey, diagnose_with};
-use crate::output::printer::{date_as, print_notice, printable};
+use crate::output::printer::{date_as, objects, print_notice, printable};
 use crate::session::client_session::DEFAULT_SERVERS;
 use crate::session::context::CommandContext;
 
@@ -133,7 +133,6 @@ fn print(
     let rows = facts.members.iter().zip(host_names).map(|(member, host)| row(facts, member, host));
     let next_expiry = facts.certificates.iter().find(|certificate| certificate.own_file.is_none());
     if ctx.printer.is_json() {
-        let object = |row: Vec<Value>| -> Value { COLUMNS.into_iter().zip(row).collect() };
         let texts = |is_problem: bool| {
             let selected = findings.iter().filter(|finding| finding.is_problem == is_problem);
             Vec::from_iter(selected.map(Finding::to_string))
@@ -141,7 +140,7 @@ fn print(
         let next_expiry =
             next_expiry.map(|next| json!({ "holder": next.holder, "expires": next.not_after_s }));
         return ctx.printer.value(&json!({
-            "members": Vec::from_iter(rows.map(object)),
+            "members": objects(&COLUMNS, rows.collect()),
             "next_expiry": next_expiry,
             "problems": texts(true),
             "warnings": texts(false),

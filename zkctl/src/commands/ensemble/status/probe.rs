@@ -174,24 +174,20 @@ impl<'a> ProbeOutput<'a> {
             .is_some_and(|(now_s, started_s)| now_s - started_s < RECENT_S);
         let resolved = self.lines("resolved").filter_map(|line| {
             let mut words = line.split(' ');
-            Some((
-                words.next()?.parse().ok()?,
-                words.filter_map(|word| word.parse().ok()).collect(),
-            ))
+            let id = words.next()?.parse().ok()?;
+            Some((id, words.filter_map(|word| word.parse().ok()).collect()))
         });
         let config_error =
             self.lines("config").last().map(|line| line.trim_start_matches(ERROR_PREFIX));
 
+        let version = self.first("version").and_then(|line| line.split(' ').nth(1));
+        let time_s = |tag| self.first(tag)?.parse::<u32>().ok().map(i64::from);
+        let timer = ["ActiveState", "LastTriggerUSec"].map(|name| self.property("timer", name));
+        let file_state = self.property("unit", "UnitFileState");
         HostFacts {
-            installed_version: self
-                .first("version")
-                .and_then(|line| line.split(' ').nth(1))
-                .map(str::to_owned),
+            installed_version: version.map(str::to_owned),
             unit: self.unit_state(),
-            is_disabled: matches!(
-                self.property("unit", "UnitFileState"),
-                "disabled" | "enabled-runtime"
-            ),
+            is_disabled: matches!(file_state, "disabled" | "enabled-runtime"),
             zookeeper: zookeeper_host::facts(self.0),
             has_crashed_recently: is_young && self.has_restarted(),
             process_state: process.first().and_then(|state| state.chars().next()),
@@ -200,18 +196,10 @@ impl<'a> ProbeOutput<'a> {
             config_error: config_error.map(str::to_owned),
             resolved: resolved.collect(),
             volumes: self.volumes(),
-            clock_offset_s: self
-                .first("clock")
-                .and_then(|text| text.parse::<u32>().ok())
-                .map_or(0, |clock_s| i64::from(clock_s) - now_s),
+            clock_offset_s: time_s("clock").map_or(0, |clock_s| clock_s - now_s),
             has_unfinished_restore: self.first("restore").is_some(),
-            last_backup_s: self
-                .first("backup")
-                .and_then(|text| text.parse::<u32>().ok())
-                .map(i64::from),
-            backup_timer: match ["ActiveState", "LastTriggerUSec"]
-                .map(|name| self.property("timer", name))
-            {
+            last_backup_s: time_s("backup"),
+            backup_timer: match timer {
                 ["active", "" | "n/a"] => TimerState::AwaitsFirstRun,
                 ["active", _] => TimerState::HasRun,
                 _ => TimerState::Off,
@@ -245,6 +233,7 @@ impl<'a> ProbeOutput<'a> {
         let results =
             self.lines("log").filter_map(|line| line.split_once(FAILED_WITH)?.1.split('\'').next());
         let results = Vec::from_iter(results);
+        let last_line = self.lines("log").last().unwrap_or_default();
         let failed = |result: &str| UnitState::Failed {
             message: message.clone(),
             result: result.to_owned(),
@@ -253,12 +242,7 @@ impl<'a> ProbeOutput<'a> {
             ("active" | "reloading", ..) => UnitState::Running,
             _ if property("LoadState") == "masked" => UnitState::Masked,
             ("failed", ..) if has_refused => failed(property("Result")),
-            ("inactive", ..)
-                if self
-                    .lines("log")
-                    .last()
-                    .is_some_and(|line| line.contains(DEPENDENCY_FAILED)) =>
-            {
+            ("inactive", ..) if last_line.contains(DEPENDENCY_FAILED) => {
                 UnitState::DependencyFailed
             }
             // A unit also counts as failed if its server had to be killed at a stop.
