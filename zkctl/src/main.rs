@@ -36,31 +36,24 @@ fn main() -> ExitCode {
     if words.first().is_some_and(|name| name == base::supervisor::PROGRAM_NAME) {
         return base::supervisor::run(&words[1..]).unwrap_or_else(|failure| report(&failure));
     }
-    let (words, zkcli_words) = match cli::args::split_zkcli(&words) {
-        Some((globals, words)) => (globals, Some(words)),
-        None => (words, None),
-    };
 
     let mut out = std::io::BufWriter::with_capacity(64 << 10, std::io::stdout());
-    let result =
-        cli::parse::parse_process_args(words).and_then(|parsed| match (parsed, zkcli_words) {
-            (ParseOutcome::Text(text), _) => Ok(out.write_all(text.as_bytes())?),
-            (ParseOutcome::Run(cli), None) => run_command(&cli, &mut out),
-            (
-                ParseOutcome::Run(mut cli),
-                Some(cli::args::ZkcliArgs { words, invoked_as_zkcli, configuration }),
-            ) => {
-                if invoked_as_zkcli {
-                    cli.globals.secure.java_settings = zkcli::security(configuration.as_deref())?;
-                }
-                zkcli::run(
-                    zkcli::ZkcliInvocation { target: cli.globals.target()?, words },
-                    &mut out,
-                )
-            }
-        });
+    let result = run(words, &mut out);
     let result = result.and(out.flush().map_err(CommandFailure::from));
     result.map_or_else(|failure| report(&failure), |()| ExitCode::SUCCESS)
+}
+
+fn run(words: Vec<String>, out: &mut dyn Write) -> Result<()> {
+    let (globals, zkcli_args) = cli::args::split_zkcli(&words).unzip();
+    let mut cli = match cli::parse::parse_process_args(globals.unwrap_or(words))? {
+        ParseOutcome::Text(text) => return Ok(out.write_all(text.as_bytes())?),
+        ParseOutcome::Run(cli) => cli,
+    };
+    let Some(args) = zkcli_args else { return run_command(&cli, out) };
+    if args.invoked_as_zkcli {
+        cli.globals.secure.java_settings = zkcli::security(args.configuration.as_deref())?;
+    }
+    zkcli::run(cli.globals.target()?, &args.words, out)
 }
 
 fn report(failure: &CommandFailure) -> ExitCode {

@@ -7,8 +7,9 @@ use zk_wire::request::ReconfigRequest;
 use zkclient::calls::Mode;
 
 use super::options::ParsedOptions;
-use super::{ZkcliError, ZkcliResult, ZkcliShell, fail, java_format, request_error, validate_path};
-use crate::base::failure::CommandFailure;
+use super::{
+    ZkcliError, ZkcliResult, ZkcliShell, error_at, fail, java_format, request_error, validate_path,
+};
 use crate::commands::quota::{self, LIMITS, QuotaRecord, ROOT, USAGE, quota_path};
 
 /// The znode that contains the ensemble's configuration.
@@ -20,12 +21,12 @@ fn limit<T: std::str::FromStr + Into<i64> + Copy>(
     name: &str,
     min: i64,
     too_low: &'static str,
-) -> Result<Option<i64>, &'static str> {
-    let Some(text) = options.value(name) else { return Ok(None) };
+) -> Result<i64, &'static str> {
+    let Some(text) = options.value(name) else { return Ok(-1) };
     match text.parse::<T>() {
         Err(_) => Err("NumberFormatException happens when parsing the option value"),
         Ok(number) if number.into() < min => Err(too_low),
-        Ok(number) => Ok(Some(number.into())),
+        Ok(number) => Ok(number.into()),
     }
 }
 
@@ -34,27 +35,17 @@ fn limits(options: &ParsedOptions) -> Result<QuotaRecord, &'static str> {
     const COUNT: &str = "the num quota must be greater than zero";
     const BYTES: &str = "the bytes quota must be greater than or equal to zero";
     let mut quota = QuotaRecord::none();
+    quota.count = limit::<i32>(options, "n", 1, COUNT)?;
+    quota.bytes = limit::<i64>(options, "b", 0, BYTES)?;
     // zkCli always writes the hard limits, even if they are not set.
-    quota.set_count_hard(-1);
-    quota.set_bytes_hard(-1);
-    if let Some(number) = limit::<i32>(options, "n", 1, COUNT)? {
-        quota.count = number;
-    }
-    if let Some(number) = limit::<i64>(options, "b", 0, BYTES)? {
-        quota.bytes = number;
-    }
-    if let Some(number) = limit::<i32>(options, "N", 1, COUNT)? {
-        quota.set_count_hard(number);
-    }
-    if let Some(number) = limit::<i64>(options, "B", 0, BYTES)? {
-        quota.set_bytes_hard(number);
-    }
+    quota.set_count_hard(limit::<i32>(options, "N", 1, COUNT)?);
+    quota.set_bytes_hard(limit::<i64>(options, "B", 0, BYTES)?);
     Ok(quota)
 }
 
 impl ZkcliShell<'_> {
     pub(super) fn who_am_i(&mut self) -> ZkcliResult {
-        let list = self.conn().who_am_i().map_err(|failure| request_error("", &failure))?;
+        let list = self.conn().who_am_i().map_err(error_at(""))?;
         writeln!(self.out, "Auth scheme: User")?;
         for (scheme, user) in list {
             writeln!(self.out, "{scheme}: {user}")?;
@@ -73,15 +64,13 @@ impl ZkcliShell<'_> {
 
     pub(super) fn get_ephemerals(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let znode = validate_path(options.words.get(1).map_or("/", String::as_str))?;
-        let list =
-            self.conn().ephemerals(znode).map_err(|failure| request_error(znode, &failure))?;
+        let list = self.conn().ephemerals(znode).map_err(error_at(znode))?;
         Ok(writeln!(self.out, "[{}]", list.join(", "))?)
     }
 
     pub(super) fn get_all_children_number(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let znode = validate_path(&options.words[1])?;
-        let count = self.conn().all_children_number(znode);
-        let count = count.map_err(|failure| request_error(znode, &failure))?;
+        let count = self.conn().all_children_number(znode).map_err(error_at(znode))?;
         Ok(writeln!(self.out, "{count}")?)
     }
 
@@ -101,8 +90,7 @@ impl ZkcliShell<'_> {
 
         let znode = validate_path(znode)?;
         let conn = self.conn();
-        let to_error = |failure: CommandFailure| request_error(znode, &failure);
-        if conn.exists(znode, false).map_err(to_error)?.is_none() {
+        if conn.exists(znode, false).map_err(error_at(znode))?.is_none() {
             return fail(format!("{znode} does not exist."));
         }
         self.check_no_nested_quota(znode)?;
@@ -113,20 +101,16 @@ impl ZkcliShell<'_> {
             base.match_indices('/').skip(ROOT.matches('/').count()).chain([(base.len(), "")])
         {
             let ancestor = &base[..end];
-            let ancestor_error = |failure: CommandFailure| request_error(ancestor, &failure);
             if ancestor.len() > ROOT.len()
-                && conn.exists(ancestor, false).map_err(ancestor_error)?.is_none()
+                && conn.exists(ancestor, false).map_err(error_at(ancestor))?.is_none()
+                && let Err(failure) = conn.create(ancestor, None, &Acl::open(), Mode::Persistent)
+                && !failure.is_node_exists()
             {
-                match conn.create(ancestor, None, &Acl::open(), Mode::Persistent) {
-                    Err(failure) if !failure.is_node_exists() => {
-                        return Err(ancestor_error(failure));
-                    }
-                    _ => {}
-                }
+                return Err(request_error(ancestor, &failure));
             }
         }
-        let exceeded = quota::write_limits(conn, &base, &limits)
-            .map_err(|failure| request_error(&child(&base, LIMITS), &failure))?;
+        let exceeded =
+            quota::write_limits(conn, &base, &limits).map_err(error_at(&child(&base, LIMITS)))?;
         for (kind, used) in exceeded {
             writeln!(
                 self.out,
@@ -140,8 +124,7 @@ impl ZkcliShell<'_> {
     fn check_no_nested_quota(&mut self, znode: &str) -> ZkcliResult {
         let own = quota_path(znode);
         let conn = self.conn();
-        let paths =
-            quota::paths_with_quota(conn, &own).map_err(|failure| request_error(&own, &failure))?;
+        let paths = quota::paths_with_quota(conn, &own).map_err(error_at(&own))?;
         if let Some(descendant) = paths.iter().find(|other| *other != znode) {
             return fail(format!("{znode} has a child {descendant} which has a quota"));
         }
@@ -187,7 +170,7 @@ impl ZkcliShell<'_> {
         let znode = options.words[1].as_str();
         let limits_path = format!("{ROOT}{znode}/{LIMITS}");
         let stat = self.conn().exists(validate_path(&limits_path)?, false);
-        if stat.map_err(|failure| request_error(&limits_path, &failure))?.is_none() {
+        if stat.map_err(error_at(&limits_path))?.is_none() {
             return Ok(writeln!(self.out, "Quota does not exist for {znode}")?);
         }
         let selected = ["n", "b", "N", "B"].map(|name| options.has(name));
@@ -196,13 +179,12 @@ impl ZkcliShell<'_> {
                 eprintln!("quota for {znode} does not exist.");
                 Ok(())
             }
-            result => result.map_err(|failure| request_error(&limits_path, &failure)),
+            result => result.map_err(error_at(&limits_path)),
         }
     }
 
     pub(super) fn config(&mut self, options: &ParsedOptions) -> ZkcliResult {
-        let reply = self.conn().get(CONFIG, options.has("w"));
-        let (data, stat) = reply.map_err(|failure| request_error(CONFIG, &failure))?;
+        let (data, stat) = self.conn().get(CONFIG, options.has("w")).map_err(error_at(CONFIG))?;
         if options.has("w") {
             self.watches.data.insert(CONFIG.to_owned());
         }
@@ -255,13 +237,9 @@ impl ZkcliShell<'_> {
             config_id,
         };
 
-        let (data, stat) =
-            self.conn().reconfig(&request).map_err(|failure| request_error("", &failure))?;
+        let (data, stat) = self.conn().reconfig(&request).map_err(error_at(""))?;
         writeln!(self.out, "Committed new configuration:\n{}", String::from_utf8_lossy(&data))?;
-        if has("s") {
-            write!(self.out, "{}", java_format::stat(&stat))?;
-        }
-        Ok(())
+        self.print_stat_if_asked(options, &stat)
     }
 }
 

@@ -7,7 +7,9 @@ use zk_wire::{Acl, Code, perms};
 use zkclient::calls::{AddWatchMode, Mode, WatcherType};
 
 use super::options::ParsedOptions;
-use super::{ZkcliError, ZkcliResult, ZkcliShell, fail, java_format, request_error, validate_path};
+use super::{
+    ZkcliError, ZkcliResult, ZkcliShell, error_at, fail, java_format, request_error, validate_path,
+};
 use crate::output::acl_text;
 use crate::output::encoding::{from_base64, to_base64};
 use crate::output::printer::printable;
@@ -44,13 +46,8 @@ fn number<T: std::str::FromStr>(
     name: &str,
     default: T,
 ) -> Result<T, ZkcliError> {
-    match options.value(name) {
-        None => Ok(default),
-        Some(text) => match text.parse() {
-            Ok(number) => Ok(number),
-            Err(_) => fail(format!("For input string: \"{text}\"")),
-        },
-    }
+    let Some(text) = options.value(name) else { return Ok(default) };
+    text.parse().or_else(|_| fail(format!("For input string: \"{text}\"")))
 }
 
 fn mode(options: &ParsedOptions) -> Result<Mode, ZkcliError> {
@@ -138,7 +135,7 @@ impl ZkcliShell<'_> {
         }
         let znode = validate_path(&options.words[1])?;
         let version = number(options, "v", -1)?;
-        self.conn().delete(znode, version).map_err(|failure| request_error(znode, &failure))
+        self.conn().delete(znode, version).map_err(error_at(znode))
     }
 
     pub(super) fn delete_all(&mut self, options: &ParsedOptions) -> ZkcliResult {
@@ -146,15 +143,10 @@ impl ZkcliShell<'_> {
             return fail("-b argument must be an int value");
         }
         let znode = validate_path(&options.words[1])?;
-        let paths =
-            walk::paths(self.conn(), znode).map_err(|failure| request_error(znode, &failure))?;
-        let deleted = deletion::delete(
-            self.conn(),
-            deletion::children_first(&paths),
-            &start_progress(false, "", 0),
-            &|| Ok(()),
-        );
-        if deleted.is_err() {
+        let paths = walk::paths(self.conn(), znode).map_err(error_at(znode))?;
+        let znodes = deletion::children_first(&paths);
+        if deletion::delete(self.conn(), znodes, &start_progress(false, "", 0), &|| Ok(())).is_err()
+        {
             self.out.flush()?;
             eprintln!("Failed to delete some node(s) in the subtree!");
         }
@@ -169,15 +161,13 @@ impl ZkcliShell<'_> {
             options.words[2].clone().into_bytes()
         };
         let version = number(options, "v", -1)?;
-        let stat = self.conn().set(znode, Some(&data), version);
-        let stat = stat.map_err(|failure| request_error(znode, &failure))?;
+        let stat = self.conn().set(znode, Some(&data), version).map_err(error_at(znode))?;
         self.print_stat_if_asked(options, &stat)
     }
 
     pub(super) fn get(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let znode = validate_path(&options.words[1])?;
-        let reply = self.conn().get(znode, options.has("w"));
-        let (data, stat) = reply.map_err(|failure| request_error(znode, &failure))?;
+        let (data, stat) = self.conn().get(znode, options.has("w")).map_err(error_at(znode))?;
         if options.has("w") {
             self.watches.data.insert(znode.to_owned());
         }
@@ -203,8 +193,7 @@ impl ZkcliShell<'_> {
         if options.has("R") {
             return self.visit(znode, watch, &mut |cli, path| Ok(writeln!(cli.out, "{path}")?));
         }
-        let reply = self.conn().children(znode, watch);
-        let (names, stat) = reply.map_err(|failure| request_error(znode, &failure))?;
+        let (names, stat) = self.conn().children(znode, watch).map_err(error_at(znode))?;
         if watch {
             self.watches.children.insert(znode.to_owned());
         }
@@ -215,10 +204,10 @@ impl ZkcliShell<'_> {
     /// Prints what [`Self::visit`] would visit, with pipelined requests.
     fn list_subtree(&mut self, root: &str) -> ZkcliResult {
         let conn = self.conn.as_ref().expect("commands are dispatched only while connected");
-        conn.get(root, false).map_err(|failure| request_error(root, &failure))?;
+        conn.get(root, false).map_err(error_at(root))?;
         writeln!(self.out, "{root}")?;
         for step in SubtreeWalk::new(conn, root) {
-            match step.map_err(|failure| request_error(root, &failure))? {
+            match step.map_err(error_at(root))? {
                 WalkStep::Readable(znode) => {
                     for name in &znode.children {
                         writeln!(self.out, "{}", child(&znode.path, name))?;
@@ -240,7 +229,7 @@ impl ZkcliShell<'_> {
         watch: bool,
         visitor: &mut dyn FnMut(&mut Self, &str) -> ZkcliResult,
     ) -> ZkcliResult {
-        self.conn().get(root, watch).map_err(|failure| request_error(root, &failure))?;
+        self.conn().get(root, watch).map_err(error_at(root))?;
         if watch {
             self.watches.data.insert(root.to_owned());
         }
@@ -267,8 +256,7 @@ impl ZkcliShell<'_> {
     pub(super) fn stat(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let znode = validate_path(&options.words[1])?;
         let watch = options.has("w");
-        let reply =
-            self.conn().exists(znode, watch).map_err(|failure| request_error(znode, &failure))?;
+        let reply = self.conn().exists(znode, watch).map_err(error_at(znode))?;
         if watch {
             self.watches.data.insert(znode.to_owned());
         }
@@ -280,8 +268,7 @@ impl ZkcliShell<'_> {
 
     pub(super) fn get_acl(&mut self, options: &ParsedOptions) -> ZkcliResult {
         let znode = validate_path(&options.words[1])?;
-        let reply = self.conn().get_acl(znode);
-        let (list, stat) = reply.map_err(|failure| request_error(znode, &failure))?;
+        let (list, stat) = self.conn().get_acl(znode).map_err(error_at(znode))?;
         for acl in &list {
             write!(self.out, "{}", java_format::acl(acl))?;
         }
@@ -307,8 +294,7 @@ impl ZkcliShell<'_> {
         if acl.is_empty() {
             return fail(java_format::error_message(Code::INVALID_ACL, "null"));
         }
-        let stat = self.conn().set_acl(znode, &acl, version);
-        let stat = stat.map_err(|failure| request_error(znode, &failure))?;
+        let stat = self.conn().set_acl(znode, &acl, version).map_err(error_at(znode))?;
         self.print_stat_if_asked(options, &stat)
     }
 
@@ -333,7 +319,7 @@ impl ZkcliShell<'_> {
             return fail(usage);
         }
         let znode = validate_path(&options.words[1])?;
-        self.conn().add_watch(znode, mode).map_err(|failure| request_error(znode, &failure))?;
+        self.conn().add_watch(znode, mode).map_err(error_at(znode))?;
         let watched_paths = match mode {
             AddWatchMode::Persistent => &mut self.watches.persistent,
             AddWatchMode::PersistentRecursive => &mut self.watches.recursive,

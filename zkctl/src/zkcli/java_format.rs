@@ -163,18 +163,11 @@ pub fn path_error(path: &str) -> Option<String> {
     let ends_segment = |index: usize| units.get(index + 1).is_none_or(|next| *next == slash);
     for index in 1..units.len() {
         let previous = units[index - 1];
+        let follows_relative_prefix = previous == slash || units[..index].ends_with(&[slash, dot]);
         let reason = match units[index] {
             0 => "null character not allowed",
             c if c == slash && previous == slash => "empty node name specified",
-            c if c == dot
-                && previous == dot
-                && index >= 2
-                && units[index - 2] == slash
-                && ends_segment(index) =>
-            {
-                "relative paths not allowed"
-            }
-            c if c == dot && previous == slash && ends_segment(index) => {
+            c if c == dot && ends_segment(index) && follows_relative_prefix => {
                 "relative paths not allowed"
             }
             0x01..=0x1f | 0x7f..=0x9f | 0xd800..=0xf8ff | 0xfff0..=0xffff => "invalid character",

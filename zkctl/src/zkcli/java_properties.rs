@@ -13,7 +13,7 @@ use zk_secure::sasl::jaas::{self, SaslMechanism};
 use zk_wire::properties::PropertiesDocument;
 use zkclient::{Sasl, Tls};
 
-use crate::base::failure::{CommandFailure, Result};
+use crate::base::failure::{CommandFailure, Result, misuse};
 use crate::base::{host, zoo_cfg};
 use crate::output::printer::print_notice;
 use crate::session::secure::{password, system_cas};
@@ -83,15 +83,13 @@ impl JavaProperties {
         {
             let reason =
                 "zkctl cannot fetch revocation lists or load Java classes; remove the setting";
-            return Err(CommandFailure::usage(format!("zookeeper.{key}: {reason}")));
+            return misuse(format!("zookeeper.{key}: {reason}"));
         }
 
         let ca = self.get("ssl.trustStore.location").map(PathBuf::from).or_else(system_cas);
-        let ca = ca.ok_or_else(|| {
-            CommandFailure::usage(
-                "this system has no CA bundle; set zookeeper.ssl.trustStore.location",
-            )
-        })?;
+        let Some(ca) = ca else {
+            return misuse("this system has no CA bundle; set zookeeper.ssl.trustStore.location");
+        };
         let location = |store: &str| self.get(&format!("ssl.{store}.location"));
         let [key_store, _] = TlsDirection::Outgoing.store_names(|store| location(store).is_some());
         Ok(Some(Tls {

@@ -24,7 +24,7 @@ use zk_wire::Code;
 use zk_wire::watch::event;
 use zkclient::State;
 
-use crate::base::failure::{CommandFailure, Result, exit};
+use crate::base::failure::{CommandFailure, Result, exit, fail_with, misuse};
 use crate::base::interrupt::{self, OnSecondInterrupt};
 use crate::cli::prompt::{LineEditor, is_interactive};
 use crate::output::printer::{EscapingWriter, printable_multiline};
@@ -125,23 +125,16 @@ struct WatchedPaths {
 
 impl WatchedPaths {
     fn is_empty(&self) -> bool {
-        [&self.data, &self.children, &self.persistent, &self.recursive]
-            .iter()
-            .all(|it| it.is_empty())
+        let all = [&self.data, &self.children, &self.persistent, &self.recursive];
+        all.iter().all(|it| it.is_empty())
     }
 
     /// Removes the one-shot watches that an event has triggered.
     fn remove_triggered(&mut self, event: &ZnodeEvent) {
-        let (triggers_data, triggers_children) = match event.kind {
-            event::CREATED | event::DATA_CHANGED => (true, false),
-            event::CHILDREN_CHANGED => (false, true),
-            event::DELETED => (true, true),
-            _ => (false, false),
-        };
-        if triggers_data {
+        if matches!(event.kind, event::CREATED | event::DATA_CHANGED | event::DELETED) {
             self.data.remove(&event.path);
         }
-        if triggers_children {
+        if matches!(event.kind, event::CHILDREN_CHANGED | event::DELETED) {
             self.children.remove(&event.path);
         }
     }
@@ -158,16 +151,11 @@ pub struct ZkcliShell<'a> {
     out: &'a mut dyn Write,
 }
 
-/// The connection settings and command that zkCli mode was started with.
-pub struct ZkcliInvocation {
-    pub target: ConnectOptions,
-    /// The command and its arguments. If this is empty, commands are read from standard input.
-    pub words: Vec<String>,
-}
-
 /// Runs zkCli mode. If the last command fails, the returned failure carries its exit code.
-pub fn run(invocation: ZkcliInvocation, out: &mut dyn Write) -> Result<()> {
-    let ZkcliInvocation { target, words } = invocation;
+///
+/// `words` holds the command and its arguments. If it is empty, commands are read from standard
+/// input.
+pub fn run(target: ConnectOptions, words: &[String], out: &mut dyn Write) -> Result<()> {
     let is_terminal = std::io::stdout().is_terminal();
     let mut filtered = EscapingWriter(out);
     let out: &mut dyn Write = if is_terminal { &mut filtered } else { filtered.0 };
@@ -190,7 +178,7 @@ pub fn run(invocation: ZkcliInvocation, out: &mut dyn Write) -> Result<()> {
         cli.run_script()?;
     } else {
         cli.connect()?;
-        cli.process(&words)?;
+        cli.process(words)?;
     }
 
     if let Some(conn) = cli.conn.take() {
@@ -199,7 +187,7 @@ pub fn run(invocation: ZkcliInvocation, out: &mut dyn Write) -> Result<()> {
     }
     match cli.code {
         0 => Ok(()),
-        code => Err(CommandFailure::new(code, "")),
+        code => fail_with(code, ""),
     }
 }
 
@@ -215,10 +203,10 @@ impl ZkcliShell<'_> {
                 Ok((_, Ok(line))) if line.trim().is_empty() || self.run_line(&line)? => {}
                 Ok((_, Ok(_))) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
                 Ok((number, Err(error))) => {
-                    return Err(CommandFailure::usage(format!(
+                    return misuse(format!(
                         "standard input, line {number}: {error}; save the script as UTF-8, and \
                          run the commands from this line on"
-                    )));
+                    ));
                 }
                 Err(RecvTimeoutError::Timeout) if self.watches.is_empty() => {}
                 Err(RecvTimeoutError::Timeout) => self.print_events()?,
@@ -328,7 +316,7 @@ impl ZkcliShell<'_> {
         self.code = match result {
             Ok(()) => 0,
             Err(error) if error.code == exit::PIPE => {
-                return Err(CommandFailure::new(exit::PIPE, ""));
+                return fail_with(exit::PIPE, "");
             }
             Err(error) => {
                 self.out.flush()?;
@@ -538,6 +526,11 @@ fn request_error(path: &str, failure: &CommandFailure) -> ZkcliError {
         _ => Code::CONNECTION_LOSS,
     });
     ZkcliError { message: java_format::error_message(code, path), code: 1 }
+}
+
+/// Returns a function that converts the failure of a request for `path`.
+fn error_at(path: &str) -> impl Fn(CommandFailure) -> ZkcliError {
+    move |failure| request_error(path, &failure)
 }
 
 /// Validates a path, using the Java client's error messages.

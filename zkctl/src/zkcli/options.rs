@@ -23,10 +23,7 @@ impl ParsedOptions {
 
     /// Returns an option's value. If the option is repeated, the first value is returned.
     pub fn value(&self, name: &str) -> Option<&str> {
-        self.present
-            .iter()
-            .find(|(present, _)| *present == name)
-            .and_then(|(_, value)| value.as_deref())
+        self.present.iter().find(|(present, _)| *present == name)?.1.as_deref()
     }
 }
 
@@ -61,10 +58,7 @@ impl OptionParser {
     }
 
     fn check_no_missing_value(&mut self) -> Result<(), OptionError> {
-        match self.awaiting_value.take() {
-            Some(name) => Err(OptionError::MissingArgument(name)),
-            None => Ok(()),
-        }
+        self.awaiting_value.take().map_or(Ok(()), |name| Err(OptionError::MissingArgument(name)))
     }
 
     fn push_option(&mut self, name: &'static str, has_value: bool) -> Result<(), OptionError> {
@@ -84,6 +78,7 @@ impl OptionParser {
     }
 
     fn word(&mut self, word: &str) -> Result<(), OptionError> {
+        let unrecognized = || OptionError::Unrecognized(word.to_owned());
         let is_number = word.parse::<f64>().is_ok();
         if self.awaiting_value.is_some() && (!self.is_option(word) || is_number) {
             self.set_value(word);
@@ -99,28 +94,20 @@ impl OptionParser {
             return self.push_option(name, has_value);
         }
         if let Some((name, value)) = text.split_once('=') {
-            return match self.find(name) {
-                Some((name, true)) => {
-                    self.push_option(name, true)?;
-                    self.set_value(value);
-                    Ok(())
-                }
-                _ => Err(OptionError::Unrecognized(word.to_owned())),
-            };
+            let Some((name, true)) = self.find(name) else { return Err(unrecognized()) };
+            self.push_option(name, true)?;
+            self.set_value(value);
+            return Ok(());
         }
 
         // Parse combined options. If one of them takes a value, the rest of the word is that value.
         for (offset, c) in text.char_indices() {
-            match self.find(&c.to_string()) {
-                Some((name, has_value)) => {
-                    self.push_option(name, has_value)?;
-                    let rest = &text[offset + c.len_utf8()..];
-                    if has_value && !rest.is_empty() {
-                        self.set_value(rest);
-                        return Ok(());
-                    }
-                }
-                None => return Err(OptionError::Unrecognized(word.to_owned())),
+            let (name, has_value) = self.find(&c.to_string()).ok_or_else(unrecognized)?;
+            self.push_option(name, has_value)?;
+            let rest = &text[offset + c.len_utf8()..];
+            if has_value && !rest.is_empty() {
+                self.set_value(rest);
+                return Ok(());
             }
         }
         Ok(())
