@@ -37,23 +37,22 @@ fn main() -> ExitCode {
         return base::supervisor::run(&words[1..]).unwrap_or_else(|failure| report(&failure));
     }
 
-    let mut out = std::io::BufWriter::with_capacity(64 << 10, std::io::stdout());
-    let result = run(words, &mut out);
-    let result = result.and(out.flush().map_err(CommandFailure::from));
-    result.map_or_else(|failure| report(&failure), |()| ExitCode::SUCCESS)
+    run(words).map_or_else(|failure| report(&failure), |()| ExitCode::SUCCESS)
 }
 
-fn run(words: Vec<String>, out: &mut dyn Write) -> Result<()> {
+fn run(words: Vec<String>) -> Result<()> {
+    let mut out = std::io::BufWriter::with_capacity(64 << 10, std::io::stdout());
     let (globals, zkcli_args) = cli::args::split_zkcli(&words).unzip();
     let mut cli = match cli::parse::parse_process_args(globals.unwrap_or(words))? {
-        ParseOutcome::Text(text) => return Ok(out.write_all(text.as_bytes())?),
+        ParseOutcome::Text(text) => return Ok(out.write_all(text.as_bytes()).and(out.flush())?),
         ParseOutcome::Run(cli) => cli,
     };
     let Some(args) = zkcli_args else { return run_command(&cli, out) };
     if args.invoked_as_zkcli {
         cli.globals.secure.java_settings = zkcli::security(args.configuration.as_deref())?;
     }
-    zkcli::run(cli.globals.target()?, &args.words, out)
+    let result = zkcli::run(cli.globals.target()?, &args.words, &mut out);
+    result.and(out.flush().map_err(CommandFailure::from))
 }
 
 fn report(failure: &CommandFailure) -> ExitCode {
@@ -61,7 +60,7 @@ fn report(failure: &CommandFailure) -> ExitCode {
     ExitCode::from(failure.exit_code)
 }
 
-fn run_command(cli: &Cli, out: &mut dyn Write) -> Result<()> {
+fn run_command(cli: &Cli, out: impl Write + 'static) -> Result<()> {
     let command = match &cli.command {
         Some(command) => command.clone(),
         None => cli::dispatch::default_command()?,
@@ -111,5 +110,5 @@ fn run_command(cli: &Cli, out: &mut dyn Write) -> Result<()> {
 
     // The command's error takes precedence over an error in closing the session.
     let closed = ctx.close();
-    result.and(closed)
+    result.and(closed).and(ctx.printer.flush())
 }

@@ -19,13 +19,13 @@ use crate::output::printer::OutputPrinter;
 use crate::session::context::CommandContext;
 
 /// Runs a command. Commands that exist only in the shell are a usage error here.
-pub fn run(ctx: &mut CommandContext<'_>, command: &CliCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, command: &CliCommand) -> Result<()> {
     interrupt::set_waits_cancelable(may_cancel_waits(command));
     dispatch(ctx, command).inspect_err(|_| on_failure(command, &mut ctx.printer))
 }
 
 /// Marks the output of a failed command as incomplete, if `import` may be reading it.
-pub fn on_failure(command: &CliCommand, printer: &mut OutputPrinter<'_>) {
+pub fn on_failure(command: &CliCommand, printer: &mut OutputPrinter) {
     match command {
         CliCommand::Export(args) if args.file_name().is_none() => export::mark_incomplete(printer),
         CliCommand::History(args) if args.export => export::mark_incomplete(printer),
@@ -33,7 +33,7 @@ pub fn on_failure(command: &CliCommand, printer: &mut OutputPrinter<'_>) {
     }
 }
 
-fn dispatch(ctx: &mut CommandContext<'_>, command: &CliCommand) -> Result<()> {
+fn dispatch(ctx: &mut CommandContext, command: &CliCommand) -> Result<()> {
     match command {
         CliCommand::Ls(args) => ls::ls(ctx, args),
         CliCommand::Tree(args) => tree::tree(ctx, args),
@@ -138,7 +138,7 @@ fn dispatch(ctx: &mut CommandContext<'_>, command: &CliCommand) -> Result<()> {
 }
 
 /// Runs zkCli's `deleteall`, which never asks for confirmation.
-fn delete_all(ctx: &mut CommandContext<'_>, path: &str) -> Result<()> {
+fn delete_all(ctx: &mut CommandContext, path: &str) -> Result<()> {
     let args = rm::RmArgs {
         paths: vec![path.to_owned()],
         recursive: true,

@@ -6,13 +6,13 @@ use crate::base::failure::{EXIT_CODES, Result};
 use crate::cli::args::{Cli, CompletionsArgs};
 use crate::session::context::CommandContext;
 
-pub fn completions(ctx: &mut CommandContext<'_>, args: &CompletionsArgs) -> Result<()> {
+pub fn completions(ctx: &mut CommandContext, args: &CompletionsArgs) -> Result<()> {
     let mut out = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "zkctl", &mut out);
     ctx.printer.bytes(&out)
 }
 
-pub fn man(ctx: &mut CommandContext<'_>) -> Result<()> {
+pub fn man(ctx: &mut CommandContext) -> Result<()> {
     let page = page()?;
     ctx.printer.bytes(&page)
 }

@@ -37,7 +37,7 @@ struct ShellState {
     first_failure: Option<CommandFailure>,
 }
 
-pub fn shell(ctx: &mut CommandContext<'_>, context: Option<String>) -> Result<()> {
+pub fn shell(ctx: &mut CommandContext, context: Option<String>) -> Result<()> {
     ctx.cwd = Some("/".to_owned());
     let mut shell = ShellState {
         context,
@@ -75,7 +75,7 @@ fn commands() -> Vec<(String, Vec<String>)> {
     commands.chain(["help", "exit"].map(|name| (name.to_owned(), Vec::new()))).collect()
 }
 
-fn interactive(ctx: &mut CommandContext<'_>, shell: &mut ShellState) -> Result<()> {
+fn interactive(ctx: &mut CommandContext, shell: &mut ShellState) -> Result<()> {
     let mut prompt = LineEditor::open(commands())?;
     // If the terminal cannot print above the prompt, events are queued until a line is entered.
     let printer = prompt.external_printer().map(|printer| Arc::new(Mutex::new(printer)));
@@ -110,7 +110,7 @@ impl ShellState {
     /// Installs a handler that prints watch events above the prompt while the user is typing.
     fn install_event_handler<P: ExternalPrinter + Send + 'static>(
         &self,
-        ctx: &mut CommandContext<'_>,
+        ctx: &mut CommandContext,
         printer: Option<&Arc<Mutex<P>>>,
     ) -> Result<()> {
         let printer = match printer {
@@ -130,7 +130,7 @@ impl ShellState {
     }
 
     /// Prints the watch events that have arrived.
-    fn print_events(&mut self, ctx: &mut CommandContext<'_>) -> Result<()> {
+    fn print_events(&mut self, ctx: &mut CommandContext) -> Result<()> {
         if !ctx.is_connected() {
             return Ok(());
         }
@@ -149,14 +149,14 @@ impl ShellState {
         }
     }
 
-    fn on_session_lost(&mut self, ctx: &mut CommandContext<'_>, reason: &str) -> Result<()> {
+    fn on_session_lost(&mut self, ctx: &mut CommandContext, reason: &str) -> Result<()> {
         ctx.drop_conn();
         print_error(&format!("{reason}; the next command opens a new session"));
         Ok(())
     }
 
     /// Runs a line. Returns false after `quit`.
-    fn run_line(&mut self, ctx: &mut CommandContext<'_>, line: &str) -> Result<bool> {
+    fn run_line(&mut self, ctx: &mut CommandContext, line: &str) -> Result<bool> {
         if line.trim().is_empty() || line.trim_start().starts_with('#') {
             return Ok(true);
         }
@@ -228,7 +228,7 @@ impl ShellState {
     }
 
     /// Applies a line's `--timeout` to its command and to each of the command's requests.
-    fn set_time_limit(&self, ctx: &mut CommandContext<'_>, limit: Option<Duration>) {
+    fn set_time_limit(&self, ctx: &mut CommandContext, limit: Option<Duration>) {
         ctx.limit = limit;
         ctx.set_call_timeout_ms(match limit {
             Some(limit) => limit.max(LINE_CALL_TIMEOUT_MIN).as_millis() as u64,
@@ -241,7 +241,7 @@ impl ShellState {
         self.first_failure.get_or_insert_with(|| failure.clone());
     }
 
-    fn run_command(&mut self, ctx: &mut CommandContext<'_>, command: &CliCommand) -> Result<()> {
+    fn run_command(&mut self, ctx: &mut CommandContext, command: &CliCommand) -> Result<()> {
         match command {
             CliCommand::Connect(args) => {
                 // Closing fails if the old session has already been lost.
@@ -290,7 +290,7 @@ impl ShellState {
 
     /// Runs the commands in a file. The whole file is parsed first, so that nothing runs if it has
     /// a syntax error.
-    fn source(&mut self, ctx: &mut CommandContext<'_>, file: &str) -> Result<()> {
+    fn source(&mut self, ctx: &mut CommandContext, file: &str) -> Result<()> {
         let mut lines = Vec::new();
         let parsed =
             for_each_line(&read_file(file)?[..], |text| match parse_shell_line(split(text)?)? {
@@ -325,7 +325,7 @@ impl ShellState {
         Ok(())
     }
 
-    fn redo(&mut self, ctx: &mut CommandContext<'_>, number: usize) -> Result<()> {
+    fn redo(&mut self, ctx: &mut CommandContext, number: usize) -> Result<()> {
         // The last history entry is the `redo` command itself.
         let last = self.history.len() - 1;
         let Some(line) = self.history[..last].get(number).cloned() else {

@@ -62,7 +62,7 @@ pub struct AddAuthArgs {
     pub auth: String,
 }
 
-pub fn run(ctx: &mut CommandContext<'_>, command: &AclCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, command: &AclCommand) -> Result<()> {
     match command {
         AclCommand::Get(args) => get(ctx, args),
         AclCommand::Set(args) => set(ctx, args),
@@ -70,7 +70,7 @@ pub fn run(ctx: &mut CommandContext<'_>, command: &AclCommand) -> Result<()> {
 }
 
 /// Runs `acl get`, which zkCli.sh calls `getAcl`.
-pub fn get(ctx: &mut CommandContext<'_>, args: &GetAclArgs) -> Result<()> {
+pub fn get(ctx: &mut CommandContext, args: &GetAclArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let conn = ctx.conn()?;
 
@@ -95,7 +95,7 @@ pub fn get(ctx: &mut CommandContext<'_>, args: &GetAclArgs) -> Result<()> {
 }
 
 /// Runs `acl set`, which zkCli.sh calls `setAcl`.
-pub fn set(ctx: &mut CommandContext<'_>, args: &SetAclArgs) -> Result<()> {
+pub fn set(ctx: &mut CommandContext, args: &SetAclArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let acl = acl_text::parse(&args.acl)?;
     let conn = ctx.conn()?;
@@ -150,7 +150,7 @@ pub fn set(ctx: &mut CommandContext<'_>, args: &SetAclArgs) -> Result<()> {
 }
 
 /// Prints the identities that the server has authenticated for this session.
-pub fn who_am_i(ctx: &mut CommandContext<'_>) -> Result<()> {
+pub fn who_am_i(ctx: &mut CommandContext) -> Result<()> {
     let identities = ctx.conn()?.who_am_i()?;
     if ctx.target.sasl.is_some() && identities.iter().all(|(scheme, _)| scheme != "sasl") {
         print_notice(
@@ -162,6 +162,6 @@ pub fn who_am_i(ctx: &mut CommandContext<'_>) -> Result<()> {
     ctx.printer.rows(&["scheme", "user"], rows.collect())
 }
 
-pub fn add_auth(ctx: &mut CommandContext<'_>, args: &AddAuthArgs) -> Result<()> {
+pub fn add_auth(ctx: &mut CommandContext, args: &AddAuthArgs) -> Result<()> {
     ctx.conn()?.auth(&args.scheme, args.auth.as_bytes())
 }

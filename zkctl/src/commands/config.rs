@@ -27,7 +27,7 @@ fn client_addresses(config: &Option<Ensemble>) -> Vec<String> {
     config.servers.values().filter_map(plaintext_address).collect()
 }
 
-pub fn config(ctx: &mut CommandContext<'_>, args: &ConfigArgs) -> Result<()> {
+pub fn config(ctx: &mut CommandContext, args: &ConfigArgs) -> Result<()> {
     let conn = ctx.conn()?;
     let (data, stat) = conn.get(CONFIG_ZNODE, false)?;
     let data = data.unwrap_or_default();
@@ -43,11 +43,7 @@ pub fn config(ctx: &mut CommandContext<'_>, args: &ConfigArgs) -> Result<()> {
 }
 
 /// Prints the text of a membership, followed by its znode's stat if one is given.
-pub fn print_membership(
-    ctx: &mut CommandContext<'_>,
-    text: &str,
-    stat: Option<&Stat>,
-) -> Result<()> {
+pub fn print_membership(ctx: &mut CommandContext, text: &str, stat: Option<&Stat>) -> Result<()> {
     if ctx.printer.is_json() {
         ctx.printer.value(&json!({ "config": text }))?;
     } else {

@@ -6,7 +6,7 @@ use crate::tree::copy::{
     CopyArgs, close_destination, copy_subtree, open_destination, print_summary, scan_source,
 };
 
-pub fn cp(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
+pub fn cp(ctx: &mut CommandContext, args: &CopyArgs) -> Result<()> {
     let from = ctx.conn()?;
     let to = open_destination(ctx, args.to_servers.as_ref())?;
     let (counters, _) = scan_source(ctx, &from, args)?;

@@ -46,7 +46,7 @@ pub struct CreateArgs {
 }
 
 /// Works like [`create`], except that `-p` accepts an existing znode if only a path is given.
-pub fn mkdir(ctx: &mut CommandContext<'_>, args: &CreateArgs) -> Result<()> {
+pub fn mkdir(ctx: &mut CommandContext, args: &CreateArgs) -> Result<()> {
     let is_plain = [&args.data.data, &args.data.file, &args.acl].iter().all(|it| it.is_none())
         && !(args.ephemeral || args.container || args.ttl.is_some());
     match create(ctx, args) {
@@ -55,7 +55,7 @@ pub fn mkdir(ctx: &mut CommandContext<'_>, args: &CreateArgs) -> Result<()> {
     }
 }
 
-pub fn create(ctx: &mut CommandContext<'_>, args: &CreateArgs) -> Result<()> {
+pub fn create(ctx: &mut CommandContext, args: &CreateArgs) -> Result<()> {
     // A sequential znode may have an empty prefix. For example, `/a/` creates `/a/0000000000`.
     let has_empty_prefix = args.sequential && args.path.ends_with('/');
     let mut path = ctx.path(&args.path)?;

@@ -281,7 +281,7 @@ fn prepare(args: &DemoUpArgs, root: &Path) -> Result<()> {
     Ok(())
 }
 
-fn up(ctx: &mut CommandContext<'_>, args: &DemoUpArgs) -> Result<()> {
+fn up(ctx: &mut CommandContext, args: &DemoUpArgs) -> Result<()> {
     let agent = find_agent()?;
     let root = args.dir.path()?;
     prepare(args, &root)?;
@@ -336,7 +336,7 @@ fn no_demo_error() -> CommandFailure {
     CommandFailure::new(exit::CHECK_FAILED, "demo: no demo exists; run zkctl demo up")
 }
 
-fn env(ctx: &mut CommandContext<'_>, dir: &DemoDir) -> Result<()> {
+fn env(ctx: &mut CommandContext, dir: &DemoDir) -> Result<()> {
     let servers = dir.servers()?;
     let tls = dir.path()?.join(TLS_DIR);
     let has_tls = servers.first().ok_or_else(no_demo_error)?.tls_address.is_some();
@@ -364,7 +364,7 @@ fn env(ctx: &mut CommandContext<'_>, dir: &DemoDir) -> Result<()> {
     Ok(())
 }
 
-fn kill(ctx: &mut CommandContext<'_>, args: &DemoKillArgs) -> Result<()> {
+fn kill(ctx: &mut CommandContext, args: &DemoKillArgs) -> Result<()> {
     let servers = args.dir.servers()?;
     if servers.is_empty() {
         return Err(no_demo_error());
@@ -396,7 +396,7 @@ fn kill(ctx: &mut CommandContext<'_>, args: &DemoKillArgs) -> Result<()> {
     show(ctx, &servers)
 }
 
-fn show(ctx: &mut CommandContext<'_>, servers: &[DemoServer]) -> Result<()> {
+fn show(ctx: &mut CommandContext, servers: &[DemoServer]) -> Result<()> {
     let rows = servers.iter().map(|server| {
         let state = match (server.process().is_some(), server.mode()) {
             (_, Some(mode)) => mode.to_string(),
@@ -436,7 +436,7 @@ fn down(args: &DemoDownArgs) -> Result<()> {
     Ok(())
 }
 
-pub fn run(ctx: &mut CommandContext<'_>, command: &DemoCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, command: &DemoCommand) -> Result<()> {
     match command {
         DemoCommand::Up(args) => up(ctx, args),
         DemoCommand::Down(args) => down(args),

@@ -110,7 +110,7 @@ fn excerpts(values: [Option<&[u8]>; 2]) -> [Value; 2] {
     values.map(|data| json!(data.map(excerpt)))
 }
 
-pub fn diff(ctx: &mut CommandContext<'_>, args: &DiffArgs) -> Result<()> {
+pub fn diff(ctx: &mut CommandContext, args: &DiffArgs) -> Result<()> {
     let left = ctx.path(&args.left)?;
     let right = ctx.path(&args.right)?;
     let left_conn = ctx.conn()?;

@@ -18,7 +18,7 @@ pub struct DigestArgs {
     pub password: PasswordArgs,
 }
 
-pub fn digest(ctx: &mut CommandContext<'_>, args: &DigestArgs) -> Result<()> {
+pub fn digest(ctx: &mut CommandContext, args: &DigestArgs) -> Result<()> {
     let hash = Sha1::digest(format!("{}:{}", args.name, args.password.read()?));
     ctx.printer.list(vec![json!(format!("{}:{}", args.name, to_base64(&hash)))])
 }

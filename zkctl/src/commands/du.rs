@@ -37,7 +37,7 @@ impl SubtreeUsage {
     }
 }
 
-pub fn du(ctx: &mut CommandContext<'_>, args: &DuArgs) -> Result<()> {
+pub fn du(ctx: &mut CommandContext, args: &DuArgs) -> Result<()> {
     let path = listing_root(ctx, &args.path)?;
     let conn = ctx.conn()?;
 

@@ -45,7 +45,7 @@ fn create_draft(znode: &str, data: &[u8]) -> Result<(TempDir, PathBuf)> {
     Ok((dir, file))
 }
 
-pub fn edit(ctx: &mut CommandContext<'_>, args: &EditArgs) -> Result<()> {
+pub fn edit(ctx: &mut CommandContext, args: &EditArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let editor = editor()?;
     let (data, stat) = ctx.conn()?.get(&path, false)?;
@@ -111,12 +111,7 @@ fn without_added_newline<'a>(data: &[u8], edited: &'a [u8]) -> &'a [u8] {
     }
 }
 
-fn write_back(
-    ctx: &mut CommandContext<'_>,
-    path: &str,
-    data: &[u8],
-    original: &Stat,
-) -> Result<Stat> {
+fn write_back(ctx: &mut CommandContext, path: &str, data: &[u8], original: &Stat) -> Result<Stat> {
     let conflict = || {
         let message =
             format!("edit {path}: the znode was changed by another client, so nothing was written");

@@ -33,12 +33,12 @@ pub struct ElectArgs {
     pub command: Vec<String>,
 }
 
-pub fn elect(ctx: &mut CommandContext<'_>, args: &ElectArgs) -> Result<()> {
+pub fn elect(ctx: &mut CommandContext, args: &ElectArgs) -> Result<()> {
     with_recipe_session(ctx, args.acl.as_deref(), |ctx, conn| elect_in_session(ctx, conn, args))
 }
 
 fn elect_in_session(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     conn: &ClientSession,
     args: &ElectArgs,
 ) -> Result<()> {
@@ -54,7 +54,7 @@ fn elect_in_session(
     run_while_held(ctx, conn, &root, leadership, &args.command, ("ZKCTL_ELECTION", root.clone()))
 }
 
-fn print_leader(ctx: &mut CommandContext<'_>, conn: &ClientSession, path: &str) -> Result<()> {
+fn print_leader(ctx: &mut CommandContext, conn: &ClientSession, path: &str) -> Result<()> {
     let root = ctx.path(path)?;
     let recipe = recipes::Election::new(conn.client(), &root);
     let candidates = recipe.candidates(CANDIDATES_MAX);

@@ -29,7 +29,7 @@ pub fn parse_session_id(text: &str) -> Result<i64> {
     })
 }
 
-pub fn ephemerals(ctx: &mut CommandContext<'_>, args: &EphemeralsArgs) -> Result<()> {
+pub fn ephemerals(ctx: &mut CommandContext, args: &EphemeralsArgs) -> Result<()> {
     let path = listing_root(ctx, &args.path)?;
     let session = args.session.as_deref().map(parse_session_id).transpose()?;
     let conn = ctx.conn()?;

@@ -50,14 +50,14 @@ impl ExportArgs {
 }
 
 /// Appends a marker to a failed export on standard output, so that `import` will reject it.
-pub fn mark_incomplete(printer: &mut OutputPrinter<'_>) {
+pub fn mark_incomplete(printer: &mut OutputPrinter) {
     if !printer.is_terminal() {
         // Ignore a write error here, so that it does not hide the original error.
         let _ = printer.bytes(format!("{INCOMPLETE_LINE}\n").as_bytes());
     }
 }
 
-pub fn export(ctx: &mut CommandContext<'_>, args: &ExportArgs) -> Result<()> {
+pub fn export(ctx: &mut CommandContext, args: &ExportArgs) -> Result<()> {
     if ctx.cwd.is_none() {
         interrupt::catch_termination_signals()?;
     }
@@ -85,7 +85,7 @@ pub fn export(ctx: &mut CommandContext<'_>, args: &ExportArgs) -> Result<()> {
 }
 
 fn export_to_stdout(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     conn: &ClientSession,
     root: &str,
     args: &ExportArgs,
@@ -108,7 +108,7 @@ fn export_to_stdout(
 }
 
 /// Flushes standard output, and syncs it to disk if it is redirected to a file.
-pub fn finish_stdout(printer: &mut OutputPrinter<'_>) -> Result<()> {
+pub fn finish_stdout(printer: &mut OutputPrinter) -> Result<()> {
     printer.flush()?;
     let file = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
     Ok(durable_file::sync(&file)?)

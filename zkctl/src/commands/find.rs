@@ -78,7 +78,7 @@ impl FindArgs {
     }
 }
 
-pub fn find(ctx: &mut CommandContext<'_>, args: &FindArgs) -> Result<()> {
+pub fn find(ctx: &mut CommandContext, args: &FindArgs) -> Result<()> {
     let path = listing_root(ctx, &args.path)?;
     let conn = ctx.conn()?;
     let mut denied = UnreadableZnodes::default();

@@ -32,7 +32,7 @@ pub struct GetArgs {
     pub watch: bool,
 }
 
-pub fn get(ctx: &mut CommandContext<'_>, args: &GetArgs) -> Result<()> {
+pub fn get(ctx: &mut CommandContext, args: &GetArgs) -> Result<()> {
     let paths = args.paths.iter().map(|path| ctx.path(path)).collect::<Result<Vec<_>>>()?;
     let conn = ctx.conn()?;
     if args.watch {
@@ -59,7 +59,7 @@ pub fn get(ctx: &mut CommandContext<'_>, args: &GetArgs) -> Result<()> {
 }
 
 fn follow(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     conn: &ClientSession,
     feed: &EventFeed,
     path: &str,
@@ -94,7 +94,7 @@ fn follow(
 }
 
 fn print(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     args: &GetArgs,
     path: &str,
     data: Option<Vec<u8>>,

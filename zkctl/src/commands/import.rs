@@ -83,7 +83,7 @@ fn each_node(
     Ok(first)
 }
 
-pub fn import(ctx: &mut CommandContext<'_>, args: &ImportArgs) -> Result<()> {
+pub fn import(ctx: &mut CommandContext, args: &ImportArgs) -> Result<()> {
     let label = format!("import from {}", file_name(&args.file));
     let read_error = |error: std::io::Error| CommandFailure::failed(format!("{label}: {error}"));
     let to = args.to.as_ref().map(|path| ctx.path(path)).transpose()?;

@@ -40,15 +40,11 @@ pub struct LockArgs {
     pub command: Vec<String>,
 }
 
-pub fn lock(ctx: &mut CommandContext<'_>, args: &LockArgs) -> Result<()> {
+pub fn lock(ctx: &mut CommandContext, args: &LockArgs) -> Result<()> {
     with_recipe_session(ctx, args.acl.as_deref(), |ctx, conn| lock_in_session(ctx, conn, args))
 }
 
-fn lock_in_session(
-    ctx: &mut CommandContext<'_>,
-    conn: &ClientSession,
-    args: &LockArgs,
-) -> Result<()> {
+fn lock_in_session(ctx: &mut CommandContext, conn: &ClientSession, args: &LockArgs) -> Result<()> {
     let root = recipe_root(ctx, &args.path)?;
     if args.who {
         return print_contenders(ctx, conn, &root);
@@ -84,7 +80,7 @@ fn mixes_kazoo_with_others(queue: &[(String, bool)]) -> bool {
     0 < count && count < queue.len()
 }
 
-fn print_contenders(ctx: &mut CommandContext<'_>, conn: &ClientSession, root: &str) -> Result<()> {
+fn print_contenders(ctx: &mut CommandContext, conn: &ClientSession, root: &str) -> Result<()> {
     conn.sync(root)?;
     let queue = match conn.children(root, false) {
         // The server deletes a lock's znode when the lock is no longer in use.

@@ -12,7 +12,7 @@ pub struct LogLevelArgs {
     pub level: Option<String>,
 }
 
-pub fn log_level(ctx: &mut CommandContext<'_>, args: &LogLevelArgs) -> Result<()> {
+pub fn log_level(ctx: &mut CommandContext, args: &LogLevelArgs) -> Result<()> {
     let (method, path, fields, columns): (_, _, &[&str], &[&str]) = match &args.level {
         None => ("GET", "/api/status".to_owned(), &["log_level"], &["server", "level"]),
         Some(level) => (

@@ -28,7 +28,7 @@ pub struct LsArgs {
     pub stat: bool,
 }
 
-pub fn ls(ctx: &mut CommandContext<'_>, args: &LsArgs) -> Result<()> {
+pub fn ls(ctx: &mut CommandContext, args: &LsArgs) -> Result<()> {
     let path = listing_root(ctx, &args.path)?;
     let conn = ctx.conn()?;
     let mut denied = UnreadableZnodes::default();

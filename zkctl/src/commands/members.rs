@@ -10,7 +10,7 @@ use crate::ensemble::servers::configuration;
 use crate::output::printer::OutputFormat;
 use crate::session::context::CommandContext;
 
-pub fn members(ctx: &mut CommandContext<'_>) -> Result<()> {
+pub fn members(ctx: &mut CommandContext) -> Result<()> {
     let local = local_report(ctx)?;
     let prober = member_prober(ctx, local.as_ref())?;
     let report = local.map(|(_, report)| report);

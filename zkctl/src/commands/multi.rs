@@ -188,7 +188,7 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<MultiOperation>> {
     Ok(operations)
 }
 
-pub fn multi(ctx: &mut CommandContext<'_>, args: &MultiArgs) -> Result<()> {
+pub fn multi(ctx: &mut CommandContext, args: &MultiArgs) -> Result<()> {
     let name = file_name(&args.file);
     let mut operations =
         parse(&read_file(&args.file)?).map_err(|failure| failure.with_context(name))?;

@@ -52,7 +52,7 @@ fn overlaps(
     }
 }
 
-pub fn mv(ctx: &mut CommandContext<'_>, args: &CopyArgs) -> Result<()> {
+pub fn mv(ctx: &mut CommandContext, args: &CopyArgs) -> Result<()> {
     let source = ctx.path(&args.from)?;
     let target = ctx.path(&args.to)?;
     if args.how.skip {

@@ -183,7 +183,7 @@ pub struct DeleteQuotaArgs {
     pub path: String,
 }
 
-pub fn run(ctx: &mut CommandContext<'_>, command: &QuotaCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, command: &QuotaCommand) -> Result<()> {
     match command {
         QuotaCommand::Set(args) => set(ctx, args),
         QuotaCommand::List(args) => list(ctx, args),
@@ -197,7 +197,7 @@ pub fn quota_path(path: &str) -> String {
 }
 
 /// Runs `quota set`, which zkCli.sh calls `setquota`.
-pub fn set(ctx: &mut CommandContext<'_>, args: &SetQuotaArgs) -> Result<()> {
+pub fn set(ctx: &mut CommandContext, args: &SetQuotaArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let mut limits = QuotaRecord::hard(args.count_hard, args.bytes_hard);
     limits.count = args.count.map_or(-1, i64::from);
@@ -218,7 +218,7 @@ pub fn set(ctx: &mut CommandContext<'_>, args: &SetQuotaArgs) -> Result<()> {
 
 /// Names the members that do not enforce hard limits. Any of them may become the leader, whose
 /// setting applies.
-fn warn_unless_enforced(ctx: &mut CommandContext<'_>, path: &str) {
+fn warn_unless_enforced(ctx: &mut CommandContext, path: &str) {
     // The quota has been set, so an unreadable membership must not fail the command.
     let members = servers(ctx, true).or_else(|_| servers(ctx, false)).unwrap_or_default();
     let reports = in_parallel(&ctx.target.endpoints(&members), diagnostics::query);
@@ -372,7 +372,7 @@ fn explain_missing_quota(path: &str, failure: CommandFailure) -> CommandFailure 
 }
 
 /// Runs `quota list`, which zkCli.sh calls `listquota`.
-pub fn list(ctx: &mut CommandContext<'_>, args: &ListQuotaArgs) -> Result<()> {
+pub fn list(ctx: &mut CommandContext, args: &ListQuotaArgs) -> Result<()> {
     let conn = ctx.conn()?;
     let paths = match &args.path {
         Some(path) => vec![ctx.path(path)?],
@@ -402,7 +402,7 @@ pub fn list(ctx: &mut CommandContext<'_>, args: &ListQuotaArgs) -> Result<()> {
 }
 
 /// Runs `quota del`, which zkCli.sh calls `delquota`.
-pub fn del(ctx: &mut CommandContext<'_>, args: &DeleteQuotaArgs) -> Result<()> {
+pub fn del(ctx: &mut CommandContext, args: &DeleteQuotaArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let selected = [args.count, args.bytes, args.count_hard, args.bytes_hard];
     let conn = ctx.conn()?;

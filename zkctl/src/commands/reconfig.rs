@@ -31,7 +31,7 @@ pub struct ReconfigArgs {
     pub stat: bool,
 }
 
-pub fn reconfig(ctx: &mut CommandContext<'_>, args: &ReconfigArgs) -> Result<()> {
+pub fn reconfig(ctx: &mut CommandContext, args: &ReconfigArgs) -> Result<()> {
     let config_id = match &args.version {
         None => -1,
         Some(text) => i64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {

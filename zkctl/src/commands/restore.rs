@@ -76,7 +76,7 @@ fn snapshot_in(dir: &Path) -> Result<PathBuf> {
     }
 }
 
-pub fn restore(ctx: &mut CommandContext<'_>, args: &RestoreArgs) -> Result<()> {
+pub fn restore(ctx: &mut CommandContext, args: &RestoreArgs) -> Result<()> {
     let Ok([client]) = <[AdminClient; 1]>::try_from(admin_clients(ctx)?) else {
         return misuse("restore: specify exactly one server with -s or --admin");
     };

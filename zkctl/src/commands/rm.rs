@@ -52,12 +52,12 @@ pub struct DeleteArgs {
     pub version: Option<i32>,
 }
 
-pub fn delete(ctx: &mut CommandContext<'_>, args: &DeleteArgs) -> Result<()> {
+pub fn delete(ctx: &mut CommandContext, args: &DeleteArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     ctx.conn()?.delete(&path, args.version.unwrap_or(-1))
 }
 
-pub fn rm(ctx: &mut CommandContext<'_>, args: &RmArgs) -> Result<()> {
+pub fn rm(ctx: &mut CommandContext, args: &RmArgs) -> Result<()> {
     let roots = args.paths.iter().map(|path| ctx.path(path)).collect::<Result<Vec<_>>>()?;
     if roots.iter().any(|path| path == "/") {
         return misuse("rm /: the root cannot be deleted; specify its children instead");

@@ -324,7 +324,7 @@ fn expired_certificate_warning(members: &[ObservedMember]) -> Option<String> {
 /// Decides whether a member is safe to stop by querying the client ports. If `id` is `None`, the
 /// member is the first of `servers`.
 pub fn verdict_from_client_ports(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     id: Option<i64>,
     servers: &[String],
 ) -> Result<StopVerdict> {
@@ -382,7 +382,7 @@ pub fn verdict_from_client_ports(
 /// Returns the verdict, and a flag that is set if the server can be stopped without further
 /// waiting.
 fn evaluate(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     args: &SafeToStopArgs,
     servers: &[String],
 ) -> Result<(StopVerdict, bool)> {
@@ -451,7 +451,7 @@ pub fn verdict_for_member(
     StopVerdict { staying: synced_ids.into_iter().collect(), member_faults, ..verdict(safe, basis) }
 }
 
-pub fn safe_to_stop(ctx: &mut CommandContext<'_>, args: &SafeToStopArgs) -> Result<()> {
+pub fn safe_to_stop(ctx: &mut CommandContext, args: &SafeToStopArgs) -> Result<()> {
     if !(0.0..=86_400.0).contains(&args.wait) {
         return misuse(format!(
             "--wait {}: the duration must be between 0 and 86400 seconds",

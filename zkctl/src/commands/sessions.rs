@@ -108,7 +108,7 @@ fn row<T>(first: [T; 3], ephemerals: T, fields: [T; 6]) -> Vec<T> {
 }
 
 /// Lists the sessions with four-letter words. Returns `None` if `cons` is forbidden.
-fn query_client_port(ctx: &CommandContext<'_>, server: &str) -> Result<Option<Vec<Vec<Value>>>> {
+fn query_client_port(ctx: &CommandContext, server: &str) -> Result<Option<Vec<Vec<Value>>>> {
     let Some(connections) = from_client_port(&ctx.target, server)? else { return Ok(None) };
     let owned = match ask(&ctx.target.endpoint(server), "dump") {
         FourLetterResponse::Text(text) if !is_refusal(&text) => Some(ephemerals(&text)),
@@ -157,11 +157,7 @@ fn query_with_details(client: &AdminClient, server: &str) -> Result<SessionList>
     Ok(SessionList::new(rows, details))
 }
 
-fn query_server(
-    ctx: &CommandContext<'_>,
-    server: &str,
-    shows_details: bool,
-) -> Result<SessionList> {
+fn query_server(ctx: &CommandContext, server: &str, shows_details: bool) -> Result<SessionList> {
     if let Some(client) = AdminClient::local_at(ctx, server) {
         return query_with_details(&client, server);
     }
@@ -205,7 +201,7 @@ fn query_through_ssh(ssh: &SshArgs, server: &str) -> Result<SessionList> {
 
 /// Lists a server's sessions, and falls back on SSH if the list or its details are not available.
 fn query_with_fallback(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     args: &SessionsArgs,
     server: &str,
 ) -> Result<SessionList> {
@@ -226,7 +222,7 @@ fn query_with_fallback(
 
 /// Returns a map from session ID to client address. It covers only the sessions that the local
 /// admin socket or a reachable member reports.
-pub fn addresses_by_session(ctx: &mut CommandContext<'_>) -> BTreeMap<String, Value> {
+pub fn addresses_by_session(ctx: &mut CommandContext) -> BTreeMap<String, Value> {
     let mut lists = Vec::new();
     if let Ok(Some(client)) = AdminClient::local(ctx) {
         lists.push(query_admin_port(&client, ""));
@@ -239,7 +235,7 @@ pub fn addresses_by_session(ctx: &mut CommandContext<'_>) -> BTreeMap<String, Va
     rows.map(|row| (cell(&row[0]), row[1].clone())).collect()
 }
 
-fn end_session(ctx: &mut CommandContext<'_>, id: i64) -> Result<()> {
+fn end_session(ctx: &mut CommandContext, id: i64) -> Result<()> {
     let mut clients = match AdminClient::local(ctx)? {
         Some(client) => vec![client],
         None => AdminClient::for_command(ctx, false)?,
@@ -263,7 +259,7 @@ fn end_session(ctx: &mut CommandContext<'_>, id: i64) -> Result<()> {
     result
 }
 
-fn list_plaintext_use(ctx: &mut CommandContext<'_>) -> Result<()> {
+fn list_plaintext_use(ctx: &mut CommandContext) -> Result<()> {
     let client = match AdminClient::local(ctx)? {
         Some(client) => client,
         None => AdminClient::for_command(ctx, false)?.swap_remove(0),
@@ -284,7 +280,7 @@ fn list_plaintext_use(ctx: &mut CommandContext<'_>) -> Result<()> {
     ctx.printer.rows(&["address", "last_session", "last_connection"], rows.collect())
 }
 
-pub fn sessions(ctx: &mut CommandContext<'_>, args: &SessionsArgs) -> Result<()> {
+pub fn sessions(ctx: &mut CommandContext, args: &SessionsArgs) -> Result<()> {
     if args.plaintext {
         return list_plaintext_use(ctx);
     }

@@ -26,7 +26,7 @@ pub struct SetArgs {
     pub stat: bool,
 }
 
-pub fn set(ctx: &mut CommandContext<'_>, args: &SetArgs) -> Result<()> {
+pub fn set(ctx: &mut CommandContext, args: &SetArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let Some(data) = args.data.read(ctx.cwd.is_some())? else {
         return misuse(format!(

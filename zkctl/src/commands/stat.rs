@@ -14,7 +14,7 @@ pub struct StatArgs {
     pub path: String,
 }
 
-pub fn stat(ctx: &mut CommandContext<'_>, args: &StatArgs) -> Result<()> {
+pub fn stat(ctx: &mut CommandContext, args: &StatArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let stat = ctx.conn()?.stat(&path)?;
     if ctx.printer.output == OutputFormat::Table {

@@ -28,7 +28,7 @@ pub struct TreeArgs {
     pub data: bool,
 }
 
-pub fn tree(ctx: &mut CommandContext<'_>, args: &TreeArgs) -> Result<()> {
+pub fn tree(ctx: &mut CommandContext, args: &TreeArgs) -> Result<()> {
     let path = listing_root(ctx, &args.path)?;
     let conn = ctx.conn()?;
     let reply_bytes = |step: &WalkStep| match step {
@@ -57,7 +57,7 @@ pub fn tree(ctx: &mut CommandContext<'_>, args: &TreeArgs) -> Result<()> {
 type TreeEntry = Result<(WalkStep, Option<Vec<u8>>)>;
 
 fn draw(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     args: &TreeArgs,
     entries: impl Iterator<Item = TreeEntry>,
 ) -> Result<()> {
@@ -115,7 +115,7 @@ fn draw(
 
 /// Prints the subtree as nested objects, without keeping its data in memory.
 fn print_json(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     args: &TreeArgs,
     entries: impl Iterator<Item = TreeEntry>,
 ) -> Result<()> {

@@ -92,7 +92,7 @@ struct PastSubtree {
     low_counters: Vec<String>,
 }
 
-pub fn undelete(ctx: &mut CommandContext<'_>, args: &UndeleteArgs) -> Result<()> {
+pub fn undelete(ctx: &mut CommandContext, args: &UndeleteArgs) -> Result<()> {
     let root = ctx.path(&args.path)?;
     let mut past = PastSubtree::read(ctx, &root, args)?;
     let conn = ctx.conn()?;
@@ -172,7 +172,7 @@ pub fn undelete(ctx: &mut CommandContext<'_>, args: &UndeleteArgs) -> Result<()>
 ///
 /// Finding this transaction in a server's files proves that they are up to date and belong to this
 /// ensemble.
-fn commit_marker_txn(ctx: &CommandContext<'_>) -> Result<i64> {
+fn commit_marker_txn(ctx: &CommandContext) -> Result<i64> {
     let conn = ClientSession::open(&ctx.target)?;
     // Opening a local session does not log a transaction, but a check does, even if it fails.
     conn.multi(&[Write::Check("/", -1)])?;
@@ -182,7 +182,7 @@ fn commit_marker_txn(ctx: &CommandContext<'_>) -> Result<i64> {
 }
 
 impl PastSubtree {
-    fn read(ctx: &CommandContext<'_>, root: &str, args: &UndeleteArgs) -> Result<PastSubtree> {
+    fn read(ctx: &CommandContext, root: &str, args: &UndeleteArgs) -> Result<PastSubtree> {
         let mut options = vec!["--for-undelete".to_owned()];
         if let Some(text) = &args.before {
             options.push(moment_option("before", text)?);
@@ -212,7 +212,7 @@ impl PastSubtree {
     /// created if they are missing, but are never overwritten.
     fn compare(
         &mut self,
-        ctx: &CommandContext<'_>,
+        ctx: &CommandContext,
         conn: &ClientSession,
         root: &str,
         overwrites: bool,
@@ -390,7 +390,7 @@ impl PastSubtree {
 
     fn write(
         self,
-        ctx: &CommandContext<'_>,
+        ctx: &CommandContext,
         conn: &ClientSession,
         counters: SequenceCounters,
         overwrites: bool,

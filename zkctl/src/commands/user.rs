@@ -257,7 +257,7 @@ fn change(confs: &[PathBuf], edit: impl Fn(&mut UserFiles) -> Result<()>) -> Res
     Ok(())
 }
 
-pub fn run(ctx: &mut CommandContext<'_>, command: &UserCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, command: &UserCommand) -> Result<()> {
     match command {
         UserCommand::Add(AddUserArgs { user, is_super, password }) => {
             // Report unreadable files before prompting for the password.

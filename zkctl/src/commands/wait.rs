@@ -63,7 +63,7 @@ impl WaitArgs {
     }
 }
 
-pub fn wait(ctx: &mut CommandContext<'_>, args: &WaitArgs) -> Result<()> {
+pub fn wait(ctx: &mut CommandContext, args: &WaitArgs) -> Result<()> {
     let path = ctx.path(args.path.as_deref().unwrap_or_default())?;
     let conn = ctx.conn()?;
     let feed = EventFeed::default();

@@ -102,7 +102,7 @@ pub fn event_line(json: bool, event: &ZnodeEvent, data: Option<&[u8]>) -> String
 }
 
 pub fn print_event(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     event: &ZnodeEvent,
     data: Option<&[u8]>,
 ) -> Result<()> {
@@ -110,7 +110,7 @@ pub fn print_event(
     ctx.printer.line(&line)
 }
 
-pub fn watch(ctx: &mut CommandContext<'_>, args: &WatchArgs) -> Result<()> {
+pub fn watch(ctx: &mut CommandContext, args: &WatchArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let conn = ctx.conn()?;
     let mode = if args.one { AddWatchMode::Persistent } else { AddWatchMode::PersistentRecursive };
@@ -152,7 +152,7 @@ impl ConnectionMonitor {
 }
 
 fn follow(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     conn: &ClientSession,
     feed: &EventFeed,
     args: &WatchArgs,
@@ -196,7 +196,7 @@ fn follow(
     Ok(())
 }
 
-pub fn add_watch(ctx: &mut CommandContext<'_>, args: &AddWatchArgs) -> Result<()> {
+pub fn add_watch(ctx: &mut CommandContext, args: &AddWatchArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let mode = if args.mode.eq_ignore_ascii_case("PERSISTENT") {
         AddWatchMode::Persistent
@@ -206,7 +206,7 @@ pub fn add_watch(ctx: &mut CommandContext<'_>, args: &AddWatchArgs) -> Result<()
     ctx.conn()?.add_watch(&path, mode)
 }
 
-pub fn remove_watches(ctx: &mut CommandContext<'_>, args: &RemoveWatchesArgs) -> Result<()> {
+pub fn remove_watches(ctx: &mut CommandContext, args: &RemoveWatchesArgs) -> Result<()> {
     let path = ctx.path(&args.path)?;
     let kind = match (args.children, args.data, args.persistent, args.recursive) {
         (true, ..) => WatcherType::Children,

@@ -16,7 +16,7 @@ pub struct FourLetterArgs {
 }
 
 /// Sends the word to every server. If any of them fail, returns the last error.
-pub fn word(ctx: &mut CommandContext<'_>, args: &FourLetterArgs) -> Result<()> {
+pub fn word(ctx: &mut CommandContext, args: &FourLetterArgs) -> Result<()> {
     if !WORDS.iter().any(|word| args.word.starts_with(word)) {
         let message =
             format!("word: unknown word {:?}; valid words are {}", args.word, WORDS.join(", "));

@@ -15,20 +15,20 @@ use crate::session::context::CommandContext;
 use crate::session::four_letter::{FourLetterResponse, ask, fields};
 
 /// Returns the configuration file of the first demo server in `-s` that is serving.
-pub fn config_file(ctx: &CommandContext<'_>) -> Option<PathBuf> {
+pub fn config_file(ctx: &CommandContext) -> Option<PathBuf> {
     let servers = addresses(&ctx.target.servers).ok()?;
     servers.iter().find_map(|server| config_file_of(ctx, server))
 }
 
 /// Returns an admin client and the ensemble report for the first demo server that is serving.
-pub fn report(ctx: &CommandContext<'_>) -> Option<(AdminClient, EnsembleReport)> {
+pub fn report(ctx: &CommandContext) -> Option<(AdminClient, EnsembleReport)> {
     let client = AdminClient::for_socket(&socket_path(ctx)?, request_timeout(ctx));
     let report = client.report().ok()??;
     Some((client, report))
 }
 
 /// Explains why the demo has no admin socket, if its directory cannot contain one.
-pub fn socket_problem(ctx: &CommandContext<'_>) -> Option<String> {
+pub fn socket_problem(ctx: &CommandContext) -> Option<String> {
     let socket = socket_path(ctx)?;
     let problem = path_problem(&socket)?;
     Some(format!(
@@ -38,7 +38,7 @@ pub fn socket_problem(ctx: &CommandContext<'_>) -> Option<String> {
     ))
 }
 
-fn socket_path(ctx: &CommandContext<'_>) -> Option<PathBuf> {
+fn socket_path(ctx: &CommandContext) -> Option<PathBuf> {
     Some(config_file(ctx)?.with_file_name("admin.sock"))
 }
 
@@ -50,7 +50,7 @@ fn path_problem(socket: &Path) -> Option<&'static str> {
     SocketAddr::from_pathname(socket).is_err().then_some("is too long for a socket")
 }
 
-fn config_file_of(ctx: &CommandContext<'_>, server: &str) -> Option<PathBuf> {
+fn config_file_of(ctx: &CommandContext, server: &str) -> Option<PathBuf> {
     let ("localhost" | "127.0.0.1", port) = server.rsplit_once(':')? else { return None };
     let FourLetterResponse::Text(answer) = ask(&ctx.target.endpoint(server), "conf") else {
         return None;

@@ -43,7 +43,7 @@ pub fn member_facts(name: String, member: &ObservedMember) -> MemberFacts {
 
 /// Adds the private warnings of the server at a client address, if it has any and the caller may
 /// read them.
-pub fn add_private_warnings(ctx: &CommandContext<'_>, server: &str, facts: &mut MemberFacts) {
+pub fn add_private_warnings(ctx: &CommandContext, server: &str, facts: &mut MemberFacts) {
     let diagnostics = facts.report.as_ref().and_then(|report| report.diagnostics.as_ref());
     if diagnostics.is_some_and(|own| own.has_private_warnings)
         && let Some(client) = AdminClient::local_at(ctx, server)

@@ -167,7 +167,7 @@ pub struct MemberProber {
 
 impl MemberProber {
     /// Creates a prober that uses the servers and credentials from the command line.
-    pub fn new(ctx: &CommandContext<'_>) -> Result<MemberProber> {
+    pub fn new(ctx: &CommandContext) -> Result<MemberProber> {
         let call_timeout_ms = ctx.target.call_timeout_ms.min(RESPONSE_TIMEOUT_MS_MAX);
         let target = ConnectOptions {
             call_timeout_ms,

@@ -15,12 +15,12 @@ use crate::session::context::CommandContext;
 
 /// Names the target servers for use in a message. Without `-s`, no address is shown, because the
 /// response may have come from the local socket of a server with a different client port.
-pub fn target_description<'a>(ctx: &'a CommandContext<'_>) -> &'a str {
+pub fn target_description(ctx: &CommandContext) -> &str {
     if ctx.target.servers == DEFAULT_SERVERS { "this host's server" } else { &ctx.target.servers }
 }
 
 /// Returns the failure for running an ensemble command against a standalone server.
-pub fn standalone_failure(ctx: &CommandContext<'_>) -> CommandFailure {
+pub fn standalone_failure(ctx: &CommandContext) -> CommandFailure {
     let servers = target_description(ctx);
     let remedy = "set up an ensemble with cluster init, or select a member with -s";
     CommandFailure::new(exit::CHECK_FAILED, format!("{servers} is standalone; {remedy}"))
@@ -71,7 +71,7 @@ pub fn states(
 /// certificate is used. That works only if its key store can be opened without a password from the
 /// configuration file.
 pub fn member_prober(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     own: Option<&(AdminClient, EnsembleReport)>,
 ) -> Result<MemberProber> {
     let as_member = || {

@@ -34,7 +34,7 @@ pub struct TlsConnectTarget {
 impl TlsConnectTarget {
     /// Returns the TLS addresses and certificates for the servers given with `-s`, assuming that
     /// they use the TLS port in `conf`. Returns `None` if the command-line options apply unchanged.
-    pub fn to_members(ctx: &CommandContext<'_>, conf: &Path) -> Option<TlsConnectTarget> {
+    pub fn to_members(ctx: &CommandContext, conf: &Path) -> Option<TlsConnectTarget> {
         let config = zoo_cfg::load(conf).ok()?;
         let port = zoo_cfg::own_endpoints(&config).ok()?.0.secure?.port;
         let probe = |address: &str, limit| connect(address, limit).map(drop);
@@ -49,7 +49,7 @@ impl TlsConnectTarget {
     }
 
     /// Returns a route to the local server, if the command targets it and it accepts only TLS.
-    pub fn to_own_server(ctx: &mut CommandContext<'_>) -> Option<TlsConnectTarget> {
+    pub fn to_own_server(ctx: &mut CommandContext) -> Option<TlsConnectTarget> {
         let is_default = ctx.target.servers == DEFAULT_SERVERS;
         if !is_default && ctx.target.tls().is_some() {
             return None;
@@ -87,7 +87,7 @@ impl TlsConnectTarget {
     }
 
     fn new(
-        ctx: &CommandContext<'_>,
+        ctx: &CommandContext,
         config: &ServerConfig,
         servers: String,
         checks_names: bool,
@@ -104,9 +104,9 @@ impl TlsConnectTarget {
 /// Runs `command` using `route`, if there is one. The previous connection settings are restored
 /// afterward, so later shell commands are not affected.
 pub fn with_route<T>(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     route: Option<TlsConnectTarget>,
-    command: impl FnOnce(&mut CommandContext<'_>) -> Result<T>,
+    command: impl FnOnce(&mut CommandContext) -> Result<T>,
 ) -> Result<T> {
     let route = match route {
         Some(route) if !ctx.is_connected() => route,

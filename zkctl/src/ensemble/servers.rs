@@ -17,7 +17,7 @@ use crate::session::context::CommandContext;
 pub const CONFIG_ZNODE: &str = "/zookeeper/config";
 
 /// Returns the addresses to query. These are the servers in `-s`, or every member if `all` is true.
-pub fn servers(ctx: &mut CommandContext<'_>, all: bool) -> Result<Vec<String>> {
+pub fn servers(ctx: &mut CommandContext, all: bool) -> Result<Vec<String>> {
     let LocatedServers { targets, members, .. } = locate_members(ctx, all)?;
     for ObservedMember { id, status, .. } in
         members.iter().filter(|member| member.address.is_none())
@@ -38,7 +38,7 @@ pub struct LocatedServers {
 }
 
 /// Finds the servers in `-s`, or every member if `all` is true.
-pub fn locate_members(ctx: &mut CommandContext<'_>, all: bool) -> Result<LocatedServers> {
+pub fn locate_members(ctx: &mut CommandContext, all: bool) -> Result<LocatedServers> {
     let named = addresses(&ctx.target.servers)?;
     if !all {
         return Ok(LocatedServers { targets: named, ..LocatedServers::default() });
@@ -60,7 +60,7 @@ pub fn locate_members(ctx: &mut CommandContext<'_>, all: bool) -> Result<Located
 }
 
 /// Reads the membership from the servers in `-s`. Returns `None` for a standalone server.
-pub fn configuration(ctx: &mut CommandContext<'_>) -> Result<Option<Ensemble>> {
+pub fn configuration(ctx: &mut CommandContext) -> Result<Option<Ensemble>> {
     match ctx.target.servers.split_once('/') {
         // The configuration znode is outside the chroot, so use a session without one.
         Some((servers, _)) => configuration_at(&ctx.target, servers),
@@ -86,7 +86,7 @@ pub fn parse_config(data: &[u8]) -> Result<Option<Ensemble>> {
 }
 
 /// Returns the timeout for a single request.
-pub fn request_timeout(ctx: &CommandContext<'_>) -> Duration {
+pub fn request_timeout(ctx: &CommandContext) -> Duration {
     Duration::from_millis(ctx.target.call_timeout_ms)
 }
 

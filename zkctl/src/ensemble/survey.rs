@@ -39,7 +39,7 @@ pub struct EnsembleSurvey {
 
 impl EnsembleSurvey {
     /// Finds and asks all members.
-    pub fn take(ctx: &mut CommandContext<'_>) -> Result<EnsembleSurvey> {
+    pub fn take(ctx: &mut CommandContext) -> Result<EnsembleSurvey> {
         let named = addresses(&ctx.target.servers)?;
         let own = local_report(ctx)?;
         let prober = member_prober(ctx, own.as_ref())?;
@@ -78,16 +78,13 @@ impl EnsembleSurvey {
     }
 
     /// Asks only the servers given by `-s`, which needs neither a quorum nor a login.
-    pub fn of_named(ctx: &CommandContext<'_>) -> Result<EnsembleSurvey> {
+    pub fn of_named(ctx: &CommandContext) -> Result<EnsembleSurvey> {
         let members = probe_named(&MemberProber::new(ctx)?, &addresses(&ctx.target.servers)?);
         Ok(EnsembleSurvey { members, ..EnsembleSurvey::default() })
     }
 
     /// Asks the servers given by `-s` whose addresses are not among those of `members`.
-    pub fn of_unlisted(
-        ctx: &CommandContext<'_>,
-        members: &[ObservedMember],
-    ) -> Result<EnsembleSurvey> {
+    pub fn of_unlisted(ctx: &CommandContext, members: &[ObservedMember]) -> Result<EnsembleSurvey> {
         let mut named = addresses(&ctx.target.servers)?;
         // A single server is the source of the membership, so it cannot be from another ensemble.
         if named.len() == 1 || members.is_empty() {

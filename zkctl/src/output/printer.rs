@@ -32,21 +32,21 @@ pub enum OutputFormat {
 }
 
 /// A writer that formats command results in the selected output format.
-pub struct OutputPrinter<'a> {
+pub struct OutputPrinter {
     pub output: OutputFormat,
-    out: &'a mut dyn Write,
+    out: Box<dyn Write>,
     is_terminal: bool,
     colors: bool,
 }
 
-impl<'a> OutputPrinter<'a> {
+impl OutputPrinter {
     /// Creates a printer for a destination that is not a terminal.
-    pub fn new(output: OutputFormat, out: &'a mut dyn Write) -> OutputPrinter<'a> {
-        OutputPrinter { output, out, is_terminal: false, colors: false }
+    pub fn new(output: OutputFormat, out: impl Write + 'static) -> OutputPrinter {
+        OutputPrinter { output, out: Box::new(out), is_terminal: false, colors: false }
     }
 
     /// Creates a printer for a writer that wraps standard output, which may be a terminal.
-    pub fn for_stdout(output: OutputFormat, out: &'a mut dyn Write) -> OutputPrinter<'a> {
+    pub fn for_stdout(output: OutputFormat, out: impl Write + 'static) -> OutputPrinter {
         let stdout = std::io::stdout();
         let is_terminal = stdout.is_terminal();
         let colors = has_colors(&stdout);
@@ -427,10 +427,10 @@ mod tests {
         }
     }
 
-    fn printed(output: OutputFormat, print: impl FnOnce(&mut OutputPrinter<'_>)) -> String {
-        let mut out = Vec::new();
-        print(&mut OutputPrinter::new(output, &mut out));
-        String::from_utf8(out).unwrap()
+    fn printed(output: OutputFormat, print: impl FnOnce(&mut OutputPrinter)) -> String {
+        let (reader, writer) = std::io::pipe().unwrap();
+        print(&mut OutputPrinter::new(output, writer));
+        std::io::read_to_string(reader).unwrap()
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crate::output::printer::{OutputPrinter, print_notice};
 use crate::session::client_session::{ClientSession, ConnectOptions};
 
 /// A command's global options, printer, interrupt flag and lazily opened session.
-pub struct CommandContext<'a> {
+pub struct CommandContext {
     /// The servers to connect to, and the credentials to use.
     pub target: ConnectOptions,
     /// Whether the command was started without a choice of servers.
@@ -30,7 +30,7 @@ pub struct CommandContext<'a> {
     pub certificate: Option<PathBuf>,
     /// The time limit for the whole command, from `--timeout`.
     pub limit: Option<Duration>,
-    pub printer: OutputPrinter<'a>,
+    pub printer: OutputPrinter,
     /// The working znode, against which relative paths are resolved. It is set only in the shell.
     pub cwd: Option<String>,
     /// The interrupt flag, which SIGINT and SIGTERM set.
@@ -40,14 +40,14 @@ pub struct CommandContext<'a> {
     conn: Option<Rc<ClientSession>>,
 }
 
-impl<'a> CommandContext<'a> {
+impl CommandContext {
     /// Creates a context without opening a session.
     pub fn new(
         target: ConnectOptions,
         limit: Option<Duration>,
-        printer: OutputPrinter<'a>,
+        printer: OutputPrinter,
         stop: Arc<AtomicBool>,
-    ) -> CommandContext<'a> {
+    ) -> CommandContext {
         let started = Instant::now();
         CommandContext {
             target,

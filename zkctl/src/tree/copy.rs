@@ -68,7 +68,7 @@ impl CopyOptions {
 }
 
 /// Prints how many znodes a copy has written and skipped, or what a dry run would do.
-pub fn print_summary(ctx: &mut CommandContext<'_>, summary: WriteSummary) -> Result<()> {
+pub fn print_summary(ctx: &mut CommandContext, summary: WriteSummary) -> Result<()> {
     if let Some(plan) = summary.plan {
         let rows = plan.into_iter().map(|(action, path)| vec![json!(action), json!(path)]);
         return ctx.printer.rows(&["action", "path"], rows.collect());
@@ -79,7 +79,7 @@ pub fn print_summary(ctx: &mut CommandContext<'_>, summary: WriteSummary) -> Res
 
 /// Opens a session to `servers`, or returns the command's own session if `servers` is `None`.
 pub fn open_destination(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     servers: Option<&String>,
 ) -> Result<std::rc::Rc<ClientSession>> {
     match servers {
@@ -102,7 +102,7 @@ pub fn close_destination(servers: Option<&String>, conn: std::rc::Rc<ClientSessi
 /// Scans the source to count the children that each copied znode will have. Also returns the path
 /// of the first ephemeral znode, because ephemeral znodes are not copied.
 pub fn scan_source(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     from: &ClientSession,
     args: &CopyArgs,
 ) -> Result<(SequenceCounters, Option<String>)> {
@@ -126,7 +126,7 @@ pub fn scan_source(
 
 /// Copies the subtree, creating the destination's parents if necessary.
 pub fn copy_subtree(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     from: &ClientSession,
     to: &ClientSession,
     args: &CopyArgs,

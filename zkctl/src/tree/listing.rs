@@ -14,7 +14,7 @@ use crate::tree::walk::{SubtreeWalk, UnreadableZnodes, Znode};
 
 /// Resolves the path to list. It defaults to the working znode in the shell, and to the root
 /// elsewhere.
-pub fn listing_root(ctx: &CommandContext<'_>, argument: &str) -> Result<String> {
+pub fn listing_root(ctx: &CommandContext, argument: &str) -> Result<String> {
     match (argument, &ctx.cwd) {
         ("", None) => Ok("/".to_owned()),
         _ => ctx.path(argument),
@@ -37,7 +37,7 @@ pub fn acls(
 
 /// Returns a znode's row for `ls -l`, or `None` if the znode has been deleted.
 pub fn long_row(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     name: &str,
     stat: Result<Stat>,
     denied: &mut UnreadableZnodes,

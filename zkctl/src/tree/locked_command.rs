@@ -28,9 +28,9 @@ const RESPONSE_CHECK_MS: u64 = 1000;
 ///
 /// The default ACL of a session cannot be changed, so an ACL requires a separate session.
 pub fn with_recipe_session(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     acl: Option<&str>,
-    action: impl FnOnce(&mut CommandContext<'_>, &ClientSession) -> Result<()>,
+    action: impl FnOnce(&mut CommandContext, &ClientSession) -> Result<()>,
 ) -> Result<()> {
     let Some(acl) = acl else {
         let conn = ctx.conn()?;
@@ -43,7 +43,7 @@ pub fn with_recipe_session(
 
 /// Runs `acquire` and waits for its result. An interrupt closes the session, which ends the wait.
 pub fn wait(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     conn: &ClientSession,
     root: &str,
     acquire: impl FnOnce() -> std::result::Result<Held, AcquireError> + Send,
@@ -90,7 +90,7 @@ fn timeout_failure(conn: &ClientSession, root: &str) -> CommandFailure {
 
 /// Supervises the command, and terminates it before another session could acquire the lock.
 fn run(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     conn: &ClientSession,
     root: &str,
     acquired: &Held,
@@ -150,7 +150,7 @@ fn code(status: ExitStatus) -> u8 {
 
 /// Runs the command, then releases the lock or the leadership.
 pub fn run_while_held(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     conn: &ClientSession,
     root: &str,
     acquired: Held,
@@ -172,7 +172,7 @@ pub fn run_while_held(
 }
 
 /// Resolves the root path of a lock or election. The recipe creates that znode and its parents.
-pub fn recipe_root(ctx: &CommandContext<'_>, argument: &str) -> Result<String> {
+pub fn recipe_root(ctx: &CommandContext, argument: &str) -> Result<String> {
     let root = ctx.path(argument)?;
     if root == "/" {
         return misuse("path /: the root cannot be a lock; specify a znode below it");

@@ -77,7 +77,7 @@ pub fn read_file(name: &str) -> Result<Vec<u8>> {
 }
 
 /// Prints a stat, in human-readable form if the output is a table.
-pub fn print_stat(ctx: &mut CommandContext<'_>, stat: &zk_wire::Stat) -> Result<()> {
+pub fn print_stat(ctx: &mut CommandContext, stat: &zk_wire::Stat) -> Result<()> {
     let fields = match ctx.printer.output {
         OutputFormat::Table => readable_stat_fields(stat),
         _ => stat_fields(stat),

@@ -33,13 +33,13 @@ pub struct BackupArgs {
 }
 
 /// Returns a client for each admin port, with a timeout that suits a backup or a restore.
-pub fn admin_clients(ctx: &mut CommandContext<'_>) -> Result<Vec<AdminClient>> {
+pub fn admin_clients(ctx: &mut CommandContext) -> Result<Vec<AdminClient>> {
     let limit = ctx.limit.unwrap_or(DEFAULT_IDLE_TIMEOUT);
     let clients = AdminClient::for_command(ctx, false)?;
     Ok(clients.into_iter().map(|client| client.with_limit(limit)).collect())
 }
 
-pub fn backup(ctx: &mut CommandContext<'_>, args: &BackupArgs) -> Result<()> {
+pub fn backup(ctx: &mut CommandContext, args: &BackupArgs) -> Result<()> {
     if args.file == Path::new("-") {
         if io::stdout().is_terminal() {
             return misuse(
@@ -62,7 +62,7 @@ pub fn backup(ctx: &mut CommandContext<'_>, args: &BackupArgs) -> Result<()> {
 /// Downloads a backup to `target`, or to standard output if `target` is `None`. Every member has
 /// all of the data, so this uses the first server that is available.
 fn download_from_any(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     args: &BackupArgs,
     target: Option<&Path>,
 ) -> Result<Map<String, Value>> {

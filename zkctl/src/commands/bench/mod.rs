@@ -129,7 +129,7 @@ fn parse_duration(text: &str) -> std::result::Result<f64, String> {
 const CLASSES: [&str; 3] = ["read", "write", "create"];
 
 fn open_connections(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     count: usize,
     connections: &mut Vec<BenchConnection>,
 ) -> Result<()> {
@@ -163,7 +163,7 @@ fn io_failure(error: std::io::Error) -> CommandFailure {
 
 /// Creates or deletes the benchmark's znodes as fast as possible.
 fn run_bulk(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     connections: &mut [BenchConnection],
     workload: &mut BulkWorkload<'_>,
     phase: &'static str,
@@ -186,7 +186,7 @@ fn run_bulk(
 
 /// Runs each workload on its own thread and merges the results.
 fn measure(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     args: &BenchArgs,
     connections: &mut [BenchConnection],
     workloads: &mut [MeasuredWorkload<'_>],
@@ -223,7 +223,7 @@ fn measure(
     Ok(sum)
 }
 
-pub fn bench(ctx: &mut CommandContext<'_>, args: &BenchArgs) -> Result<()> {
+pub fn bench(ctx: &mut CommandContext, args: &BenchArgs) -> Result<()> {
     let below = ctx.path(&args.below)?;
     let conn = ctx.conn()?;
     let name = format!("zkctl-bench-{:016x}", conn.id());
@@ -258,7 +258,7 @@ pub fn bench(ctx: &mut CommandContext<'_>, args: &BenchArgs) -> Result<()> {
 
 /// Connects to the first reachable server. This ignores interrupts, so that cleanup still works
 /// after Ctrl-C.
-fn open_for_cleanup(ctx: &CommandContext<'_>) -> Result<Vec<BenchConnection>> {
+fn open_for_cleanup(ctx: &CommandContext) -> Result<Vec<BenchConnection>> {
     let servers = addresses(&ctx.target.servers)?;
     let mut last_error = None;
     for server in &servers {
@@ -286,7 +286,7 @@ impl BenchArgs {
 }
 
 fn prepare_and_measure<'a>(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     args: &BenchArgs,
     bench_paths: &'a BenchPaths,
     connections: &mut Vec<BenchConnection>,
@@ -313,7 +313,7 @@ fn prepare_and_measure<'a>(
     measure(ctx, args, connections, workloads)
 }
 
-fn report(ctx: &mut CommandContext<'_>, args: &BenchArgs, results: &RunResults) -> Result<()> {
+fn report(ctx: &mut CommandContext, args: &BenchArgs, results: &RunResults) -> Result<()> {
     let us = |ns: u64| json!((ns as f64 / 100.0).round() / 10.0);
     let mut rows = Vec::new();
     for (name, class) in CLASSES.iter().zip(&results.classes) {

@@ -274,7 +274,7 @@ impl ServerChange {
     /// only prints the configuration and returns `None`.
     pub fn apply<'a>(
         &self,
-        ctx: &mut CommandContext<'_>,
+        ctx: &mut CommandContext,
         local: &LocalServerConfig<'a>,
     ) -> Result<Option<LocalServerConfig<'a>>> {
         if local.args.dry_run {
@@ -327,7 +327,7 @@ impl ServerChange {
         Ok(Some(next))
     }
 
-    fn change_data(&self, ctx: &CommandContext<'_>, local: &LocalServerConfig<'_>) -> Result<()> {
+    fn change_data(&self, ctx: &CommandContext, local: &LocalServerConfig<'_>) -> Result<()> {
         let (tool, options, summary) = match &self.data {
             DataDirAction::Keep => return Ok(()),
             DataDirAction::SetAside => ("set-aside", &[][..], "the old data was set aside"),
@@ -398,7 +398,7 @@ fn stop_command<'a>(local: &LocalServerConfig<'a>) -> Option<&'a str> {
     local.args.stop.as_deref().or((local.args.start == START_COMMAND).then_some(STOP_COMMAND))
 }
 
-fn warn_about_open_port(ctx: &CommandContext<'_>, HostPort { host, port }: &HostPort) {
+fn warn_about_open_port(ctx: &CommandContext, HostPort { host, port }: &HostPort) {
     let (networks, listen_hint) = if is_wildcard(host) {
         ("all of this host's networks", "--listen host, ")
     } else {

@@ -16,7 +16,7 @@ use crate::session::client_session::DEFAULT_SERVERS;
 use crate::session::context::CommandContext;
 
 /// Sets this member's data aside, so that it fetches a fresh copy from the leader.
-pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
+pub fn replace(ctx: &mut CommandContext, args: &JoinArgs) -> Result<()> {
     if args.id.is_some() || args.host.is_some() || args.observer {
         return misuse("--id, --host and --observer require the ID of a failed member");
     }
@@ -77,7 +77,7 @@ pub fn replace(ctx: &mut CommandContext<'_>, args: &JoinArgs) -> Result<()> {
 }
 
 /// Sets the local server's data aside, and restarts it as an empty standalone server.
-pub fn reset(ctx: &mut CommandContext<'_>, args: &ClusterResetArgs) -> Result<()> {
+pub fn reset(ctx: &mut CommandContext, args: &ClusterResetArgs) -> Result<()> {
     let local = LocalServerConfig::read(ctx, &args.local)?;
     // Clients of the ensemble must not find an empty server at a member's address.
     let change = ServerChange::standalone(&local, Some(LOOPBACK), DataDirAction::SetAside);

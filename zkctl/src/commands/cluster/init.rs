@@ -24,7 +24,7 @@ use crate::session::context::CommandContext;
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Configures and starts the local server as one of the given hosts.
-pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> {
+pub fn init(ctx: &mut CommandContext, args: &ClusterInitArgs) -> Result<()> {
     let local = LocalServerConfig::read(ctx, &args.local)?;
     let set_aside = args.set_aside || local.is_unused_with_new_log_dir()?;
     let args = &ClusterInitArgs { set_aside, ..args.clone() };
@@ -122,7 +122,7 @@ pub fn init(ctx: &mut CommandContext<'_>, args: &ClusterInitArgs) -> Result<()> 
 /// the same ID in its own membership. Also fails if a peer is serving recovered data standalone,
 /// because the other hosts could form a quorum without that data.
 fn compare_memberships(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     membership: &Ensemble,
     peers: &[RunningPeer],
 ) -> Result<()> {
@@ -164,7 +164,7 @@ fn compare_memberships(
 }
 
 fn check_restart(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     local: &LocalServerConfig<'_>,
     membership: &Ensemble,
 ) -> Result<()> {

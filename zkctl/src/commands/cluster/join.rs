@@ -59,7 +59,7 @@ impl JoiningMember {
 }
 
 /// Joins the ensemble, replacing the member `dead` if one is given.
-pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) -> Result<()> {
+pub fn join(ctx: &mut CommandContext, args: &JoinArgs, dead: Option<i64>) -> Result<()> {
     let local = LocalServerConfig::read(ctx, &args.local)?;
     let set_aside = args.set_aside || local.is_unused_with_new_log_dir()?;
     let args = &JoinArgs { set_aside, ..args.clone() };
@@ -136,7 +136,7 @@ pub fn join(ctx: &mut CommandContext<'_>, args: &JoinArgs, dead: Option<i64>) ->
 ///
 /// Both probes specify a nonexistent version, so they change nothing. The second probe is needed
 /// because a reconfig checks the version before the ACL, whereas a write checks the ACL first.
-fn check_reconfig_permission(ctx: &mut CommandContext<'_>, id: i64) -> Result<()> {
+fn check_reconfig_permission(ctx: &mut CommandContext, id: i64) -> Result<()> {
     let interpret = |failure: CommandFailure| match failure.code {
         Some(Code::BAD_VERSION | Code::RECONFIG_IN_PROGRESS) => Ok(()),
         Some(code) => Err(CommandFailure::from_server_code("reconfig", "", code)),
@@ -147,7 +147,7 @@ fn check_reconfig_permission(ctx: &mut CommandContext<'_>, id: i64) -> Result<()
 }
 
 /// Fetches the active membership, replacing wildcard addresses with the host given by `-s`.
-fn active_membership(ctx: &mut CommandContext<'_>) -> Result<Ensemble> {
+fn active_membership(ctx: &mut CommandContext) -> Result<Ensemble> {
     let mut membership = configuration(ctx)?.ok_or_else(|| standalone_failure(ctx))?;
     let named = addresses(&ctx.target.servers)?;
     let peer_addresses = membership.servers.values_mut().flat_map(|server| &mut server.addresses);
@@ -436,7 +436,7 @@ fn request_admission(
     })
 }
 
-fn join_by_reconfig(ctx: &mut CommandContext<'_>, joining: &JoiningMember) -> Result<()> {
+fn join_by_reconfig(ctx: &mut CommandContext, joining: &JoiningMember) -> Result<()> {
     let line = format!("{}={}", joining.id, joining.server);
     let mut result = Ok(());
     // Retry, because the new quorum may depend on this server, which has only just started.
@@ -456,7 +456,7 @@ fn join_by_reconfig(ctx: &mut CommandContext<'_>, joining: &JoiningMember) -> Re
 }
 
 fn join_by_socket(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     local: &LocalServerConfig<'_>,
     joining: &JoiningMember,
 ) -> Result<()> {

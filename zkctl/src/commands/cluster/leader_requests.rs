@@ -27,12 +27,12 @@ use crate::session::context::CommandContext;
 const AS_ROOT: &str = "run this as root on a member's host, without -s";
 
 /// Like [`local_report`], but also finds the socket of a demo server.
-fn socket_report(ctx: &mut CommandContext<'_>) -> Result<Option<(AdminClient, EnsembleReport)>> {
+fn socket_report(ctx: &mut CommandContext) -> Result<Option<(AdminClient, EnsembleReport)>> {
     Ok(local_report(ctx)?.or_else(|| demo_server::report(ctx)))
 }
 
 /// Returns the local server's admin client and its status.
-pub fn local_admin(ctx: &mut CommandContext<'_>) -> Result<(AdminClient, EnsembleReport)> {
+pub fn local_admin(ctx: &mut CommandContext) -> Result<(AdminClient, EnsembleReport)> {
     socket_report(ctx)?.ok_or_else(|| {
         let message = demo_server::socket_problem(ctx).unwrap_or_else(|| match &ctx.context_name {
             Some(name) if ctx.admin.is_none() => format!(
@@ -46,7 +46,7 @@ pub fn local_admin(ctx: &mut CommandContext<'_>) -> Result<(AdminClient, Ensembl
 }
 
 /// Returns the local member's admin client, its status and the active membership.
-fn local_member(ctx: &mut CommandContext<'_>) -> Result<(AdminClient, EnsembleReport, Ensemble)> {
+fn local_member(ctx: &mut CommandContext) -> Result<(AdminClient, EnsembleReport, Ensemble)> {
     let (client, report) = local_admin(ctx)?;
     let membership = report.membership.clone().ok_or_else(|| standalone_failure(ctx))?;
     Ok((client, report, membership))
@@ -75,7 +75,7 @@ pub fn free_id(
 }
 
 /// Adds a host to the membership as an observer, so that the members accept its connections.
-pub fn admit(ctx: &mut CommandContext<'_>, args: &AdmitArgs) -> Result<()> {
+pub fn admit(ctx: &mut CommandContext, args: &AdmitArgs) -> Result<()> {
     let (client, report, mut membership) = local_member(ctx)?;
     let is_plain = membership.servers.values().any(|server| server.client.is_some());
     let server = MemberSpec { observer: true, ..args.ports.server(&args.host, is_plain)? };
@@ -104,7 +104,7 @@ pub fn admit(ctx: &mut CommandContext<'_>, args: &AdmitArgs) -> Result<()> {
 }
 
 /// Removes a member, after checking that the remaining members form a quorum.
-pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<()> {
+pub fn remove(ctx: &mut CommandContext, args: &RemoveMemberArgs) -> Result<()> {
     let id = args.id;
     let mut local = socket_report(ctx)?;
     let membership = match &local {
@@ -197,7 +197,7 @@ pub fn remove(ctx: &mut CommandContext<'_>, args: &RemoveMemberArgs) -> Result<(
 /// Sends a reconfig request, and returns the new membership. `config_id` is the expected version of
 /// the membership, or -1 for any version.
 pub fn reconfig(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     joining: Option<&str>,
     leaving: Option<i64>,
     config_id: i64,
@@ -213,7 +213,7 @@ pub fn reconfig(
 }
 
 /// Transfers leadership to the given member.
-pub fn move_leader(ctx: &mut CommandContext<'_>, id: i64) -> Result<()> {
+pub fn move_leader(ctx: &mut CommandContext, id: i64) -> Result<()> {
     let (client, report, membership) = local_member(ctx)?;
     if !membership.servers.contains_key(&id) {
         return Err(no_such_member(&membership, id));

@@ -102,7 +102,7 @@ impl StoredDataSummary {
 }
 
 /// Returns how long a cluster command waits for a server.
-pub fn wait_timeout(ctx: &CommandContext<'_>) -> Duration {
+pub fn wait_timeout(ctx: &CommandContext) -> Duration {
     ctx.limit.unwrap_or(Duration::from_secs(60))
 }
 
@@ -112,7 +112,7 @@ pub fn is_loopback(host: &str) -> bool {
 
 impl<'a> LocalServerConfig<'a> {
     /// Reads the configuration file and `myid`. Either file may be missing.
-    pub fn read(ctx: &CommandContext<'_>, args: &'a LocalServerArgs) -> Result<Self> {
+    pub fn read(ctx: &CommandContext, args: &'a LocalServerArgs) -> Result<Self> {
         let conf = &args.conf;
         let exists = conf.try_exists().map_err(|error| host::file_failure(conf, &error))?;
         let settings = if exists { zoo_cfg::read(conf)? } else { PropertiesDocument::default() };
@@ -166,7 +166,7 @@ impl<'a> LocalServerConfig<'a> {
 
     /// Creates a prober for the servers in `membership`, assuming that they use the same client
     /// ports and CA as this server.
-    pub fn prober(&self, ctx: &CommandContext<'_>, membership: &Ensemble) -> Result<MemberProber> {
+    pub fn prober(&self, ctx: &CommandContext, membership: &Ensemble) -> Result<MemberProber> {
         let mut prober = MemberProber::new(ctx)?;
         let mut port = self.plain_port().map(|endpoint| endpoint.port);
         if !self.allows_plaintext() || ctx.target.tls().is_some() {
@@ -235,7 +235,7 @@ impl<'a> LocalServerConfig<'a> {
     }
 
     /// Waits until the server is serving, and fails if the command's timeout passes first.
-    pub fn wait_until_serving(&self, ctx: &CommandContext<'_>) -> Result<()> {
+    pub fn wait_until_serving(&self, ctx: &CommandContext) -> Result<()> {
         if self.wait(wait_timeout(ctx))? {
             return Ok(());
         }
@@ -336,11 +336,7 @@ fn resolve_data_dir(config: &ServerConfig, args: &LocalServerArgs) -> Result<Pat
 
 /// Locates the admin socket from the configuration or the command line, falling back to the socket
 /// of the systemd unit that uses `conf`.
-fn socket(
-    ctx: &CommandContext<'_>,
-    settings: &PropertiesDocument,
-    conf: &Path,
-) -> Option<AdminClient> {
+fn socket(ctx: &CommandContext, settings: &PropertiesDocument, conf: &Path) -> Option<AdminClient> {
     let packaged = Path::new(zoo_cfg::SERVICE_CONFIG);
     let path = match settings.path("agent.adminSocket") {
         Some(path) => PathBuf::from(path),

@@ -31,7 +31,7 @@ use crate::session::context::CommandContext;
 const TLS_HINT: &str =
     "; if the members accept only TLS, first give this host their TLS settings and a certificate";
 
-pub fn run(ctx: &mut CommandContext<'_>, command: &ClusterCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, command: &ClusterCommand) -> Result<()> {
     let joining = match command {
         ClusterCommand::Join(args) => Some(&args.local),
         ClusterCommand::Replace(args) => Some(&args.join.local),
@@ -47,7 +47,7 @@ pub fn run(ctx: &mut CommandContext<'_>, command: &ClusterCommand) -> Result<()>
     })
 }
 
-fn dispatch(ctx: &mut CommandContext<'_>, command: &ClusterCommand) -> Result<()> {
+fn dispatch(ctx: &mut CommandContext, command: &ClusterCommand) -> Result<()> {
     let (name, result) = match command {
         ClusterCommand::Init(args) => ("init", init::init(ctx, args)),
         ClusterCommand::Join(args) => ("join", join::join(ctx, args, None)),

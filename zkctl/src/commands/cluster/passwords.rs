@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time after which the user is told what the command is waiting for.
 const NOTICE_DELAY: Duration = Duration::from_secs(3);
 
-pub fn passwords(ctx: &mut CommandContext<'_>, args: &PasswordsArgs) -> Result<()> {
+pub fn passwords(ctx: &mut CommandContext, args: &PasswordsArgs) -> Result<()> {
     let (client, report) = local_admin(ctx)?;
     let Some(choice) = args.choice else {
         let state = match report.passwords {
@@ -37,7 +37,7 @@ pub fn passwords(ctx: &mut CommandContext<'_>, args: &PasswordsArgs) -> Result<(
 
 /// Changes the passwords through a server's local socket, and waits until the old ones are refused.
 pub fn change_passwords(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     client: &AdminClient,
     choice: PasswordChoice,
 ) -> Result<()> {
@@ -53,7 +53,7 @@ pub fn change_passwords(
     wait_for_transition(ctx, client)
 }
 
-fn wait_for_transition(ctx: &CommandContext<'_>, client: &AdminClient) -> Result<()> {
+fn wait_for_transition(ctx: &CommandContext, client: &AdminClient) -> Result<()> {
     let started = Instant::now();
     let mut has_notified = false;
     while client.report()?.and_then(|report| report.passwords) == Some(SessionPasswords::Changing) {

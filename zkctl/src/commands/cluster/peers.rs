@@ -49,7 +49,7 @@ pub fn is_just_recovered(last_txn: Zxid) -> bool {
 
 /// Returns the servers in `membership` that are running, excluding `local_id`.
 pub fn find_running(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     local: &LocalServerConfig<'_>,
     membership: &Ensemble,
     local_id: Option<i64>,

@@ -20,7 +20,7 @@ use crate::output::printer::{date, print_notice, printable};
 use crate::session::context::CommandContext;
 
 /// Recovers the data in a higher epoch, and starts the local server on it.
-pub fn recover(ctx: &mut CommandContext<'_>, args: &RecoverArgs) -> Result<()> {
+pub fn recover(ctx: &mut CommandContext, args: &RecoverArgs) -> Result<()> {
     let local = LocalServerConfig::read(ctx, &args.local)?;
     let new = if args.hosts.is_empty() {
         None
@@ -117,7 +117,7 @@ fn spool_stdin(local: &LocalServerConfig<'_>) -> Result<NamedTempFile> {
 /// Checks that no old or new member makes the recovery unsafe, and returns the highest epoch that
 /// any of them has accepted.
 fn check_peers(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     args: &RecoverArgs,
     local: &LocalServerConfig<'_>,
     new: Option<&(Ensemble, i64)>,

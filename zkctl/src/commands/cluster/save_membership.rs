@@ -13,7 +13,7 @@ pub const SAVE_LIST_HINT: &str = "on each of the other members, run: zkctl clust
 
 /// Writes the active membership to the configuration file, and reloads the server.
 pub fn save_membership(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     SaveListArgs { conf, reload }: &SaveListArgs,
 ) -> Result<()> {
     let server = LocalServerArgs {

@@ -27,7 +27,7 @@ const SIMULTANEOUS_START: Duration = Duration::from_secs(3);
 /// Protects the root as soon as the ensemble serves, if this empty host has the secured setup and
 /// has helped to form the first quorum. `peers` were running before this server started.
 pub fn protect_if_new(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     local: &LocalServerConfig<'_>,
     membership: &Ensemble,
     peers: &[RunningPeer],
@@ -56,7 +56,7 @@ pub fn protect_if_new(
 
 /// Logs in with the server's own certificate, which is enough while the root is open.
 fn protect_root(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     local: &LocalServerConfig<'_>,
     membership: &Ensemble,
 ) -> Result<()> {

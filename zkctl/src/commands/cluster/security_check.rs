@@ -43,7 +43,7 @@ fn missing_protection(local: &LocalServerConfig<'_>, protection: &str) -> Comman
 
 /// Fails if this host would serve clients that the existing members reject.
 pub fn check_client_security(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     local: &LocalServerConfig<'_>,
     is_tls_only: bool,
 ) -> Result<()> {

@@ -14,7 +14,7 @@ use crate::output::printer::{hex, print_notice};
 use crate::session::context::CommandContext;
 
 /// Prints a row for each member, and fails unless all members are serving and reachable.
-pub fn status(ctx: &mut CommandContext<'_>) -> Result<()> {
+pub fn status(ctx: &mut CommandContext) -> Result<()> {
     let survey = EnsembleSurvey::take(ctx)?;
     if survey.is_standalone {
         return Err(standalone_failure(ctx));

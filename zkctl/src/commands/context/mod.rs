@@ -183,7 +183,7 @@ fn map_path(key: &str, value: &str, change: impl Fn(&str) -> String) -> String {
     }
 }
 
-pub fn run(ctx: &mut CommandContext<'_>, command: &ContextCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, command: &ContextCommand) -> Result<()> {
     let file = ContextsFile::load(true)?;
     match command {
         ContextCommand::List => list(ctx, &file),
@@ -201,7 +201,7 @@ fn is_current(file: &ContextsFile, name: &str) -> bool {
 }
 
 /// Lists the contexts. Values other than `servers` are omitted, because they may be passwords.
-fn list(ctx: &mut CommandContext<'_>, file: &ContextsFile) -> Result<()> {
+fn list(ctx: &mut CommandContext, file: &ContextsFile) -> Result<()> {
     let rows = file.sections.iter().map(|section| {
         let keys = section.entries.iter().map(|entry| &entry.key).filter(|key| *key != "servers");
         vec![

@@ -131,7 +131,7 @@ impl PortDiagnostics {
 }
 
 /// Queries the admin ports, the servers given by `-s`, and the other members of their ensemble.
-pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<PortDiagnostics>> {
+pub fn collect(ctx: &CommandContext, clients: &[AdminClient]) -> Result<Vec<PortDiagnostics>> {
     let named = addresses(&ctx.target.servers)?;
     let mut sources = in_parallel(clients, collect_admin_port);
     sources.extend(in_parallel(&ctx.target.endpoints(&named), collect_client_port));
@@ -165,7 +165,7 @@ pub fn collect(ctx: &CommandContext<'_>, clients: &[AdminClient]) -> Result<Vec<
 
 /// Adds the admin port of each responding server, unless it has already been collected. A
 /// four-letter word is no longer missing if that port has provided the same information.
-fn add_admin_ports(ctx: &CommandContext<'_>, sources: &mut Vec<PortDiagnostics>) {
+fn add_admin_ports(ctx: &CommandContext, sources: &mut Vec<PortDiagnostics>) {
     for index in 0..sources.len() {
         let PortDiagnostics { kind: DiagnosticsSource::ClientPort, address, mode: Some(_), .. } =
             &sources[index]
@@ -193,7 +193,7 @@ fn add_admin_ports(ctx: &CommandContext<'_>, sources: &mut Vec<PortDiagnostics>)
 /// Reads the membership through a session, falling back to the collected settings. Returns `None`
 /// for a standalone server.
 fn members(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     named: &[String],
     sources: &[PortDiagnostics],
 ) -> Result<Option<Ensemble>> {

@@ -51,7 +51,7 @@ struct DebugBundle {
     sources: Vec<PortDiagnostics>,
 }
 
-pub fn debug(ctx: &mut CommandContext<'_>, command: &DebugCommand) -> Result<()> {
+pub fn debug(ctx: &mut CommandContext, command: &DebugCommand) -> Result<()> {
     match command {
         DebugCommand::Bundle(args) => bundle(ctx, args),
         DebugCommand::OwnStatus => print_own_status(ctx),
@@ -59,7 +59,7 @@ pub fn debug(ctx: &mut CommandContext<'_>, command: &DebugCommand) -> Result<()>
 }
 
 /// Asks through the admin socket, which works even if the certificates have expired.
-fn print_own_status(ctx: &mut CommandContext<'_>) -> Result<()> {
+fn print_own_status(ctx: &mut CommandContext) -> Result<()> {
     let (client, report) = local_report(ctx)?.ok_or_else(|| {
         CommandFailure::usage("debug self: this needs the admin socket of a running server")
     })?;
@@ -70,7 +70,7 @@ fn print_own_status(ctx: &mut CommandContext<'_>) -> Result<()> {
     ctx.printer.bytes(status.to_string().as_bytes())
 }
 
-fn bundle(ctx: &mut CommandContext<'_>, args: &BundleArgs) -> Result<()> {
+fn bundle(ctx: &mut CommandContext, args: &BundleArgs) -> Result<()> {
     let time = Timestamp::now();
     let path = args.file.clone().unwrap_or_else(|| format!("{}.tar.gz", archive_name(time)).into());
     let is_piped = path == Path::new("-");

@@ -41,7 +41,7 @@ const MANUAL_REMEDY: &str = "prepare the host yourself, and run zkctl cluster jo
 const ADDRESS_KEY_ENDINGS: [&str; 3] = ["PortAddress", ".serverAddress", ".httpHost"];
 
 /// Adds the host, and writes the new membership to every member's configuration file.
-pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddMemberArgs) -> Result<()> {
+pub fn add(job: &mut EnsembleJob<'_>, args: &AddMemberArgs) -> Result<()> {
     let name = &args.host;
     let mut listed = members::list(job)?;
     let own_entry = listed.iter().find(|member| member.is_on(name)).cloned();
@@ -152,7 +152,7 @@ fn check_network(
 
 /// Gives the host its own certificate, and the settings and shared files of `model`.
 fn set_up(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     args: &AddMemberArgs,
     is_observer: bool,
     model: &ManagedMember,
@@ -201,7 +201,7 @@ fn set_up(
 
 /// Asks before `host` gets a user or a password that may be outdated on `model`.
 fn confirm_users(
-    job: &EnsembleJob<'_, '_>,
+    job: &EnsembleJob<'_>,
     host: &str,
     model: &ManagedMember,
     others: &[ManagedMember],
@@ -240,7 +240,7 @@ fn listen_on_all_addresses(
 
 /// Issues the host's certificate, and brings the members' records and revocation lists up to date.
 fn issue_certificate(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     args: &AddMemberArgs,
     model: &ManagedMember,
     others: &[ManagedMember],
@@ -356,7 +356,7 @@ fn port_options(model: &ManagedMember) -> String {
 /// Runs `cluster join` or `cluster replace` on the new host, with the job's SASL login if any.
 /// The host gets the ports of `model`, and connects to `contact`.
 fn join(
-    job: &EnsembleJob<'_, '_>,
+    job: &EnsembleJob<'_>,
     args: &AddMemberArgs,
     model: &ManagedMember,
     contact: &ManagedMember,

@@ -38,7 +38,7 @@ pub struct AffectedClients<'a> {
 impl<'a> AffectedClients<'a> {
     /// Lists and prints the clients for which `name_of` returns a name. Call this before the change.
     pub fn announce(
-        job: &mut EnsembleJob<'_, '_>,
+        job: &mut EnsembleJob<'_>,
         members: impl IntoIterator<Item = &'a ManagedMember>,
         fate: SessionFate,
         name_of: impl Fn(&Value) -> Option<String>,
@@ -71,7 +71,7 @@ impl<'a> AffectedClients<'a> {
     }
 
     /// Waits until the clients are gone, and records any that are not as work that is left.
-    pub fn confirm_gone(self, job: &mut EnsembleJob<'_, '_>) {
+    pub fn confirm_gone(self, job: &mut EnsembleJob<'_>) {
         if job.args.dry_run {
             return;
         }
@@ -95,7 +95,7 @@ pub fn logged_in_as(user: &str) -> impl Fn(&Value) -> Option<String> {
 
 /// Lists a member's sessions until none is `unwanted` or the time is up, and returns the last list.
 pub fn sessions_after_closing(
-    job: &EnsembleJob<'_, '_>,
+    job: &EnsembleJob<'_>,
     member: &ManagedMember,
     unwanted: impl Fn(&Value) -> bool,
 ) -> Result<Vec<Value>> {
@@ -120,7 +120,7 @@ fn client_host(session: &Value) -> String {
 /// Ends the sessions that still exist. A server ends only the session of a connection that it
 /// closes, and a client may have moved to another member before the change reached its own.
 fn end_sessions(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     member: &ManagedMember,
     sessions: &[Value],
 ) -> Result<()> {
@@ -135,7 +135,7 @@ fn end_sessions(
 }
 
 fn check_closed(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     member: &ManagedMember,
     sessions: &[Value],
 ) -> Result<()> {

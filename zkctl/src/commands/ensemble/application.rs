@@ -44,7 +44,7 @@ pub const SETTINGS_FILES: [&str; 4] =
     [CLICKHOUSE_FILE, "java.options", "kazoo_client.py", "libzkclient.cpp"];
 
 /// Creates an application's subtrees, certificate and settings, keeping those that already exist.
-pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddApplicationArgs) -> Result<()> {
+pub fn add(job: &mut EnsembleJob<'_>, args: &AddApplicationArgs) -> Result<()> {
     let name = &args.name;
     let dir = &args.issuer.dir;
     check_no_rotation(dir)?;
@@ -212,7 +212,7 @@ impl<'a> Subtrees<'a> {
 
     fn create_missing(
         &self,
-        job: &mut EnsembleJob<'_, '_>,
+        job: &mut EnsembleJob<'_>,
         session: &ClientSession,
         record: &ApplicationPaths,
     ) -> Result<()> {

@@ -40,7 +40,7 @@ impl<'a> ApplicationRecord<'a> {
     }
 
     /// Writes the record on the members whose files differ from it.
-    pub fn publish(&self, job: &mut EnsembleJob<'_, '_>) -> Result<()> {
+    pub fn publish(&self, job: &mut EnsembleJob<'_>) -> Result<()> {
         let text = self.paths.to_string();
         for (member, _) in self.files.iter().filter(|(_, bytes)| bytes != text.as_bytes()) {
             job.step(member.name(), "record the applications' paths", |_| {

@@ -84,7 +84,7 @@ pub fn install(
 }
 
 /// Reissues certificates, and installs those that belong to members.
-pub fn renew(job: &mut EnsembleJob<'_, '_>, args: &RenewEverywhereArgs) -> Result<()> {
+pub fn renew(job: &mut EnsembleJob<'_>, args: &RenewEverywhereArgs) -> Result<()> {
     let dir = &args.issuer.dir;
     let authority = CertificateAuthority::open(dir)?;
     let available = members::reach_available(job)?;

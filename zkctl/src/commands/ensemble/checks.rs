@@ -138,7 +138,7 @@ pub fn check_settings(changes: &[(&RemoteConfig, PropertiesDocument)]) -> Result
 /// Asks before a job makes a change that the Ansible role would overwrite. `changes` has each
 /// host's configuration, and its settings at the end of the job.
 pub fn confirm_edits<'a>(
-    job: &EnsembleJob<'_, '_>,
+    job: &EnsembleJob<'_>,
     changes: impl IntoIterator<Item = (&'a RemoteConfig, PropertiesDocument)>,
 ) -> Result<()> {
     let mut hosts_by_undo: BTreeMap<_, Vec<&str>> = BTreeMap::new();
@@ -196,7 +196,7 @@ fn server_warnings(remote: &RemoteHost) -> Result<BTreeSet<String>> {
 }
 
 /// Confirms that the members that were serving at the start of the job are still in sync.
-pub fn confirm_in_sync(job: &mut EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result<()> {
+pub fn confirm_in_sync(job: &mut EnsembleJob<'_>, members: &[ManagedMember]) -> Result<()> {
     if job.args.dry_run {
         return Ok(());
     }
@@ -208,7 +208,7 @@ pub fn confirm_in_sync(job: &mut EnsembleJob<'_, '_>, members: &[ManagedMember])
 
 /// Confirms that the other members can connect to each of the new members `hosts`, and shows the
 /// warnings of the new members' servers.
-pub fn confirm_new_members(job: &mut EnsembleJob<'_, '_>, hosts: &[&RemoteHost]) -> Result<()> {
+pub fn confirm_new_members(job: &mut EnsembleJob<'_>, hosts: &[&RemoteHost]) -> Result<()> {
     if job.args.dry_run {
         return Ok(());
     }

@@ -28,7 +28,7 @@ const PEER_PORTS: [u16; 2] = [2888, 3888];
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Creates the ensemble, and saves a context for its administrator.
-pub fn create(job: &mut EnsembleJob<'_, '_>, args: &CreateEnsembleArgs) -> Result<()> {
+pub fn create(job: &mut EnsembleJob<'_>, args: &CreateEnsembleArgs) -> Result<()> {
     let dir = &args.issuer.dir;
     let names: Vec<_> = args.hosts.iter().map(String::as_str).collect();
     let subjects = secured_setup::subjects(dir, &names)?;
@@ -158,7 +158,7 @@ fn shares_peer_port(conf: &RemoteConfig) -> Result<bool> {
 
 /// Checks that a host is unused, or that an earlier run of this job has made it a member.
 fn check_host(
-    job: &EnsembleJob<'_, '_>,
+    job: &EnsembleJob<'_>,
     conf: &RemoteConfig,
     next: &PropertiesDocument,
     args: &CreateEnsembleArgs,

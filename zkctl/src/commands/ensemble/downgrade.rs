@@ -34,7 +34,7 @@ fn installs_old_release(args: &UpgradeArgs, member: &ManagedMember) -> Result<bo
 /// passwords that the old release accepts. The setting stays in the files, where the old release
 /// ignores it, so that the next upgrade closes the subtrees again.
 pub fn prepare(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     args: &UpgradeArgs,
     members: &[ManagedMember],
 ) -> Result<()> {

@@ -211,7 +211,7 @@ impl IssuedRecord {
     /// Records on the members the certificates that the job has just issued in `dir`.
     pub fn publish(
         &mut self,
-        job: &mut EnsembleJob<'_, '_>,
+        job: &mut EnsembleJob<'_>,
         dir: &Path,
         members: &[ManagedMember],
     ) -> Result<()> {

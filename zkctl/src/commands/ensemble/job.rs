@@ -17,8 +17,8 @@ use crate::session::context::CommandContext;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A running `zkctl ensemble` command.
-pub struct EnsembleJob<'a, 'b> {
-    pub ctx: &'a mut CommandContext<'b>,
+pub struct EnsembleJob<'a> {
+    pub ctx: &'a mut CommandContext,
     pub args: &'a JobArgs,
     /// The hosts, directories and znodes on which a step has been completed.
     changed: Vec<String>,
@@ -30,8 +30,8 @@ pub struct EnsembleJob<'a, 'b> {
     pub reached: Vec<RemoteConfig>,
 }
 
-impl<'a, 'b> EnsembleJob<'a, 'b> {
-    pub fn new(ctx: &'a mut CommandContext<'b>, args: &'a JobArgs) -> Self {
+impl<'a> EnsembleJob<'a> {
+    pub fn new(ctx: &'a mut CommandContext, args: &'a JobArgs) -> Self {
         EnsembleJob {
             ctx,
             args,
@@ -44,7 +44,7 @@ impl<'a, 'b> EnsembleJob<'a, 'b> {
 
     /// Runs a job. If it fails, the error also lists what was changed.
     pub fn run(
-        ctx: &'a mut CommandContext<'b>,
+        ctx: &'a mut CommandContext,
         args: &'a JobArgs,
         work: impl FnOnce(&mut Self) -> Result<()>,
     ) -> Result<()> {

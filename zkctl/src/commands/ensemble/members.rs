@@ -106,7 +106,7 @@ impl ListedMember {
 }
 
 impl ManagedMember {
-    pub fn read(job: &EnsembleJob<'_, '_>, listed: ListedMember) -> Result<ManagedMember> {
+    pub fn read(job: &EnsembleJob<'_>, listed: ListedMember) -> Result<ManagedMember> {
         let conf = read_host(job, &listed.host)?;
         let config = server_config(&conf)?;
         let lines = membership::static_membership(config.values())?;
@@ -175,7 +175,7 @@ pub fn list_script() -> String {
 }
 
 /// Checks that a job can manage a host, and reads its configuration file.
-pub fn read_host(job: &EnsembleJob<'_, '_>, name: &str) -> Result<RemoteConfig> {
+pub fn read_host(job: &EnsembleJob<'_>, name: &str) -> Result<RemoteConfig> {
     job.ctx.check_interrupt()?;
     let remote = job.args.remote.host(name)?;
     remote.execute(&access_script())?;
@@ -207,13 +207,13 @@ pub fn query<T>(
 }
 
 /// Waits until a host's server has caught up with the leader.
-pub fn wait_until_synced(job: &mut EnsembleJob<'_, '_>, remote: &RemoteHost) -> Result<()> {
+pub fn wait_until_synced(job: &mut EnsembleJob<'_>, remote: &RemoteHost) -> Result<()> {
     job.retry(&remote.name, |_| remote.execute(&zkctl(&["--timeout=10", "wait", "--synced"])))
         .map_err(|failure| with_server_log(remote, failure))
 }
 
 /// Returns whether a host's server is the leader, and has `leaderServes=no`.
-pub fn refuses_sessions(job: &EnsembleJob<'_, '_>, conf: &RemoteConfig) -> Result<bool> {
+pub fn refuses_sessions(job: &EnsembleJob<'_>, conf: &RemoteConfig) -> Result<bool> {
     let remote = &conf.remote;
     let is_off = conf.document.value(LEADER_SERVES) == Some("no")
         || String::from_utf8_lossy(&remote.read_file(ENVIRONMENT_FILE)?)
@@ -228,7 +228,7 @@ pub fn refuses_sessions(job: &EnsembleJob<'_, '_>, conf: &RemoteConfig) -> Resul
 
 /// Opens a session with the job's login. The context may name only a leader that refuses sessions,
 /// in which case another member is used.
-pub fn open_session(job: &EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result<ClientSession> {
+pub fn open_session(job: &EnsembleJob<'_>, members: &[ManagedMember]) -> Result<ClientSession> {
     let target = &job.ctx.target;
     let (leaders, others): (Vec<_>, Vec<_>) =
         members.iter().partition(|member| member.listed.is_leader);
@@ -260,7 +260,7 @@ pub fn control_server(remote: &RemoteHost, command: &str) -> Result<()> {
 }
 
 /// Writes the active membership to a serving member's configuration file.
-pub fn save_membership(job: &mut EnsembleJob<'_, '_>, remote: &RemoteHost) -> Result<()> {
+pub fn save_membership(job: &mut EnsembleJob<'_>, remote: &RemoteHost) -> Result<()> {
     job.step(&remote.name, "save the membership", |job| {
         job.retry(&remote.name, |_| remote.execute(&zkctl(&["cluster", "save-list"])))
     })
@@ -280,7 +280,7 @@ struct MembershipSurvey {
 }
 
 impl MembershipSurvey {
-    fn ask(&mut self, job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
+    fn ask(&mut self, job: &EnsembleJob<'_>, name: &str) -> Result<Vec<ListedMember>> {
         let ask = || {
             query(&job.args.remote.host(name)?, &list_script(), |rows| {
                 rows.as_array()?.iter().map(|row| ListedMember::from_json(row, name)).collect()
@@ -291,7 +291,7 @@ impl MembershipSurvey {
 
     /// Returns a host's membership, unless other members contradict it. A replaced server that has
     /// come back still reports its old membership, which would make a job skip the new member.
-    fn confirmed(&mut self, job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
+    fn confirmed(&mut self, job: &EnsembleJob<'_>, name: &str) -> Result<Vec<ListedMember>> {
         let listed = self.ask(job, name)?;
         let is_any_serving = listed.iter().any(|member| member.is_serving);
         if listed.iter().any(|member| member.is_serving && member.is_on(name)) {
@@ -319,7 +319,7 @@ impl MembershipSurvey {
     }
 
     /// Asks `hosts`, and prefers the answer of a server that has a leader.
-    fn list(&mut self, job: &EnsembleJob<'_, '_>, hosts: &[String]) -> Result<Vec<ListedMember>> {
+    fn list(&mut self, job: &EnsembleJob<'_>, hosts: &[String]) -> Result<Vec<ListedMember>> {
         let mut answer =
             refuse("no member could be asked; select the ensemble with --context or -s");
         for name in hosts {
@@ -340,12 +340,12 @@ impl MembershipSurvey {
 }
 
 /// Asks `hosts` for the membership.
-pub fn list_from(job: &EnsembleJob<'_, '_>, hosts: &[String]) -> Result<Vec<ListedMember>> {
+pub fn list_from(job: &EnsembleJob<'_>, hosts: &[String]) -> Result<Vec<ListedMember>> {
     MembershipSurvey::default().list(job, hosts)
 }
 
 /// Lists the members of the ensemble that the context or `-s` selects.
-pub fn list(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMember>> {
+pub fn list(job: &EnsembleJob<'_>) -> Result<Vec<ListedMember>> {
     let named = addresses(&job.ctx.target.servers)?;
     let hosts: Vec<String> = named.iter().map(|address| host(address).to_owned()).collect();
     let mut survey = MembershipSurvey::default();
@@ -358,7 +358,7 @@ pub fn list(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMember>> {
 }
 
 /// Like [`list`], but falls back to a configuration file if no server is running.
-pub fn list_even_if_stopped(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMember>> {
+pub fn list_even_if_stopped(job: &EnsembleJob<'_>) -> Result<Vec<ListedMember>> {
     list(job).or_else(|failure| {
         for address in addresses(&job.ctx.target.servers)? {
             if let Ok(configured) = configured_on(job, host(&address))
@@ -372,7 +372,7 @@ pub fn list_even_if_stopped(job: &EnsembleJob<'_, '_>) -> Result<Vec<ListedMembe
 }
 
 /// Returns the membership in a host's files.
-pub fn configured_on(job: &EnsembleJob<'_, '_>, name: &str) -> Result<Vec<ListedMember>> {
+pub fn configured_on(job: &EnsembleJob<'_>, name: &str) -> Result<Vec<ListedMember>> {
     Ok(ListedMember::all_in(&configured_membership(&read_host(job, name)?)?, name))
 }
 
@@ -409,7 +409,7 @@ pub struct AvailableMembers {
 
 impl AvailableMembers {
     /// Reaches as many of the listed members as possible. Fails if it reaches none.
-    pub fn reach(job: &mut EnsembleJob<'_, '_>, listed: Vec<ListedMember>) -> Result<Self> {
+    pub fn reach(job: &mut EnsembleJob<'_>, listed: Vec<ListedMember>) -> Result<Self> {
         let mut members = Vec::new();
         let mut missed = Vec::new();
         for member in listed {
@@ -440,10 +440,7 @@ impl AvailableMembers {
 }
 
 /// Reaches each of the listed members.
-pub fn reach(
-    job: &mut EnsembleJob<'_, '_>,
-    listed: Vec<ListedMember>,
-) -> Result<Vec<ManagedMember>> {
+pub fn reach(job: &mut EnsembleJob<'_>, listed: Vec<ListedMember>) -> Result<Vec<ManagedMember>> {
     let has_leader = listed.iter().any(|member| member.is_leader);
     let AvailableMembers { members, missed } = AvailableMembers::reach(job, listed)?;
     let Some((member, mut failure)) = missed.into_iter().next() else { return Ok(members) };
@@ -457,7 +454,7 @@ pub fn reach(
 }
 
 /// Fails if the context or `-s` names a port that no member uses.
-fn check_port(job: &EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result<()> {
+fn check_port(job: &EnsembleJob<'_>, members: &[ManagedMember]) -> Result<()> {
     // Another port may belong to a demo or a tunnel, and thus to another ensemble.
     let named = &addresses(&job.ctx.target.servers)?[0];
     let ports =
@@ -471,12 +468,12 @@ fn check_port(job: &EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result<()
 }
 
 /// Reaches all members. Fails if any host is unreachable.
-pub fn reach_all(job: &mut EnsembleJob<'_, '_>) -> Result<Vec<ManagedMember>> {
+pub fn reach_all(job: &mut EnsembleJob<'_>) -> Result<Vec<ManagedMember>> {
     reach(job, list(job)?)
 }
 
 /// Reaches the members whose hosts are up, and warns about the others.
-pub fn reach_available(job: &mut EnsembleJob<'_, '_>) -> Result<AvailableMembers> {
+pub fn reach_available(job: &mut EnsembleJob<'_>) -> Result<AvailableMembers> {
     let available = AvailableMembers::reach(job, list(job)?)?;
     available.warn_of_missed();
     Ok(available)

@@ -48,7 +48,7 @@ use crate::session::context::CommandContext;
 use args::JobArgs;
 use job::EnsembleJob;
 
-pub fn run(ctx: &mut CommandContext<'_>, command: &EnsembleCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, command: &EnsembleCommand) -> Result<()> {
     match command {
         EnsembleCommand::Create(args) => run_job(ctx, &args.job, args, create::create),
         EnsembleCommand::Secure(args) => run_job(ctx, &args.job, args, secure::secure),
@@ -69,10 +69,10 @@ pub fn run(ctx: &mut CommandContext<'_>, command: &EnsembleCommand) -> Result<()
 
 /// Runs a job, and then warns about the certificates that are due for renewal.
 fn run_job<A>(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     options: &JobArgs,
     args: &A,
-    work: fn(&mut EnsembleJob<'_, '_>, &A) -> Result<()>,
+    work: fn(&mut EnsembleJob<'_>, &A) -> Result<()>,
 ) -> Result<()> {
     EnsembleJob::run(ctx, options, |job| {
         let result = work(job, args);

@@ -17,7 +17,7 @@ use crate::commands::tls::authority::{self, CertificateAuthority};
 use crate::ensemble::remote_config::RemoteConfig;
 
 /// Removes the host from the membership and from every file, and takes away its access.
-pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &RemoveHostArgs) -> Result<()> {
+pub fn remove(job: &mut EnsembleJob<'_>, args: &RemoveHostArgs) -> Result<()> {
     let name = &args.host;
     let (removed, remaining): (Vec<_>, Vec<_>) =
         members::list(job)?.into_iter().partition(|member| member.is_on(name));
@@ -133,7 +133,7 @@ fn check_role(
 
 /// Fails if the remaining voters would have no quorum, and asks before they lose their redundancy.
 fn check_quorum(
-    job: &EnsembleJob<'_, '_>,
+    job: &EnsembleJob<'_>,
     name: &str,
     removed: &ListedMember,
     remaining: &[ListedMember],

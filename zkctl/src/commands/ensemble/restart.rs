@@ -20,7 +20,7 @@ use crate::output::printer::print_notice;
 use crate::session::client_session::ClientSession;
 
 /// Runs `ensemble restart`.
-pub fn restart(job: &mut EnsembleJob<'_, '_>, args: &RestartArgs) -> Result<()> {
+pub fn restart(job: &mut EnsembleJob<'_>, args: &RestartArgs) -> Result<()> {
     let changes = SettingChanges::from_args(args)?;
     let changes_port =
         changes.0.iter().any(|(key, _)| key == CLIENT_PORT || key == SECURE_CLIENT_PORT);
@@ -130,7 +130,7 @@ pub struct RollingRestart<'a> {
 impl<'a> RollingRestart<'a> {
     /// Checks the new configuration on every host, and checks that the job can log in.
     pub fn prepare(
-        job: &mut EnsembleJob<'_, '_>,
+        job: &mut EnsembleJob<'_>,
         members: &'a [ManagedMember],
         changes: SettingChanges,
     ) -> Result<RollingRestart<'a>> {
@@ -144,7 +144,7 @@ impl<'a> RollingRestart<'a> {
 
     /// Like [`Self::prepare`], for a job that replaces the program that judges the configuration.
     pub fn prepare_with_unchecked_settings(
-        job: &mut EnsembleJob<'_, '_>,
+        job: &mut EnsembleJob<'_>,
         members: &'a [ManagedMember],
         changes: SettingChanges,
     ) -> Result<RollingRestart<'a>> {
@@ -171,23 +171,19 @@ impl<'a> RollingRestart<'a> {
     }
 
     /// Restarts every member, and stops at the first one that fails.
-    pub fn run(&self, job: &mut EnsembleJob<'_, '_>) -> Result<()> {
+    pub fn run(&self, job: &mut EnsembleJob<'_>) -> Result<()> {
         let edit = |_: &ManagedMember, settings: &_| self.changes.applied_to(settings);
         self.apply(job, Vec::from_iter(self.members), &self.changes.describe_restart(), &edit)
     }
 
-    fn leader(&self, job: &EnsembleJob<'_, '_>) -> Result<ListedMember> {
+    fn leader(&self, job: &EnsembleJob<'_>) -> Result<ListedMember> {
         let hosts: Vec<_> = self.members.iter().map(|member| member.name().to_owned()).collect();
         let leader = members::list_from(job, &hosts)?.into_iter().find(|member| member.is_leader);
         leader.map_or_else(|| refuse("there is no leader"), Ok)
     }
 
     /// Waits until a restarted member is in sync and accepts the job's login.
-    pub fn confirm_back(
-        &self,
-        job: &mut EnsembleJob<'_, '_>,
-        member: &ManagedMember,
-    ) -> Result<()> {
+    pub fn confirm_back(&self, job: &mut EnsembleJob<'_>, member: &ManagedMember) -> Result<()> {
         members::wait_until_synced(job, member.remote())?;
         // The restart may have changed the client port.
         let restarted = ManagedMember::read(job, member.listed.clone())?;
@@ -202,7 +198,7 @@ impl<'a> RollingRestart<'a> {
 impl RollingChange for RollingRestart<'_> {
     type Member = ManagedMember;
 
-    fn leader_id(&self, job: &mut EnsembleJob<'_, '_>) -> Result<Option<i64>> {
+    fn leader_id(&self, job: &mut EnsembleJob<'_>) -> Result<Option<i64>> {
         Ok(Some(job.retry("ensemble", |job| self.leader(job))?.id))
     }
 
@@ -210,7 +206,7 @@ impl RollingChange for RollingRestart<'_> {
         !member.listed.is_serving || self.unreachable_ids.contains(&member.listed.id)
     }
 
-    fn wait_until_safe(&self, job: &mut EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<()> {
+    fn wait_until_safe(&self, job: &mut EnsembleJob<'_>, member: &ManagedMember) -> Result<()> {
         if !self.can_keep_quorum {
             return Ok(());
         }
@@ -223,7 +219,7 @@ impl RollingChange for RollingRestart<'_> {
         })
     }
 
-    fn restart_server(&self, job: &mut EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<()> {
+    fn restart_server(&self, job: &mut EnsembleJob<'_>, member: &ManagedMember) -> Result<()> {
         members::control_server(member.remote(), "restart")?;
         self.confirm_back(job, member)
     }
@@ -231,7 +227,7 @@ impl RollingChange for RollingRestart<'_> {
     /// Asks the member itself, because the leader cannot see its files.
     fn wait_until_able_to_rejoin(
         &self,
-        job: &mut EnsembleJob<'_, '_>,
+        job: &mut EnsembleJob<'_>,
         member: &ManagedMember,
     ) -> Result<()> {
         job.retry(member.name(), |_| {
@@ -247,7 +243,7 @@ impl RollingChange for RollingRestart<'_> {
 
 /// Logs in to one member, and returns whether the session has an administrator's rights. Returns
 /// `None` for a leader that refuses all sessions.
-fn log_in(job: &EnsembleJob<'_, '_>, member: &ManagedMember) -> Result<Option<bool>> {
+fn log_in(job: &EnsembleJob<'_>, member: &ManagedMember) -> Result<Option<bool>> {
     if members::refuses_sessions(job, &member.conf)? {
         return Ok(None);
     }

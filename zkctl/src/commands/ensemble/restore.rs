@@ -250,7 +250,7 @@ impl RestorePlan {
 }
 
 /// Restores the backup, or finishes an interrupted restore of the same backup.
-pub fn restore(job: &mut EnsembleJob<'_, '_>, args: &RestoreEnsembleArgs) -> Result<()> {
+pub fn restore(job: &mut EnsembleJob<'_>, args: &RestoreEnsembleArgs) -> Result<()> {
     let members = members::reach(job, members::list_even_if_stopped(job)?)?;
     let source = BackupSource::find(&args.backup, &members)?;
     let backup = source.recover("--dry-run")?;
@@ -404,7 +404,7 @@ fn summarize(member: &ManagedMember) -> Result<Option<StoredDataSummary>> {
 
 /// Starts the member that has the data, and then the others. Waits until all are in sync.
 fn start_all(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     members: &[ManagedMember],
     first: &ManagedMember,
 ) -> Result<()> {

@@ -22,7 +22,7 @@ use crate::commands::tls::serials::{CertificateSerial, issued_to};
 use crate::output::printer::cell;
 
 /// Revokes certificates, and installs the revocation list on every member.
-pub fn revoke(job: &mut EnsembleJob<'_, '_>, args: &RevokeEverywhereArgs) -> Result<()> {
+pub fn revoke(job: &mut EnsembleJob<'_>, args: &RevokeEverywhereArgs) -> Result<()> {
     check_no_rotation(&args.dir)?;
     let authority = CertificateAuthority::open(&args.dir)?;
     let available = members::reach_available(job)?;
@@ -140,7 +140,7 @@ impl<'a> Revocation<'a> {
     }
 
     /// Asks before the job's own context loses its last valid certificate.
-    fn confirm_own_certificate(&self, job: &EnsembleJob<'_, '_>) -> Result<()> {
+    fn confirm_own_certificate(&self, job: &EnsembleJob<'_>) -> Result<()> {
         let Some(path) = &job.ctx.certificate else { return Ok(()) };
         // The file may be a key store with a password, which this CA did not write.
         let Ok(own) = authority::read(path) else { return Ok(()) };
@@ -163,7 +163,7 @@ impl<'a> Revocation<'a> {
     }
 
     /// Installs the list on each reachable member, and records the work that is left.
-    pub fn run(mut self, job: &mut EnsembleJob<'_, '_>) -> Result<()> {
+    pub fn run(mut self, job: &mut EnsembleJob<'_>) -> Result<()> {
         let file = save_list(job, self.authority, &self.list)?;
         let members = &self.available.members;
         let clients = AffectedClients::announce(job, members, SessionFate::Ended, |session| {
@@ -204,7 +204,7 @@ impl<'a> Revocation<'a> {
 
     /// Reports that another copy of the directory may have begun to replace the CA. Every client
     /// then has a second certificate, which this CA cannot revoke.
-    fn report_newer_ca(&self, job: &mut EnsembleJob<'_, '_>) {
+    fn report_newer_ca(&self, job: &mut EnsembleJob<'_>) {
         let own = self.authority.info();
         for member in &self.available.members {
             let newer = newer_ca::trusted_by(member, own).into_iter();
@@ -231,7 +231,7 @@ impl<'a> Revocation<'a> {
     /// Describes a client that is still connected although it should have lost its access.
     fn remaining_client(
         &self,
-        job: &EnsembleJob<'_, '_>,
+        job: &EnsembleJob<'_>,
         member: &ManagedMember,
     ) -> Result<Option<String>> {
         let is_revoked = |session: &Value| self.is_revoked(&session["certificate"]);
@@ -375,7 +375,7 @@ fn refuse_in_use<T>(holder: &str, name: &str) -> Result<T> {
 
 /// Signs a list, and returns the path of its file. The path is empty in a dry run.
 fn save_list(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     authority: &CertificateAuthority,
     list: &CrlFile,
 ) -> Result<PathBuf> {
@@ -399,7 +399,7 @@ pub fn missing_on(
 
 /// Gives every member the revocations that it has missed.
 pub fn merge_lists(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     authority: &CertificateAuthority,
     members: &[ManagedMember],
 ) -> Result<()> {

@@ -28,30 +28,26 @@ pub trait RollingChange {
     type Member: ConfiguredServer;
 
     /// Returns the leader's ID, or `None` if it is unknown.
-    fn leader_id(&self, job: &mut EnsembleJob<'_, '_>) -> Result<Option<i64>>;
+    fn leader_id(&self, job: &mut EnsembleJob<'_>) -> Result<Option<i64>>;
 
     /// Returns whether a member may be missing from the quorum already.
     fn may_be_down(&self, member: &Self::Member) -> bool;
 
     /// Waits until the other members can keep a quorum without this one.
-    fn wait_until_safe(&self, job: &mut EnsembleJob<'_, '_>, member: &Self::Member) -> Result<()>;
+    fn wait_until_safe(&self, job: &mut EnsembleJob<'_>, member: &Self::Member) -> Result<()>;
 
     /// Waits while a member finds that it could not rejoin with its current files.
-    fn wait_until_able_to_rejoin(
-        &self,
-        _: &mut EnsembleJob<'_, '_>,
-        _: &Self::Member,
-    ) -> Result<()> {
+    fn wait_until_able_to_rejoin(&self, _: &mut EnsembleJob<'_>, _: &Self::Member) -> Result<()> {
         Ok(())
     }
 
     /// Restarts a member, and waits until it is back.
-    fn restart_server(&self, job: &mut EnsembleJob<'_, '_>, member: &Self::Member) -> Result<()>;
+    fn restart_server(&self, job: &mut EnsembleJob<'_>, member: &Self::Member) -> Result<()>;
 
     /// Edits and restarts `members`, and stops at the first one that fails.
     fn apply(
         &self,
-        job: &mut EnsembleJob<'_, '_>,
+        job: &mut EnsembleJob<'_>,
         members: Vec<&Self::Member>,
         description: &str,
         edit: SettingsEdit<'_, Self::Member>,
@@ -74,11 +70,11 @@ pub trait RollingChange {
     /// be stopped until they are back. The leader comes last, so that there is only one election.
     fn for_each(
         &self,
-        job: &mut EnsembleJob<'_, '_>,
+        job: &mut EnsembleJob<'_>,
         mut remaining: Vec<&Self::Member>,
         first_ids: &[i64],
         description: &str,
-        mut change: impl FnMut(&mut EnsembleJob<'_, '_>, &Self::Member) -> Result<()>,
+        mut change: impl FnMut(&mut EnsembleJob<'_>, &Self::Member) -> Result<()>,
     ) -> Result<()> {
         while !remaining.is_empty() {
             let leader_id = self.leader_id(job)?;
@@ -99,7 +95,7 @@ pub trait RollingChange {
     /// already replaced.
     fn change(
         &self,
-        job: &mut EnsembleJob<'_, '_>,
+        job: &mut EnsembleJob<'_>,
         member: &Self::Member,
         edit: SettingsEdit<'_, Self::Member>,
         previous: Option<PropertiesDocument>,

@@ -66,7 +66,7 @@ impl<'a> InstalledTrustStore<'a> {
 }
 
 /// Runs one phase of the rotation.
-pub fn rotate(job: &mut EnsembleJob<'_, '_>, args: &RotateCaArgs) -> Result<()> {
+pub fn rotate(job: &mut EnsembleJob<'_>, args: &RotateCaArgs) -> Result<()> {
     let members = members::reach_all(job)?;
     members.iter().try_for_each(stores::check_separate)?;
     if let Some(undo) = checks::describe_certificate_undo(&members, &args.issuer.dir) {
@@ -81,11 +81,7 @@ pub fn rotate(job: &mut EnsembleJob<'_, '_>, args: &RotateCaArgs) -> Result<()> 
     }
 }
 
-fn start(
-    job: &mut EnsembleJob<'_, '_>,
-    issuer: &IssuerArgs,
-    members: &[ManagedMember],
-) -> Result<()> {
+fn start(job: &mut EnsembleJob<'_>, issuer: &IssuerArgs, members: &[ManagedMember]) -> Result<()> {
     let bundle = issuer.dir.join("ca.pem");
     let next_dir = next_ca_dir(&issuer.dir);
     if !bundle.exists() {
@@ -146,7 +142,7 @@ fn start(
 }
 
 /// Begins a new directory with the certificate of the CA that a member's certificate comes from.
-fn fetch_lost_ca(job: &mut EnsembleJob<'_, '_>, dir: &Path, member: &ManagedMember) -> Result<()> {
+fn fetch_lost_ca(job: &mut EnsembleJob<'_>, dir: &Path, member: &ManagedMember) -> Result<()> {
     if let Some(existing) = job.ctx.certificate.as_deref().and_then(Path::parent)
         && existing.join("ca.key").exists()
         && let Ok(ca) = authority::read(&existing.join("ca.pem"))
@@ -202,11 +198,7 @@ fn clients_of_other_copies(
     subjects
 }
 
-fn finish(
-    job: &mut EnsembleJob<'_, '_>,
-    issuer: &IssuerArgs,
-    members: &[ManagedMember],
-) -> Result<()> {
+fn finish(job: &mut EnsembleJob<'_>, issuer: &IssuerArgs, members: &[ManagedMember]) -> Result<()> {
     let next_dir = next_ca_dir(&issuer.dir);
     let previous = next_dir.join(PREVIOUS_CA);
     if !previous.exists() {
@@ -281,7 +273,7 @@ fn finish(
 
 /// Names the clients that are connected with a certificate from the old CA.
 fn announce_old_clients<'a>(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     dir: &Path,
     old_subject: &str,
     members: &'a [ManagedMember],

@@ -20,7 +20,7 @@ use crate::base::quoting::sh_path;
 ///
 /// A host that is not among the reached `members` presumably uses the same port as they do.
 pub fn follow_membership(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     dir: &Path,
     hosts: &[&str],
     members: &[ManagedMember],
@@ -46,7 +46,7 @@ pub fn follow_membership(
 
 /// Updates the files of one application, and warns about any that stay outdated.
 fn update(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     dir: &Path,
     name: &str,
     servers: &[HostPort],

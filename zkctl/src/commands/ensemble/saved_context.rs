@@ -13,7 +13,7 @@ use crate::session::four_letter::host;
 ///
 /// `fallback` is the address of a member, for a context that would otherwise have no server.
 pub fn follow_membership(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     added: Option<&str>,
     removed: &[String],
     fallback: &str,

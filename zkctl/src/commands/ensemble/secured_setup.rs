@@ -96,7 +96,7 @@ pub fn subjects(dir: &Path, hosts: &[&str]) -> Result<Vec<CertificateSubject>> {
 }
 
 /// Asks before reusing the CA and the administrator's password of another ensemble.
-pub fn confirm_shared_ca(job: &EnsembleJob<'_, '_>, dir: &Path, hosts: &[&str]) -> Result<()> {
+pub fn confirm_shared_ca(job: &EnsembleJob<'_>, dir: &Path, hosts: &[&str]) -> Result<()> {
     if !dir.join("ca.pem").exists() {
         return Ok(());
     }
@@ -133,7 +133,7 @@ pub fn existing_grants(conf: &RemoteConfig) -> Result<Vec<String>> {
 
 /// Creates the CA, its revocation list and the certificates. Files that are still valid are kept.
 pub fn create_credentials(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     issuer: &IssuerArgs,
     subjects: &[CertificateSubject],
 ) -> Result<()> {
@@ -154,7 +154,7 @@ pub fn add_administrator(remote: &RemoteHost, dir: &Path) -> Result<()> {
 
 /// Returns the options for connecting to `address` with the administrator's certificate.
 pub fn as_administrator(
-    job: &EnsembleJob<'_, '_>,
+    job: &EnsembleJob<'_>,
     dir: &Path,
     address: &str,
 ) -> Result<ConnectOptions> {
@@ -164,7 +164,7 @@ pub fn as_administrator(
 }
 
 /// Protects each open znode in [`PROTECTED_ZNODES`], through the server at `address`.
-pub fn protect_root(job: &EnsembleJob<'_, '_>, dir: &Path, address: &str) -> Result<()> {
+pub fn protect_root(job: &EnsembleJob<'_>, dir: &Path, address: &str) -> Result<()> {
     let session = ClientSession::open(&as_administrator(job, dir, address)?)?;
     protect(&session, &PROTECTED_ZNODES)?;
     session.close()
@@ -184,7 +184,7 @@ pub fn context_options(dir: &Path, servers: &[String]) -> Result<ContextOptions>
 
 /// Saves the administrator's context, and returns the beginning of a command that uses it.
 pub fn save_context(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     name: &str,
     dir: &Path,
     options: ContextOptions,

@@ -9,7 +9,7 @@ use crate::base::failure::{Result, exit};
 const WAIT_S_MAX: u32 = 60;
 
 /// Replaces the key, because anybody who could join as a member may know it.
-pub fn replace_key(job: &mut EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result<()> {
+pub fn replace_key(job: &mut EnsembleJob<'_>, members: &[ManagedMember]) -> Result<()> {
     let Some(member) = members.first() else { return Ok(()) };
     let Some(has_key) = has_key(member)? else { return Ok(()) };
     let description = "give each session a new password; each client reconnects once";
@@ -33,7 +33,7 @@ pub fn replace_key(job: &mut EnsembleJob<'_, '_>, members: &[ManagedMember]) -> 
 }
 
 /// Goes back to ZooKeeper's formula, so that sessions can resume on a release without keys.
-pub fn use_formula(job: &mut EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result<()> {
+pub fn use_formula(job: &mut EnsembleJob<'_>, members: &[ManagedMember]) -> Result<()> {
     let Some(member) = members.first() else { return Ok(()) };
     if has_key(member)? != Some(true) {
         return Ok(());
@@ -57,7 +57,7 @@ fn has_key(member: &ManagedMember) -> Result<Option<bool>> {
 }
 
 /// Changes the passwords, and returns whether all sessions have moved in time.
-fn change(job: &EnsembleJob<'_, '_>, member: &ManagedMember, choice: &str) -> Result<bool> {
+fn change(job: &EnsembleJob<'_>, member: &ManagedMember, choice: &str) -> Result<bool> {
     let timeout = format!("--timeout={}", job.args.wait.clamp(1, WAIT_S_MAX));
     let command = zkctl(&[&timeout, "cluster", "passwords", choice]);
     let script = format!("{command} > /dev/null || {{ [ $? = {} ] && echo late; }}", exit::TIMEOUT);

@@ -181,7 +181,7 @@ pub fn with_crl_files(conf: &RemoteConfig) -> PropertiesDocument {
 }
 
 /// Asks before [`install_revocations`] adds settings that the Ansible role would overwrite.
-pub fn confirm_crl_settings(job: &EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result<()> {
+pub fn confirm_crl_settings(job: &EnsembleJob<'_>, members: &[ManagedMember]) -> Result<()> {
     confirm_edits(job, members.iter().map(|member| (&member.conf, with_crl_files(&member.conf))))
 }
 

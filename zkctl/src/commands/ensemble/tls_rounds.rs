@@ -25,11 +25,11 @@ const ROUNDS: [(QuorumTlsStep, &str); 3] = [
 /// `edit` returns a member's settings for a step. `after_first_round` runs once all members accept
 /// TLS, and returns whether it has made a change for which all of them must restart.
 pub fn run<R: RollingChange>(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     restart: &R,
     members: &[R::Member],
     edit: impl Fn(&R::Member, &PropertiesDocument, QuorumTlsStep) -> PropertiesDocument,
-    after_first_round: impl Fn(&mut EnsembleJob<'_, '_>) -> Result<bool>,
+    after_first_round: impl Fn(&mut EnsembleJob<'_>) -> Result<bool>,
 ) -> Result<()> {
     let mut must_all_restart = false;
     let mut previous_step = None;

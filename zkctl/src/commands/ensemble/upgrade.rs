@@ -50,7 +50,7 @@ impl InstalledVersion {
 }
 
 /// Installs the packages on every member, and stops at the first one that does not catch up.
-pub fn upgrade(job: &mut EnsembleJob<'_, '_>, args: &UpgradeArgs) -> Result<()> {
+pub fn upgrade(job: &mut EnsembleJob<'_>, args: &UpgradeArgs) -> Result<()> {
     let trial = install_script(args, true)?;
     let install = install_script(args, false)?;
     let members = members::reach_all(job)?;

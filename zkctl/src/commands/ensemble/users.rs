@@ -26,7 +26,7 @@ use crate::output::printer::print_notice;
 const RESTART_MARKER: &str = "/run/zkctl-users-need-restart";
 
 /// Adds a user or changes a password on every member.
-pub fn add(job: &mut EnsembleJob<'_, '_>, args: &AddEnsembleUserArgs) -> Result<()> {
+pub fn add(job: &mut EnsembleJob<'_>, args: &AddEnsembleUserArgs) -> Result<()> {
     let name = &args.user.name;
     let members = members::reach_all(job)?;
     let mut edits = Vec::new();
@@ -97,7 +97,7 @@ pub fn add_on_host(remote: &RemoteHost, name: &str, password: &str, is_super: bo
 }
 
 /// Removes a user from every reachable member that has it.
-pub fn remove(job: &mut EnsembleJob<'_, '_>, args: &EnsembleUserArgs) -> Result<()> {
+pub fn remove(job: &mut EnsembleJob<'_>, args: &EnsembleUserArgs) -> Result<()> {
     let name = &args.name;
     let available = members::reach_available(job)?;
     let members = &available.members;
@@ -172,7 +172,7 @@ pub fn list(remote: &RemoteHost) -> Result<BTreeMap<String, bool>> {
 
 /// Prepares the restart that removes an administrator's name from the settings, or records why it has to wait.
 fn prepare_restart_after_removal<'a>(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     available: &'a AvailableMembers,
 ) -> Result<Option<RollingRestart<'a>>> {
     let prepared = match available.missed_hosts().next() {
@@ -206,7 +206,7 @@ fn mark_restart_due(member: &ManagedMember) -> Result<()> {
 
 /// Restarts the members if that is due, and confirms that they are in sync.
 fn complete(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     members: &[ManagedMember],
     restart: Option<RollingRestart<'_>>,
 ) -> Result<()> {

@@ -43,7 +43,7 @@ pub fn parse(response: &AdminResponse) -> Option<Vec<(&str, Option<&str>)>> {
 }
 
 /// Waits until the servers have a quorum and, if `synced` is set, have caught up with the leader.
-pub fn wait(ctx: &mut CommandContext<'_>, synced: bool) -> Result<()> {
+pub fn wait(ctx: &mut CommandContext, synced: bool) -> Result<()> {
     // After an upgrade, the systemd unit may refer to a socket that the running server does not
     // have.
     ctx.admin.take_if(|path| path == HEALTH_SOCKET && !Path::new(path).exists());
@@ -93,7 +93,7 @@ fn first_unready(clients: &[AdminClient]) -> Option<(String, String)> {
 
 /// Returns whether a command without options can only mean this host's server, which accepts only
 /// TLS. Another server, such as a demo, may be using the default port.
-pub fn targets_secured_member(ctx: &CommandContext<'_>) -> bool {
+pub fn targets_secured_member(ctx: &CommandContext) -> bool {
     ctx.target.servers == DEFAULT_SERVERS
         && connect(DEFAULT_SERVERS, request_timeout(ctx)).is_err()
         && AdminClient::only_tls_port(ctx).is_some()
@@ -101,7 +101,7 @@ pub fn targets_secured_member(ctx: &CommandContext<'_>) -> bool {
 
 /// Returns whether a command without options can only mean this host's server, whose admin socket
 /// is closed to the user.
-pub fn needs_sudo(ctx: &CommandContext<'_>) -> bool {
+pub fn needs_sudo(ctx: &CommandContext) -> bool {
     ctx.has_default_servers
         && ctx.target.servers == DEFAULT_SERVERS
         && is_admin_socket_denied()
@@ -109,7 +109,7 @@ pub fn needs_sudo(ctx: &CommandContext<'_>) -> bool {
 }
 
 /// Runs `health` for a user who can reach the local server only through its health socket.
-pub fn health_without_sudo(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
+pub fn health_without_sudo(ctx: &mut CommandContext, args: &HealthArgs) -> Result<()> {
     let socket = Path::new(HEALTH_SOCKET);
     if args.all || args.synced || !socket.exists() {
         return health::health(ctx, args).map_err(|mut failure| {
@@ -125,7 +125,7 @@ pub fn health_without_sudo(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> R
 ///
 /// The admin socket needs no certificate, but knows only the local server. The checks that use the
 /// client ports present the server's own certificate instead.
-pub fn health_of_secured_member(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
+pub fn health_of_secured_member(ctx: &mut CommandContext, args: &HealthArgs) -> Result<()> {
     match AdminClient::for_local_socket(ctx) {
         Some(client) if !args.all && !args.synced => print_checks(ctx, args, &[client]),
         _ => {
@@ -136,7 +136,7 @@ pub fn health_of_secured_member(ctx: &mut CommandContext<'_>, args: &HealthArgs)
 }
 
 /// Runs `health --admin`, which prints the result of each check on each server.
-pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
+pub fn health(ctx: &mut CommandContext, args: &HealthArgs) -> Result<()> {
     if args.all || args.synced {
         return misuse("health: --all and --synced use the client port; omit --admin");
     }
@@ -145,7 +145,7 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
 }
 
 fn print_checks(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     args: &HealthArgs,
     clients: &[AdminClient],
 ) -> Result<()> {

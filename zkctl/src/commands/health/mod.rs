@@ -83,7 +83,7 @@ struct ServerHealth {
 
 /// Runs `work` in a new session with one server.
 fn with_session(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     server: &str,
     work: impl FnOnce(&ClientSession) -> Result<()>,
 ) -> Result<()> {
@@ -93,7 +93,7 @@ fn with_session(
 }
 
 /// Checks a server's health. If `synced` is set, the server must also catch up with the leader.
-fn examine(ctx: &CommandContext<'_>, server: &str, synced: bool) -> ServerHealth {
+fn examine(ctx: &CommandContext, server: &str, synced: bool) -> ServerHealth {
     let mut finding = probe(ctx, server);
     if synced && finding.state == HealthState::Healthy {
         // A sync completes only after the server has received the leader's earlier transactions.
@@ -109,7 +109,7 @@ fn examine(ctx: &CommandContext<'_>, server: &str, synced: bool) -> ServerHealth
     finding
 }
 
-fn probe(ctx: &CommandContext<'_>, server: &str) -> ServerHealth {
+fn probe(ctx: &CommandContext, server: &str) -> ServerHealth {
     let (condition, status) = query_status(&ctx.target.endpoint(server));
     let try_session = || with_session(ctx, server, |conn| conn.stat("/").map(drop));
     let name = server.to_owned();
@@ -201,7 +201,7 @@ fn add_member_faults(findings: &mut Vec<ServerHealth>, members: &[ObservedMember
 }
 
 /// Asks a server for its warnings and its other facts.
-fn ask_for_details(ctx: &CommandContext<'_>, finding: &mut ServerHealth) {
+fn ask_for_details(ctx: &CommandContext, finding: &mut ServerHealth) {
     if finding.state == HealthState::Unreachable {
         return;
     }
@@ -236,7 +236,7 @@ fn print_diagnosis(findings: &[Finding]) {
     }
 }
 
-pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
+pub fn health(ctx: &mut CommandContext, args: &HealthArgs) -> Result<()> {
     let located = locate_members(ctx, args.all).inspect_err(|failure| {
         // Reading the membership needs a session, and the servers may explain why that timed out.
         if failure.exit_code == exit::TIMEOUT {
@@ -321,7 +321,7 @@ pub fn health(ctx: &mut CommandContext<'_>, args: &HealthArgs) -> Result<()> {
 }
 
 /// Prints the results. Table output uses shorter headings and omits empty columns.
-fn print(ctx: &mut CommandContext<'_>, mut rows: Vec<Vec<Value>>) -> Result<()> {
+fn print(ctx: &mut CommandContext, mut rows: Vec<Vec<Value>>) -> Result<()> {
     let mut columns = vec![
         "server",
         "health",
@@ -371,7 +371,7 @@ fn verdict(unhealthy: &[&ServerHealth]) -> Result<()> {
 /// Removes the healthy servers from `pending`. Returns the address of the first remaining server
 /// and a description of its problem.
 pub fn first_unhealthy(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     pending: &mut Vec<String>,
     synced: bool,
 ) -> Option<(String, String)> {
@@ -385,8 +385,8 @@ pub fn first_unhealthy(
 /// Polls `first_unhealthy` until it returns `None` or the command times out. The callback returns
 /// the address of an unhealthy server and a description of its problem.
 pub fn wait_until_healthy(
-    ctx: &mut CommandContext<'_>,
-    mut first_unhealthy: impl FnMut(&mut CommandContext<'_>) -> Result<Option<(String, String)>>,
+    ctx: &mut CommandContext,
+    mut first_unhealthy: impl FnMut(&mut CommandContext) -> Result<Option<(String, String)>>,
 ) -> Result<()> {
     while let Some((server, remark)) = first_unhealthy(ctx)? {
         ctx.check_interrupt()?;

@@ -11,7 +11,7 @@ use crate::session::context::CommandContext;
 /// Adds a running server's report to `facts`. Returns its warnings, or `None` if it cannot report
 /// any.
 pub fn add_report(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     server: &str,
     status: &ServerStatus,
     facts: &mut MemberFacts,

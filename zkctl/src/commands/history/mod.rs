@@ -51,7 +51,7 @@ pub struct HistoryArgs {
     pub source: HistorySource,
 }
 
-pub fn history(ctx: &mut CommandContext<'_>, args: &HistoryArgs) -> Result<()> {
+pub fn history(ctx: &mut CommandContext, args: &HistoryArgs) -> Result<()> {
     let needs_path = "history needs the path of a znode; the command history is available only in \
                       zkctl shell";
     let path = ctx.path(args.path.as_deref().ok_or_else(|| CommandFailure::usage(needs_path))?)?;
@@ -97,7 +97,7 @@ fn strip_chroot(chroot: &str, object: &mut Value) {
     object["path"] = json!(object["path"].as_str().and_then(|path| without_chroot(chroot, path)));
 }
 
-fn print_list(ctx: &mut CommandContext<'_>, args: &HistoryArgs, stdout: &[u8]) -> Result<()> {
+fn print_list(ctx: &mut CommandContext, args: &HistoryArgs, stdout: &[u8]) -> Result<()> {
     let mut list: Value = serde_json::from_slice(stdout).map_err(|_| unexpected_output_error())?;
     let mut changes =
         std::mem::take(list["changes"].as_array_mut().ok_or_else(unexpected_output_error)?);
@@ -149,7 +149,7 @@ fn print_list(ctx: &mut CommandContext<'_>, args: &HistoryArgs, stdout: &[u8]) -
     Ok(())
 }
 
-fn print_data(ctx: &mut CommandContext<'_>, path: &str, data: &[u8]) -> Result<()> {
+fn print_data(ctx: &mut CommandContext, path: &str, data: &[u8]) -> Result<()> {
     match ctx.printer.output {
         OutputFormat::Json => {
             let mut object = Map::from_iter([("path".to_owned(), json!(path))]);
@@ -161,7 +161,7 @@ fn print_data(ctx: &mut CommandContext<'_>, path: &str, data: &[u8]) -> Result<(
     }
 }
 
-fn print_export(ctx: &mut CommandContext<'_>, lines: &[u8]) -> Result<()> {
+fn print_export(ctx: &mut CommandContext, lines: &[u8]) -> Result<()> {
     let chroot = chroot(ctx);
     if chroot.is_empty() {
         return ctx.printer.bytes(lines);

@@ -19,7 +19,7 @@ const OUTPUT_MARKER: &str = "zkctl-history-begins";
 
 /// Runs `zk-agent history` with `arguments` on the first server in `-s` whose host can be used.
 /// A server that is in sync is preferred, because the others lack the latest changes.
-pub fn run(ctx: &CommandContext<'_>, ssh: &SshArgs, arguments: &[String]) -> Result<Output> {
+pub fn run(ctx: &CommandContext, ssh: &SshArgs, arguments: &[String]) -> Result<Output> {
     let mut reasons = Vec::new();
     let mut outdated = None;
     for server in addresses(&ctx.target.servers)? {

@@ -48,7 +48,7 @@ impl HistorySource {
     /// prints its own progress and error messages.
     pub fn read(
         &self,
-        ctx: &CommandContext<'_>,
+        ctx: &CommandContext,
         path: &str,
         options: &[String],
     ) -> Result<(Vec<u8>, Result<()>)> {
@@ -78,7 +78,7 @@ impl HistorySource {
         Ok((output.stdout, result))
     }
 
-    fn run_locally(&self, ctx: &CommandContext<'_>, arguments: &[String]) -> Result<Output> {
+    fn run_locally(&self, ctx: &CommandContext, arguments: &[String]) -> Result<Output> {
         let mut command = Command::new(host::find_agent()?);
         command.arg("history").args(arguments);
         let conf = if self.is_explicit() {
@@ -109,7 +109,7 @@ pub fn unexpected_output_error() -> CommandFailure {
 }
 
 /// Returns the chroot from the connection string, or an empty string if there is none.
-pub fn chroot(ctx: &CommandContext<'_>) -> String {
+pub fn chroot(ctx: &CommandContext) -> String {
     ConnectString::parse(&ctx.target.servers).map(|parsed| parsed.chroot).unwrap_or_default()
 }
 

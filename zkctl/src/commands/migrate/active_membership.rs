@@ -18,7 +18,7 @@ use crate::session::context::CommandContext;
 /// Returns the active membership of a running or stopped zk-agent, or `None` if it is standalone.
 /// `program` is the path of the executable.
 pub fn find(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     agent: &ServerInstallation,
     program: &Path,
 ) -> Result<Option<Ensemble>> {
@@ -50,7 +50,7 @@ pub fn find(
 
 /// Fails unless the configuration file, which ZooKeeper will read too, has the active membership.
 pub fn check_is_in_file(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     agent: &ServerInstallation,
     program: &Path,
 ) -> Result<()> {

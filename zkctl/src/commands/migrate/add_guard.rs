@@ -18,7 +18,7 @@ use crate::base::host::find_agent;
 use crate::base::zoo_cfg::SERVICE_CONFIG;
 use crate::session::context::CommandContext;
 
-pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to, conf, force }: &GuardArgs) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, GuardArgs { to, conf, force }: &GuardArgs) -> Result<()> {
     let mut agent = ServerInstallation::read(to, ServerProgram::ZkAgent, None, "")?;
     agent.select(ctx);
     // After a migration in place, both servers use the same file.
@@ -93,7 +93,7 @@ pub fn run(ctx: &mut CommandContext<'_>, GuardArgs { to, conf, force }: &GuardAr
 
 /// Returns the program that has the newest data.
 fn find_current(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     servers: [&ServerInstallation; 2],
     data_dirs: &MigrationDataDirs,
 ) -> Result<ServerProgram> {

@@ -23,7 +23,7 @@ pub fn confirm(common: &CommonMigrateArgs, question: &str) -> Result<()> {
 
 /// Requires a confirmation, and a quorum without this member if the member is serving.
 pub fn confirm_stop(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     server: &ServerInstallation,
     common: &CommonMigrateArgs,
     question: &str,

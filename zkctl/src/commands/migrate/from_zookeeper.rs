@@ -22,7 +22,7 @@ use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::host::{self, find_agent};
 use crate::session::context::CommandContext;
 
-pub fn run(ctx: &mut CommandContext<'_>, args: &FromZookeeperArgs) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, args: &FromZookeeperArgs) -> Result<()> {
     let common = &args.common;
     let to = &common.to;
     let stop = common.stop.as_deref();
@@ -96,7 +96,7 @@ fn check_is_unused(program: &Path, config: &Path) -> Result<()> {
 
 /// Starts zk-agent on the data that it already has.
 fn resume(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     args: &FromZookeeperArgs,
     switch: ServerSwitch<'_>,
 ) -> Result<()> {
@@ -122,7 +122,7 @@ fn resume(
 
 /// Plans zk-agent's configuration, prints the plan, and fails if it cannot be carried out.
 fn check_settings(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     source: &ServerInstallation,
     dirs: &AgentDirectories,
     args: &FromZookeeperArgs,
@@ -206,7 +206,7 @@ fn build_plan(
     Ok(plan)
 }
 
-fn print_plan(ctx: &mut CommandContext<'_>, plan: &MigrationPlan) -> Result<()> {
+fn print_plan(ctx: &mut CommandContext, plan: &MigrationPlan) -> Result<()> {
     let rows = plan.rows.iter().map(|row| {
         let or_null = |text: &str| if text.is_empty() { Value::Null } else { json!(text) };
         // Hide secrets, because operators share this table when they ask for help.

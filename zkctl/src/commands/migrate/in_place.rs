@@ -111,7 +111,7 @@ struct LocalMember {
     addresses: Vec<String>,
 }
 
-pub fn run(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<()> {
+pub fn run(ctx: &CommandContext, args: &InPlaceArgs) -> Result<()> {
     let refusal =
         |failure| CommandFailure::usage(format!("migrate: {failure}; nothing was changed"));
     let member = find_member(ctx, args).map_err(refusal)?;
@@ -153,7 +153,7 @@ fn srvr(address: &str) -> Option<ServingStatus> {
     ServingStatus::query(&Endpoint::plain(address, REPLY_TIMEOUT))
 }
 
-fn find_member(ctx: &CommandContext<'_>, args: &InPlaceArgs) -> Result<LocalMember> {
+fn find_member(ctx: &CommandContext, args: &InPlaceArgs) -> Result<LocalMember> {
     let addresses = addresses(&args.members)?;
     let target = match args.direction {
         MigrationDirection::ToApache => ServerProgram::ZooKeeper,
@@ -195,7 +195,7 @@ fn plan_switch<'a>(args: &InPlaceArgs, member: &'a LocalMember) -> ServerSwitch<
 
 /// Runs all checks, and returns the access rules that the new server must have.
 fn check(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     args: &InPlaceArgs,
     member: &LocalMember,
     switch: &ServerSwitch<'_>,
@@ -298,7 +298,7 @@ fn check_for_zk_agent(
 /// Returns the zk-agent settings that ZooKeeper must match. They can be compared only after
 /// ZooKeeper has started, because its Java options are unknown until then.
 fn check_for_zookeeper(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     args: &InPlaceArgs,
     switch: &ServerSwitch<'_>,
     agent: &Path,
@@ -395,7 +395,7 @@ fn check_ensemble(
 /// Servers are identified by opening a session, because the highest byte of a session ID is the
 /// lowest byte of the server ID.
 fn check_ids(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     members: &[(&String, ServingStatus)],
     voters: usize,
     myid: Option<i64>,
@@ -445,7 +445,7 @@ fn wait(
 
 /// Prepares the stopped server's data for the new one.
 fn transfer(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     args: &InPlaceArgs,
     member: &LocalMember,
     undo: &mut UndoStack,
@@ -464,11 +464,7 @@ fn transfer(
     Ok(None)
 }
 
-fn wait_caught_up(
-    ctx: &CommandContext<'_>,
-    args: &InPlaceArgs,
-    member: &LocalMember,
-) -> Result<()> {
+fn wait_caught_up(ctx: &CommandContext, args: &InPlaceArgs, member: &LocalMember) -> Result<()> {
     let local_address = &member.addresses[0];
     // The member has caught up once it reaches the highest zxid that any member had when it started
     // serving.

@@ -278,7 +278,7 @@ impl ServerInstallation {
     }
 
     /// Asks a serving ZooKeeper for its version, because some of its defaults depend on it.
-    pub fn read_release(&mut self, ctx: &CommandContext<'_>) {
+    pub fn read_release(&mut self, ctx: &CommandContext) {
         if let Some(status) = self.srvr(ctx)
             && status.program == ServerProgram::ZooKeeper
         {
@@ -367,7 +367,7 @@ impl ServerInstallation {
 
     /// Records the server's current access rules, for comparison with a new server that reads
     /// `conf`.
-    pub fn access_baseline(&self, ctx: &CommandContext<'_>, conf: &Path) -> AccessBaseline {
+    pub fn access_baseline(&self, ctx: &CommandContext, conf: &Path) -> AccessBaseline {
         let target = self.connect_options(ctx);
         let anonymous = if self.srvr(ctx).is_some() {
             AnonymousAccess::probe(&target)
@@ -380,7 +380,7 @@ impl ServerInstallation {
     /// Returns the access rules for a new server that reads `conf`, after the old one has stopped.
     pub fn baseline_of_settings(
         &self,
-        ctx: &CommandContext<'_>,
+        ctx: &CommandContext,
         conf: &Path,
         required: RequiredSettings,
     ) -> AccessBaseline {
@@ -393,16 +393,16 @@ impl ServerInstallation {
     }
 
     /// Sends `srvr` to whichever program is listening on the server's address.
-    pub fn srvr(&self, ctx: &CommandContext<'_>) -> Option<ServingStatus> {
+    pub fn srvr(&self, ctx: &CommandContext) -> Option<ServingStatus> {
         ServingStatus::parse(&self.ask_srvr(ctx))
     }
 
     /// Returns whether the server is a running member of an ensemble that has no quorum.
-    pub fn awaits_quorum(&self, ctx: &CommandContext<'_>) -> bool {
+    pub fn awaits_quorum(&self, ctx: &CommandContext) -> bool {
         self.id.is_some() && self.ask_srvr(ctx) == FourLetterResponse::NotServing
     }
 
-    fn ask_srvr(&self, ctx: &CommandContext<'_>) -> FourLetterResponse {
+    fn ask_srvr(&self, ctx: &CommandContext) -> FourLetterResponse {
         let endpoint = self.connect_options(ctx).endpoint(&self.address);
         ask_uninterrupted(&Endpoint { timeout: REPLY_TIMEOUT, ..endpoint }, "srvr")
     }
@@ -414,7 +414,7 @@ impl ServerInstallation {
 
     /// Makes the command address this server. If it accepts only TLS, and the operator has given no
     /// certificate, the command uses the server's own.
-    pub fn select(&mut self, ctx: &mut CommandContext<'_>) {
+    pub fn select(&mut self, ctx: &mut CommandContext) {
         if self.is_tls_only {
             let membership = self.settings.members().unwrap_or_default();
             let own_line = self.id.and_then(|id| membership.servers.get(&id));
@@ -440,7 +440,7 @@ impl ServerInstallation {
     }
 
     /// Returns a client for the admin socket, if this is zk-agent's installation and has one.
-    pub fn admin_socket(&self, ctx: &CommandContext<'_>) -> Option<AdminClient> {
+    pub fn admin_socket(&self, ctx: &CommandContext) -> Option<AdminClient> {
         let settings = self.settings.effective_settings(ServerProgram::ZkAgent);
         let configured = settings.get("agent.adminSocket").filter(|path| path.starts_with('/'));
         match configured.map(PathBuf::from).or_else(|| default_admin_socket(&self.conf)) {
@@ -449,7 +449,7 @@ impl ServerInstallation {
         }
     }
 
-    pub fn connect_options(&self, ctx: &CommandContext<'_>) -> ConnectOptions {
+    pub fn connect_options(&self, ctx: &CommandContext) -> ConnectOptions {
         if self.is_tls_only {
             ConnectOptions { servers: self.address.clone(), ..ctx.target.clone() }
         } else {
@@ -459,7 +459,7 @@ impl ServerInstallation {
 
     /// Checks that zkctl has the TLS options needed to query both servers. Without them, the quorum
     /// could not be checked, and a successful migration would be reverted.
-    pub fn check_tls_options(&self, ctx: &CommandContext<'_>) -> Result<()> {
+    pub fn check_tls_options(&self, ctx: &CommandContext) -> Result<()> {
         if !self.is_tls_only {
             return Ok(());
         }

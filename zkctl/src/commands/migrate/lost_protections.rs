@@ -26,7 +26,7 @@ pub struct LostProtections {
 }
 
 impl LostProtections {
-    pub fn find(ctx: &CommandContext<'_>, agent: &ServerInstallation) -> LostProtections {
+    pub fn find(ctx: &CommandContext, agent: &ServerInstallation) -> LostProtections {
         let settings = agent.settings.effective_settings(ServerProgram::ZkAgent);
         let mut configured = Vec::new();
         if is_on(&settings, PRIVATE_SUBTREES) {

@@ -60,7 +60,7 @@ pub enum MigrateCommand {
     Guard(GuardArgs),
 }
 
-pub fn run(ctx: &mut CommandContext<'_>, command: &MigrateCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, command: &MigrateCommand) -> Result<()> {
     match command {
         MigrateCommand::FromZookeeper(args) => from_zookeeper::run(ctx, args),
         MigrateCommand::BackToZookeeper(args) => rollback::run(ctx, args),

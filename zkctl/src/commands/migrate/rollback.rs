@@ -22,7 +22,7 @@ use crate::base::failure::{CommandFailure, Result, exit, refuse};
 use crate::base::host::{self, find_agent};
 use crate::session::context::CommandContext;
 
-pub fn run(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, args: &BackToZookeeperArgs) -> Result<()> {
     let common = &args.common;
     let (mut agent, zookeeper) = find_servers(args).map_err(unchanged)?;
     agent.select(ctx);
@@ -102,7 +102,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &BackToZookeeperArgs) -> Result<(
 /// Fails unless the member is serving. Otherwise it may have missed a change of the membership,
 /// which ZooKeeper would never learn.
 fn check_is_current(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     agent: &ServerInstallation,
     membership: &Ensemble,
 ) -> Result<()> {
@@ -142,7 +142,7 @@ fn find_servers(args: &BackToZookeeperArgs) -> Result<(ServerInstallation, Serve
 }
 
 fn print_plan(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     args: &BackToZookeeperArgs,
     agent: &ServerInstallation,
     zookeeper: &ServerInstallation,

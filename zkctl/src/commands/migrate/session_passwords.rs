@@ -20,7 +20,7 @@ const CLOSING_WAIT: Duration = Duration::from_secs(2);
 const FORCE_HINT: &str = "or add --force to let those sessions expire";
 
 /// Fails if clients may have secret passwords, and the server has no admin socket on which to change that.
-pub fn check_is_changeable(ctx: &CommandContext<'_>, server: &ServerInstallation) -> Result<()> {
+pub fn check_is_changeable(ctx: &CommandContext, server: &ServerInstallation) -> Result<()> {
     if server.admin_socket(ctx).is_some_and(|client| client.report().is_ok())
         || !may_have_secret_passwords(ctx, server)
     {
@@ -35,7 +35,7 @@ pub fn check_is_changeable(ctx: &CommandContext<'_>, server: &ServerInstallation
     Err(CommandFailure::new(exit::UNCONFIRMED, message))
 }
 
-fn may_have_secret_passwords(ctx: &CommandContext<'_>, server: &ServerInstallation) -> bool {
+fn may_have_secret_passwords(ctx: &CommandContext, server: &ServerInstallation) -> bool {
     if !may_have_clients(|| server.srvr(ctx)) {
         return false;
     }
@@ -57,7 +57,7 @@ fn may_have_clients(mut srvr: impl FnMut() -> Option<ServingStatus>) -> bool {
 
 /// Only warns if zk-agent is not serving, because a rollback must remain possible then.
 pub fn use_formula(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     server: &ServerInstallation,
     is_forced: bool,
 ) -> Result<()> {

@@ -43,14 +43,14 @@ pub fn dated_name(path: &Path) -> PathBuf {
 }
 
 /// Prints a progress message, unless the output format is JSON.
-pub fn print_progress(ctx: &CommandContext<'_>, message: &str) {
+pub fn print_progress(ctx: &CommandContext, message: &str) {
     if !ctx.printer.is_json() {
         eprintln!("zkctl: {message}");
     }
 }
 
 /// Renames a path, if it exists, by appending the current time.
-fn move_aside(ctx: &CommandContext<'_>, path: &Path, undo: &mut UndoStack) -> Result<()> {
+fn move_aside(ctx: &CommandContext, path: &Path, undo: &mut UndoStack) -> Result<()> {
     if !path.exists() {
         return Ok(());
     }
@@ -64,7 +64,7 @@ fn move_aside(ctx: &CommandContext<'_>, path: &Path, undo: &mut UndoStack) -> Re
 /// Moves the files of `program` from `dir` to a directory beside it. The guard stays, so that the
 /// server cannot start empty meanwhile.
 pub fn move_data_aside(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     dir: &Path,
     program: ServerProgram,
     undo: &mut UndoStack,
@@ -167,7 +167,7 @@ fn missing_zxid(command: &str) -> CommandFailure {
 
 /// Writes zk-agent's configuration, and gives the packaged service access to its directories.
 pub fn configure_agent(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     source: &ServerInstallation,
     plan: &MigrationPlan,
     dirs: &AgentDirectories,
@@ -213,11 +213,7 @@ pub fn configure_agent(
 }
 
 /// Gives the packaged service access to `directories`, replacing the drop-in of an earlier run.
-fn write_drop_in(
-    ctx: &CommandContext<'_>,
-    directories: &[String],
-    undo: &mut UndoStack,
-) -> Result<()> {
+fn write_drop_in(ctx: &CommandContext, directories: &[String], undo: &mut UndoStack) -> Result<()> {
     let path = drop_in_path(AGENT_UNIT, DROP_IN_NAME);
     let text = (!directories.is_empty()).then(|| service_directories::drop_in(directories));
     if text.is_some() {
@@ -228,7 +224,7 @@ fn write_drop_in(
 
 /// Copies snapshots and logs, and runs `zk-agent verify` on the copy. Returns its newest zxid.
 pub fn copy_data(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     source: &ServerInstallation,
     plan: &MigrationPlan,
     dirs: &AgentDirectories,
@@ -324,7 +320,7 @@ pub fn export_command(agent: &Path, config: &Path, extended_types: bool) -> Comm
 /// Runs the export, and installs the result in the `version-2` of ZooKeeper's data and log directories.
 /// Returns the newest exported zxid.
 pub fn install_export(
-    ctx: &CommandContext<'_>,
+    ctx: &CommandContext,
     mut export: Command,
     data: &Path,
     log: &Path,
@@ -370,7 +366,7 @@ pub fn log_files(dir: &Path) -> Result<Vec<PathBuf>> {
 
 /// Backs up the data of the server that uses `config` and `data_dir`. The switch has succeeded by
 /// now, so a failure is only reported.
-pub fn back_up(ctx: &CommandContext<'_>, config: &Path, data_dir: &Path, is_packaged: bool) {
+pub fn back_up(ctx: &CommandContext, config: &Path, data_dir: &Path, is_packaged: bool) {
     let to =
         if is_packaged { PACKAGED_BACKUP_DIR.into() } else { with_suffix(data_dir, "-backup") };
     print_progress(ctx, &format!("backing up to {}", to.display()));
@@ -419,11 +415,10 @@ mod tests {
             sasl: None,
             default_acl: zk_wire::Acl::open(),
         };
-        let mut out = Vec::new();
         let mut undo = UndoStack::default();
         let printer = crate::output::printer::OutputPrinter::new(
             crate::output::printer::OutputFormat::Json,
-            &mut out,
+            std::io::sink(),
         );
         let ctx = CommandContext::new(target, None, printer, Default::default());
         install_export(&ctx, export, &data, &log, &mut undo).unwrap();

@@ -69,7 +69,7 @@ impl<'a> ServerSwitch<'a> {
     }
 
     /// Checks that the new server's own files are not newer than the old server's.
-    pub fn check_is_behind(&self, ctx: &CommandContext<'_>) -> Result<()> {
+    pub fn check_is_behind(&self, ctx: &CommandContext) -> Result<()> {
         if !self.is_unguarded()? {
             return Ok(());
         }
@@ -100,7 +100,7 @@ impl<'a> ServerSwitch<'a> {
     /// `transfer` returns the newest zxid of the data that it has prepared.
     pub fn run(
         &self,
-        ctx: &CommandContext<'_>,
+        ctx: &CommandContext,
         configure: impl FnOnce(&mut UndoStack) -> Result<()>,
         transfer: impl FnOnce(&mut UndoStack) -> Result<Option<Zxid>>,
         baseline: impl FnOnce() -> AccessBaseline,
@@ -132,7 +132,7 @@ impl<'a> ServerSwitch<'a> {
     /// `baseline` is used only if the new server has not passed its first check yet.
     pub fn resume(
         &self,
-        ctx: &CommandContext<'_>,
+        ctx: &CommandContext,
         baseline: impl FnOnce() -> Result<AccessBaseline>,
     ) -> Result<()> {
         let old_guard = self.guard(&self.old);
@@ -173,7 +173,7 @@ impl<'a> ServerSwitch<'a> {
         self.new.stop_unit()
     }
 
-    fn stop_old(&self, ctx: &CommandContext<'_>, undo: &mut UndoStack) -> Result<()> {
+    fn stop_old(&self, ctx: &CommandContext, undo: &mut UndoStack) -> Result<()> {
         let name = self.old.program.name();
         print_progress(ctx, &format!("stopping {name} at {}", self.server.address));
         let old = self.old.clone();
@@ -230,7 +230,7 @@ impl<'a> ServerSwitch<'a> {
     /// that is still waiting for a quorum at the timeout therefore passes, without a status.
     fn start_new(
         &self,
-        ctx: &CommandContext<'_>,
+        ctx: &CommandContext,
         baseline: Option<&AccessBaseline>,
         must_serve: bool,
     ) -> Result<Option<ServingStatus>> {
@@ -290,7 +290,7 @@ impl<'a> ServerSwitch<'a> {
     /// Reverts the switch, but only if the new server has written nothing and is no longer running.
     fn after_failed_start(
         &self,
-        ctx: &CommandContext<'_>,
+        ctx: &CommandContext,
         failure: CommandFailure,
         undo: UndoStack,
     ) -> CommandFailure {

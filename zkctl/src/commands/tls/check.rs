@@ -39,7 +39,7 @@ pub struct TlsCheckArgs {
 }
 
 /// Checks each argument, and fails if any has a problem.
-pub fn run(ctx: &mut CommandContext<'_>, args: &TlsCheckArgs) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, args: &TlsCheckArgs) -> Result<()> {
     let mut rows = Vec::new();
     let mut problem_count = 0;
     for (target, result) in args.what.iter().flat_map(|target| check(args, target)) {

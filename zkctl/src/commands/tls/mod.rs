@@ -53,7 +53,7 @@ pub enum TlsCommand {
     Check(check::TlsCheckArgs),
 }
 
-pub fn run(ctx: &mut CommandContext<'_>, command: &TlsCommand) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, command: &TlsCommand) -> Result<()> {
     match command {
         TlsCommand::Init(args) => init(ctx, args),
         TlsCommand::Enable(_) => unreachable!("tls enable is dispatched as an ensemble job"),
@@ -93,7 +93,7 @@ pub fn for_localhost(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-fn init(ctx: &mut CommandContext<'_>, args: &TlsInitArgs) -> Result<()> {
+fn init(ctx: &mut CommandContext, args: &TlsInitArgs) -> Result<()> {
     let mut subjects = server_subjects(args)?;
     subjects.push(CertificateSubject::client("client".to_owned()));
     let named = addresses(&ctx.target.servers)?;
@@ -124,7 +124,7 @@ fn init(ctx: &mut CommandContext<'_>, args: &TlsInitArgs) -> Result<()> {
     ))
 }
 
-fn host(ctx: &mut CommandContext<'_>, args: &HostArgs) -> Result<()> {
+fn host(ctx: &mut CommandContext, args: &HostArgs) -> Result<()> {
     let subjects = server_subjects(&args.certificates)?;
     let authority = CertificateAuthority::open(&args.certificates.dir)?;
     let mut files = Vec::new();
@@ -165,13 +165,13 @@ fn replace_host(
     Ok(file)
 }
 
-fn client(ctx: &mut CommandContext<'_>, args: &ClientCertificateArgs) -> Result<()> {
+fn client(ctx: &mut CommandContext, args: &ClientCertificateArgs) -> Result<()> {
     let subject = CertificateSubject::client(validate_name(&args.name)?);
     let file = CertificateAuthority::open(&args.dir)?.issue(&subject, args.days, false)?;
     ctx.printer.list(vec![json!(file)])
 }
 
-fn renew(ctx: &mut CommandContext<'_>, args: &RenewArgs) -> Result<()> {
+fn renew(ctx: &mut CommandContext, args: &RenewArgs) -> Result<()> {
     let authority = CertificateAuthority::open(&args.dir)?;
     let mut issued = authority::issued(&args.dir)?;
     for name in &args.names {

@@ -17,7 +17,7 @@ use crate::output::printer::print_notice;
 use crate::session::context::CommandContext;
 
 /// Revokes the certificates, and prints their serial numbers.
-pub fn run(ctx: &mut CommandContext<'_>, args: &RevokeArgs) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, args: &RevokeArgs) -> Result<()> {
     let authority = CertificateAuthority::open(&args.dir)?;
     let mut list = CrlFile::open(&authority)?;
     let mut rows = Vec::new();

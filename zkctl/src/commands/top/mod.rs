@@ -182,7 +182,7 @@ pub fn add_server_row(
     })
 }
 
-pub fn top(ctx: &mut CommandContext<'_>, args: &TopArgs) -> Result<()> {
+pub fn top(ctx: &mut CommandContext, args: &TopArgs) -> Result<()> {
     if let Some(view) = args.view {
         return top_view(ctx, args, view);
     }
@@ -191,7 +191,7 @@ pub fn top(ctx: &mut CommandContext<'_>, args: &TopArgs) -> Result<()> {
     with_route(ctx, route, |ctx| top_load(ctx, args))
 }
 
-fn top_load(ctx: &mut CommandContext<'_>, args: &TopArgs) -> Result<()> {
+fn top_load(ctx: &mut CommandContext, args: &TopArgs) -> Result<()> {
     let servers = servers(ctx, args.all)?;
     // The session was needed only to read the membership.
     if ctx.cwd.is_none() {
@@ -233,7 +233,7 @@ fn top_load(ctx: &mut CommandContext<'_>, args: &TopArgs) -> Result<()> {
 
 /// Shows a view from the admin ports. The server computes the rates, so a single refresh is enough
 /// for non-interactive output.
-fn top_view(ctx: &mut CommandContext<'_>, args: &TopArgs, view: TopView) -> Result<()> {
+fn top_view(ctx: &mut CommandContext, args: &TopArgs, view: TopView) -> Result<()> {
     let clients = AdminClient::for_command(ctx, args.all)?;
     if ctx.cwd.is_none() {
         ctx.close()?;
@@ -293,17 +293,13 @@ fn view_table(view: TopView, clients: Vec<AdminClient>, args: &TopArgs) -> Resul
     Ok(server_table)
 }
 
-fn is_full_screen(ctx: &CommandContext<'_>) -> bool {
+fn is_full_screen(ctx: &CommandContext) -> bool {
     ctx.printer.output == OutputFormat::Table && supports_escapes(&std::io::stdout())
 }
 
 /// Shows the table full screen until the user quits. The final state is then printed, so that it
 /// remains visible in the terminal.
-fn show(
-    ctx: &mut CommandContext<'_>,
-    args: &TopArgs,
-    server_table: &mut ServerTable,
-) -> Result<()> {
+fn show(ctx: &mut CommandContext, args: &TopArgs, server_table: &mut ServerTable) -> Result<()> {
     let mut screen = FullScreen::open()?;
     let keys = [&[("q", "quit")], &SortableTable::KEYS[..]].concat();
     let mut is_last = false;
@@ -343,13 +339,13 @@ impl TopArgs {
     }
 }
 
-fn is_over(ctx: &CommandContext<'_>, args: &TopArgs, rounds_done: u64) -> bool {
+fn is_over(ctx: &CommandContext, args: &TopArgs, rounds_done: u64) -> bool {
     args.count.is_some_and(|count| rounds_done >= count.max(1))
         || ctx.time_left().is_some_and(|left| left.is_zero())
 }
 
 /// Sleeps until the next refresh. Returns `false` if the command should exit instead.
-fn wait_for_next_round(ctx: &CommandContext<'_>, args: &TopArgs, rounds_done: u64) -> bool {
+fn wait_for_next_round(ctx: &CommandContext, args: &TopArgs, rounds_done: u64) -> bool {
     let is_interrupted = || ctx.check_interrupt().is_err();
     !is_over(ctx, args, rounds_done) && !host::wait_for(args.refresh_interval(), is_interrupted)
 }

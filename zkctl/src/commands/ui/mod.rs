@@ -64,7 +64,7 @@ struct UiState {
     shows_help: bool,
 }
 
-pub fn ui(ctx: &mut CommandContext<'_>, args: &UiArgs) -> Result<()> {
+pub fn ui(ctx: &mut CommandContext, args: &UiArgs) -> Result<()> {
     if !supports_escapes(&std::io::stdout()) || !FullScreen::has_keyboard() {
         return misuse("ui needs a terminal; in scripts use tree, sessions or health");
     }

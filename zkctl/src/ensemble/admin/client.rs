@@ -78,7 +78,7 @@ impl AdminClient {
     /// Returns a client for each admin port that the command targets. If `all` is true, the command
     /// targets every member of the ensemble, and the context's admin addresses apply only if there
     /// are enough of them.
-    pub fn for_command(ctx: &mut CommandContext<'_>, all: bool) -> Result<Vec<AdminClient>> {
+    pub fn for_command(ctx: &mut CommandContext, all: bool) -> Result<Vec<AdminClient>> {
         if all && ctx.admin.is_some() {
             let message = "--all cannot be combined with --admin; omit one of them";
             return misuse(message);
@@ -483,7 +483,7 @@ impl ServerRows {
 
     /// Prints the rows, unless every server failed. The last failure is returned, and any earlier
     /// failures are printed.
-    pub fn print(mut self, ctx: &mut CommandContext<'_>, columns: &[&str]) -> Result<()> {
+    pub fn print(mut self, ctx: &mut CommandContext, columns: &[&str]) -> Result<()> {
         for text in &self.remarks {
             crate::output::printer::print_notice(text);
         }

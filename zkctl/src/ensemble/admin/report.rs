@@ -117,7 +117,7 @@ impl EnsembleReport {
 impl AdminClient {
     /// Returns a client for the single server that the command targets. This uses `--admin` if it
     /// is set, and otherwise the local socket if it responds.
-    pub fn local(ctx: &mut CommandContext<'_>) -> Result<Option<AdminClient>> {
+    pub fn local(ctx: &mut CommandContext) -> Result<Option<AdminClient>> {
         if ctx.admin.is_some() {
             let mut clients = AdminClient::for_command(ctx, false)?;
             return Ok(if clients.len() == 1 { clients.pop() } else { None });
@@ -128,7 +128,7 @@ impl AdminClient {
     }
 
     /// Returns a client for the local socket, if `server` is a client address of the local server.
-    pub fn local_at(ctx: &CommandContext<'_>, server: &str) -> Option<AdminClient> {
+    pub fn local_at(ctx: &CommandContext, server: &str) -> Option<AdminClient> {
         AdminClient::for_local_socket(ctx).filter(|client| client.belongs_to(server))
     }
 
@@ -140,7 +140,7 @@ impl AdminClient {
 
     /// Returns the local server's TLS port, if the command uses the default plaintext address but
     /// the server accepts only TLS.
-    pub fn only_tls_port(ctx: &CommandContext<'_>) -> Option<String> {
+    pub fn only_tls_port(ctx: &CommandContext) -> Option<String> {
         if ctx.target.servers != DEFAULT_SERVERS || ctx.target.tls().is_some() {
             return None;
         }
@@ -165,7 +165,7 @@ impl AdminClient {
     ///
     /// The path comes from `--admin`, the saved context or `ZKCTL_ADMIN`, and defaults to the
     /// service's socket. Returns `None` if the configured address is not a single socket.
-    pub fn for_local_socket(ctx: &CommandContext<'_>) -> Option<AdminClient> {
+    pub fn for_local_socket(ctx: &CommandContext) -> Option<AdminClient> {
         let named = ctx.admin.as_ref().or(ctx.default_admin.as_ref());
         let Some(named) = named.filter(|text| !text.trim().is_empty()) else {
             return Some(AdminClient::for_socket(Path::new(SERVICE_SOCKET), request_timeout(ctx)));
@@ -259,7 +259,7 @@ impl AdminClient {
 
 /// Fetches the report from the server that [`AdminClient::local`] selects. Returns `None` if the
 /// command must use the client port instead.
-pub fn local_report(ctx: &mut CommandContext<'_>) -> Result<Option<(AdminClient, EnsembleReport)>> {
+pub fn local_report(ctx: &mut CommandContext) -> Result<Option<(AdminClient, EnsembleReport)>> {
     let Some(client) = AdminClient::local(ctx)? else { return Ok(None) };
     Ok(client.report()?.map(|report| (client, report)))
 }

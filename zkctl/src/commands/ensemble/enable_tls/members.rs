@@ -87,7 +87,7 @@ fn find_certificate(dir: &Path, hosts: &[&str], all_hosts: &[&str]) -> Result<St
 }
 
 /// Fails if the server is ZooKeeper, which uses different files and a different systemd unit.
-fn check_is_zk_agent(ctx: &CommandContext<'_>, address: &str) -> Result<()> {
+fn check_is_zk_agent(ctx: &CommandContext, address: &str) -> Result<()> {
     let (condition, status) = query_status(&ctx.target.endpoint(address));
     let message = if condition == ServerCondition::Forbidden {
         forbidden_message("srvr")
@@ -139,7 +139,7 @@ fn hosts_of(ensemble: &Ensemble, id: i64) -> Vec<&str> {
 
 /// Gives a member that lists itself as 0.0.0.0 the addresses by which the other members know it.
 /// Those members will check its certificate against them.
-fn replace_wildcards(ctx: &CommandContext<'_>, ensemble: &mut Ensemble) -> Result<()> {
+fn replace_wildcards(ctx: &CommandContext, ensemble: &mut Ensemble) -> Result<()> {
     let has_wildcard =
         |server: &MemberSpec| server.addresses.iter().any(|address| is_wildcard(&address.host));
     let prober = MemberProber::new(ctx)?;
@@ -160,7 +160,7 @@ fn replace_wildcards(ctx: &CommandContext<'_>, ensemble: &mut Ensemble) -> Resul
 }
 
 /// Finds all servers, and checks that TLS can be enabled on each of them.
-pub fn members(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<RolloutMembers> {
+pub fn members(ctx: &mut CommandContext, args: &TlsEnableArgs) -> Result<RolloutMembers> {
     let named = addresses(&ctx.target.servers)?;
     let (data, _) = ctx.conn()?.get(CONFIG_ZNODE, false)?;
     // Close the session, because its server is about to be restarted.

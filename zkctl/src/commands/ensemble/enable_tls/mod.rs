@@ -36,7 +36,7 @@ struct TlsRollout<'a> {
     prober: MemberProber,
 }
 
-pub fn run(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<()> {
+pub fn run(ctx: &mut CommandContext, args: &TlsEnableArgs) -> Result<()> {
     let RolloutMembers { ensemble, servers } = members::members(ctx, args)?;
     let rollout = TlsRollout { args, members: servers, ensemble, prober: MemberProber::new(ctx)? };
     let TlsEnableArgs { wait, dry_run, yes, .. } = *args;
@@ -45,7 +45,7 @@ pub fn run(ctx: &mut CommandContext<'_>, args: &TlsEnableArgs) -> Result<()> {
 }
 
 impl TlsRollout<'_> {
-    fn run(&self, job: &mut EnsembleJob<'_, '_>) -> Result<()> {
+    fn run(&self, job: &mut EnsembleJob<'_>) -> Result<()> {
         let edit =
             |member: &RolloutMember, settings: &_, step| member.target.applied_to(settings, step);
         if self.ensemble.is_some() {
@@ -65,7 +65,7 @@ impl TlsRollout<'_> {
     }
 
     /// Shows how each file will have changed at `last_step`, and copies the missing certificates.
-    fn prepare_hosts(&self, job: &mut EnsembleJob<'_, '_>, last_step: QuorumTlsStep) -> Result<()> {
+    fn prepare_hosts(&self, job: &mut EnsembleJob<'_>, last_step: QuorumTlsStep) -> Result<()> {
         let edits = self.members.iter().map(|RolloutMember { conf, target, .. }| {
             (conf, target.applied_to(&conf.document, last_step))
         });
@@ -96,7 +96,7 @@ impl TlsRollout<'_> {
     }
 
     /// Checks that clients can connect with TLS, and prints an example command.
-    fn finish(&self, job: &mut EnsembleJob<'_, '_>) -> Result<()> {
+    fn finish(&self, job: &mut EnsembleJob<'_>) -> Result<()> {
         let file = |name: &str| self.args.dir.join(name);
         let mut reachable = Vec::new();
         let mut faults = Vec::new();
@@ -151,7 +151,7 @@ impl TlsRollout<'_> {
 impl RollingChange for TlsRollout<'_> {
     type Member = RolloutMember;
 
-    fn leader_id(&self, _: &mut EnsembleJob<'_, '_>) -> Result<Option<i64>> {
+    fn leader_id(&self, _: &mut EnsembleJob<'_>) -> Result<Option<i64>> {
         let is_leader =
             |member: &&RolloutMember| self.prober.probe(&member.address).status.is_leader();
         Ok(self.members.iter().find(is_leader).map(|member| member.id))
@@ -161,7 +161,7 @@ impl RollingChange for TlsRollout<'_> {
         self.prober.probe(&member.address).status.fault().is_some()
     }
 
-    fn wait_until_safe(&self, job: &mut EnsembleJob<'_, '_>, member: &RolloutMember) -> Result<()> {
+    fn wait_until_safe(&self, job: &mut EnsembleJob<'_>, member: &RolloutMember) -> Result<()> {
         if self.ensemble.is_none() {
             return Ok(());
         }
@@ -175,7 +175,7 @@ impl RollingChange for TlsRollout<'_> {
         .or_else(|failure| refuse(format!("restarting {name} could break the quorum: {failure}")))
     }
 
-    fn restart_server(&self, job: &mut EnsembleJob<'_, '_>, member: &RolloutMember) -> Result<()> {
+    fn restart_server(&self, job: &mut EnsembleJob<'_>, member: &RolloutMember) -> Result<()> {
         let remote = &member.conf.remote;
         remote.execute(&self.args.restart)?;
         job.retry(&remote.name, |_| self.reason_for_absence(member).map_or(Ok(()), refuse)).or_else(

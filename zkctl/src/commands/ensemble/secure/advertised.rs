@@ -22,7 +22,7 @@ const RECONFIG_ENABLED: &str = "reconfigEnabled";
 /// Returns whether a member would send a Curator client from its TLS port to a plaintext port, as
 /// release 0.4.0 does. The parameters are those of [`withdraw`].
 pub fn misdirects_tls_clients(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     members: &[ManagedMember],
     dir: &Path,
     servers: &[String],
@@ -54,7 +54,7 @@ pub fn misdirects_tls_clients(
 /// Returns whether there were any, in which case the members must restart afterward. `dir` holds
 /// the administrator's certificate, and `servers` lists the members' TLS addresses.
 pub fn withdraw(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     members: &[ManagedMember],
     dir: &Path,
     servers: &[String],

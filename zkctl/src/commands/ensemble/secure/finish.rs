@@ -32,7 +32,7 @@ const KEPT_KEYS: [&str; 2] = [ADMIN_SWITCH, ADMIN_ADDRESS];
 /// The number of open or ephemeral top-level znodes that the job names. The rest are skipped.
 const NAMED_ZNODES_MAX: usize = 100;
 
-pub fn finish(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result<()> {
+pub fn finish(job: &mut EnsembleJob<'_>, args: &SecureEnsembleArgs) -> Result<()> {
     let dir = &args.issuer.dir;
     let members = preconditions::reach_checked(job, dir)?;
     if !start::is_complete(&members, args.port)? {
@@ -220,7 +220,7 @@ fn describe_restart(outdated: &[&ManagedMember]) -> Vec<String> {
 
 /// Adds the administrator's user, and restarts the `outdated` members without a plaintext port.
 fn restart_secured(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     dir: &Path,
     servers: &[String],
     members: &[ManagedMember],

@@ -17,7 +17,7 @@ use crate::output::printer::{cell, date, printable};
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lists the clients that would be locked out, and fails if there are any.
-pub fn check(job: &mut EnsembleJob<'_, '_>, members: &[ManagedMember]) -> Result<()> {
+pub fn check(job: &mut EnsembleJob<'_>, members: &[ManagedMember]) -> Result<()> {
     let mut count = 0;
     let timeout = SETTLE_TIMEOUT.min(Duration::from_secs(job.args.wait.into()));
     for member in members.iter().filter(|member| member.listed.is_serving) {

@@ -16,7 +16,7 @@ use super::job::EnsembleJob;
 use crate::base::failure::Result;
 
 /// Runs one phase of the job.
-pub fn secure(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result<()> {
+pub fn secure(job: &mut EnsembleJob<'_>, args: &SecureEnsembleArgs) -> Result<()> {
     // Each phase chooses its own credentials, which must not affect later commands in the shell.
     let previous = job.ctx.target.clone();
     let result = match args.phase {

@@ -36,7 +36,7 @@ const CHECKED_KEYS: [&str; 11] = [
 ];
 
 /// Reaches and checks all members. `dir` is the CA's directory, which may not exist yet.
-pub fn reach_checked(job: &mut EnsembleJob<'_, '_>, dir: &Path) -> Result<Vec<ManagedMember>> {
+pub fn reach_checked(job: &mut EnsembleJob<'_>, dir: &Path) -> Result<Vec<ManagedMember>> {
     let members = reach_by_peer_names(job)?;
     for member in &members {
         check_running(member)?;
@@ -60,7 +60,7 @@ pub fn needs_administrator(member: &ManagedMember) -> bool {
 /// Reaches each member by the name that its peers use, which its certificate must contain.
 ///
 /// A member whose own line has the address `0.0.0.0` is first known only by the name in `-s`.
-fn reach_by_peer_names(job: &mut EnsembleJob<'_, '_>) -> Result<Vec<ManagedMember>> {
+fn reach_by_peer_names(job: &mut EnsembleJob<'_>) -> Result<Vec<ManagedMember>> {
     let members = members::reach_all(job)?;
     let mut listed = Vec::new();
     for member in &members {

@@ -32,7 +32,7 @@ fn serves_only_tls_remotely(member: &ManagedMember) -> bool {
         && matches!(settings.value(CLIENT_PORT_ADDRESS), Some("127.0.0.1" | "::1" | "localhost"))
 }
 
-pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result<()> {
+pub fn start(job: &mut EnsembleJob<'_>, args: &SecureEnsembleArgs) -> Result<()> {
     let dir = &args.issuer.dir;
     let members = preconditions::reach_checked(job, dir)?;
     let names: Vec<_> = members.iter().map(ManagedMember::name).collect();
@@ -77,7 +77,7 @@ pub fn start(job: &mut EnsembleJob<'_, '_>, args: &SecureEnsembleArgs) -> Result
     if let Some(restart) = restart {
         let edit = |member: &_, settings: &_, step| with_tls(member, settings, step, args.port);
         // This needs the administrator's TLS port, and takes effect in the next round.
-        let withdraw = |job: &mut EnsembleJob<'_, '_>| {
+        let withdraw = |job: &mut EnsembleJob<'_>| {
             Ok(advertised::misdirects_tls_clients(job, &members, dir, &servers)?
                 && advertised::withdraw(job, &members, dir, &servers)?)
         };
@@ -133,7 +133,7 @@ fn check_host(member: &ManagedMember, dir: &Path, port: u16) -> Result<()> {
 
 /// Returns the name under which the administrator's context is saved.
 fn choose_context(
-    job: &EnsembleJob<'_, '_>,
+    job: &EnsembleJob<'_>,
     args: &SecureEnsembleArgs,
     options: &context::ContextOptions,
 ) -> Result<String> {

@@ -132,7 +132,7 @@ impl TopLevelZnodes {
     /// Closes the recorded paths that are open, and creates those that are missing.
     pub fn close(
         &self,
-        job: &mut EnsembleJob<'_, '_>,
+        job: &mut EnsembleJob<'_>,
         session: &ClientSession,
         record: &ApplicationPaths,
     ) -> Result<()> {

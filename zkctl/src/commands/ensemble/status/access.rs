@@ -128,11 +128,7 @@ pub fn add_revocations(
 }
 
 /// Tries the serving members' client ports from this host, and reads the ACL of the root.
-pub fn add_client_view(
-    facts: &mut EnsembleFacts,
-    ctx: &CommandContext<'_>,
-    members: &[ManagedMember],
-) {
+pub fn add_client_view(facts: &mut EnsembleFacts, ctx: &CommandContext, members: &[ManagedMember]) {
     // A connection that fails because of a certificate would say nothing about the port.
     let is_rejected = |certificate: &&CertificateFacts| {
         certificate.rejection.is_some() || certificate.not_after_s < facts.now_s

@@ -32,7 +32,7 @@ use crate::session::four_letter::host;
 /// # Errors
 /// Fails if the caller has no SSH access to the members.
 pub fn examine(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     named: &EnsembleSurvey,
 ) -> Result<(EnsembleFacts, Result<()>)> {
     let names = Vec::from_iter(named.members.iter().map(|server| host(named.host_of(server))));
@@ -97,7 +97,7 @@ fn log_in(ssh: &SshArgs, name: &str, lists_members: bool) -> Result<RemoteHost> 
 
 /// Returns the facts from each host's probe, and the members whose configuration could be read.
 fn probe_hosts(
-    job: &mut EnsembleJob<'_, '_>,
+    job: &mut EnsembleJob<'_>,
     listed: &[ListedMember],
 ) -> Result<(EnsembleFacts, Vec<ManagedMember>)> {
     let ssh = &job.args.remote;

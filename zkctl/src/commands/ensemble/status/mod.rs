@@ -31,7 +31,7 @@ const SURVEY_TIMEOUT_MS: u64 = 5000;
 const COLUMNS: [&str; 6] = ["id", "host", "voter", "mode", "version", "last_backup"];
 
 /// Prints the status, and fails if there is any problem.
-pub fn status(ctx: &mut CommandContext<'_>, args: &EnsembleStatusArgs) -> Result<()> {
+pub fn status(ctx: &mut CommandContext, args: &EnsembleStatusArgs) -> Result<()> {
     let named = EnsembleSurvey::of_named(ctx)?;
     let options = JobArgs { remote: args.remote.clone(), wait: 0, dry_run: true, yes: false };
     let has_hosts = args.remote.ssh.is_some() || args.remote.sudo || may_run_as_service(&named);
@@ -79,7 +79,7 @@ fn may_run_as_service(named: &EnsembleSurvey) -> bool {
 /// Returns what the members report without SSH, and their hosts. If the membership cannot be read,
 /// the `named` servers take its place.
 fn ask_client_ports(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     named: &EnsembleSurvey,
 ) -> (EnsembleFacts, Vec<String>) {
     ctx.target.call_timeout_ms = ctx.target.call_timeout_ms.min(SURVEY_TIMEOUT_MS);
@@ -125,7 +125,7 @@ fn row(facts: &EnsembleFacts, member: &MemberFacts, host_name: &str) -> Vec<Valu
 }
 
 fn print(
-    ctx: &mut CommandContext<'_>,
+    ctx: &mut CommandContext,
     facts: &EnsembleFacts,
     host_names: &[String],
     findings: &[Finding],
