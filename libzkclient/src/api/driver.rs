@@ -95,10 +95,10 @@ impl Driver {
     ///
     /// Fails with [`Error::Io`] if polling fails.
     pub fn process(&mut self, wait_ms: u64) -> Result<()> {
-        self.reactor
-            .turn(wait_ms)
-            .map(drop)
-            .map_err(|error| Error::io("waiting for events", &error))
+        match self.reactor.turn(wait_ms) {
+            Ok(_) => Ok(()),
+            Err(error) => Err(Error::io("waiting for events", &error)),
+        }
     }
 }
 

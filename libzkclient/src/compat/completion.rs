@@ -195,7 +195,6 @@ fn complete(chroot: &[u8], call: CompletionCallback, rc: c_int, body: &[u8]) {
                 Err(rc) => function(rc, null(), null(), data),
             }
         }
-
         CompletionFn::Strings(function) => {
             match decode_reply(rc, || memory::decode_string_vector(&mut reader)) {
                 Ok(mut strings) => {

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use zk_wire::Zxid;
 
 use super::abi::{self, ClientId, LogFn, WatcherFn};
-use super::log::{self};
+use super::log;
 use super::secure::{self, SaslParameters};
 use crate::runtime::resolver::{self, ResolvedServer};
 use crate::runtime::security::ClientSecurity;
@@ -136,7 +136,7 @@ pub fn say_hello(settings: &InitArguments<'_>, host: &[u8]) {
     let host = String::from_utf8_lossy(host);
     let text = format!(
         "Initiating client connection, host={host} sessionTimeout={} watcher={watcher:#x} \
-             sessionId={id:#x} sessionPasswd={password} context={:p} flags={}",
+         sessionId={id:#x} sessionPasswd={password} context={:p} flags={}",
         settings.timeout_ms, settings.context, settings.flags
     );
     log::message(settings.log, log::INFO, line!(), "zookeeper_init_internal", &text);

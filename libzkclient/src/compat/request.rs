@@ -134,8 +134,8 @@ pub fn default_watcher(zoo: &CompatClient, watch: c_int) -> Option<WatcherCallba
 /// The arguments that all variants of `zoo_create` share.
 pub struct CreateArgs {
     pub path: *const c_char,
-    /// The data and its size in bytes. A size of -1 means null data.
     pub value: *const c_char,
+    /// The size of `value` in bytes. A size of -1 means null data.
     pub length: c_int,
     pub acl: *const AclVector,
     /// The create mode, such as `ZOO_EPHEMERAL`.

@@ -17,7 +17,7 @@ use super::completion::{
     ReplyRecipient, WatchSelector, WatcherCallback,
 };
 use super::engine::{ExternalLoop, IoEngine};
-use super::log::{self};
+use super::log;
 use super::open::{self, InitArguments};
 use super::paths;
 use crate::error::Error;
