@@ -3,7 +3,7 @@
 use zk_secure::certificate::CertificateInfo;
 
 use super::members::ManagedMember;
-use super::stores::{self};
+use super::stores;
 use crate::commands::tls::authority;
 
 /// Returns the CAs of zkctl that a member trusts, and that were created after the CA `own`.
