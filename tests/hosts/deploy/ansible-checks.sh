@@ -27,6 +27,7 @@ export HOSTS_DIR=$work/docker
 export ANSIBLE_CONFIG=$top/packaging/ansible/ansible.cfg
 # Later releases of Ansible provide facts only in ansible_facts.
 export ANSIBLE_INJECT_FACT_VARS=false
+export ANSIBLE_DUPLICATE_YAML_DICT_KEY=error
 if [ -n "${ANSIBLE_NEWEST:-}" ]; then
     need "$ZKPEER/ansible-venv/bin/ansible-playbook"
     PATH=$ZKPEER/ansible-venv/bin:$PATH

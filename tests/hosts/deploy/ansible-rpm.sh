@@ -126,6 +126,8 @@ zk1_is_refused 'would turn off sessionRequire'
 # The first run does not open a port that the host's file restricts.
 host_exec zk1 sed -i '1s/.*/clientPortAddress=127.0.0.1\nclientPort=2181/' /etc/zk-agent/zoo.cfg
 zk1_is_refused 'listens only on 127.0.0.1'
+host_exec zk1 sed -i -e 1,2d -e 's/\(server.1=.*participant\).*/\1;127.0.0.9:2181/' /etc/zk-agent/zoo.cfg
+zk1_is_refused 'listens only on 127.0.0.9'
 host_exec zk1 mv /etc/zk-agent/zoo.cfg{.saved,}
 
 raise "$agent"

@@ -71,7 +71,7 @@
 
 - name: Keep the address of the plaintext port
   vars:
-    in_line: "{{ zk_agent_current_line | regex_findall('^[^;]*;([^;]+):[0-9]+(?:;|$)') | join | trim('[]') }}"
+    in_line: "{{ zk_agent_own_line | regex_findall('^[^;]*;([^;]+):[0-9]+(?:;|$)') | join | trim('[]') }}"
     address: "{{ zk_agent_current.clientPortAddress | default(in_line, true) | default('::', true) }}"
     closes: "{{ zk_agent_tls_dir | length > 0 and zk_agent_tls_port | int > 0 }}"
   when: zk_agent_has_plaintext_port and 'clientPortAddress' not in zk_agent_config
@@ -95,7 +95,7 @@
 
 - name: Keep a restricted TLS port from opening at the first run
   vars:
-    in_line: "{{ zk_agent_current_line | regex_findall('^[^;]*;[^;]*;([^;]+):[0-9]+$') | join | trim('[]') }}"
+    in_line: "{{ zk_agent_own_line | regex_findall('^[^;]*;[^;]*;([^;]+):[0-9]+$') | join | trim('[]') }}"
     address: "{{ zk_agent_current.secureClientPortAddress | default(in_line, true) | default('::', true) }}"
   ansible.builtin.assert:
     that: address in ['::', '0.0.0.0']

@@ -31,7 +31,7 @@ zk_agent_resizes: >-
 # rejects, for example because a key store is missing.
 zk_agent_current: "{{ zk_agent_is.settings | b64decode | zk_agent_properties }}"
 zk_agent_current_with_members: "{{ zk_agent_current | combine(zk_agent_named_files.dynamic | b64decode | zk_agent_properties) }}"
-zk_agent_current_line: "{{ zk_agent_current_with_members['server.' ~ zk_agent_id] | default('') }}"
+zk_agent_own_line: "{{ zk_agent_current_with_members['server.' ~ zk_agent_id] | default('') }}"
 zk_agent_has_plaintext_port: >-
   {{ 'clientPort' in zk_agent_current or ';' in zk_agent_current_with_members | dict2items
      | selectattr('key', 'match', 'server[.]') | map(attribute='value') | join(' ') }}
