@@ -86,6 +86,9 @@ def split_settings(fields: dict[str, str]) -> Outcome:
         if path.endswith(".ZOO_CFG_EXTRA.value"):
             for line in value.split():
                 name, _, setting = line.partition("=")
+                # The changelog announces that tls.plain=false requires a certificate on port 2181 too.
+                if name.startswith("enforce.auth.") and "enforce.auth.schemes=x509" in value.split():
+                    continue
                 outcome.meaning[f"{path}.{name}"] = setting
                 outcome.overrides.add(f"{path}.{name}")
         else:

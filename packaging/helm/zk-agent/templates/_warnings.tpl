@@ -58,6 +58,11 @@ WARNING: {{ $section }}.enabled is the string {{ quote $enabled }}, which counts
 WARNING: metrics.serviceMonitor and metrics.rules have no effect without metrics.enabled=true.
 {{- end }}
 
+{{- $needsCertificate := and (eq .Values.tls.clientAuth "need") (or (not (.Values.auth).secret) .Values.auth.optional) }}
+{{- if not (or (include "zk-agent.plain" .) .Values.networkPolicy.enabled $needsCertificate) }}
+WARNING: tls.plain=false: port 2181 stays open on every pod without networkPolicy.enabled=true or a policy of your own.
+{{- end }}
+
 {{- $handOver := include "zk-agent.text" .Values.handOver }}
 {{- $unit := get (dict "ms" 0.001 "m" 60 "h" 3600) (regexFind "[a-z]+$" $handOver) | default 1 }}
 {{- if ge (mulf (regexFind "^[0-9.]+" $handOver) $unit) (float64 .Values.terminationGracePeriod) }}
