@@ -59,4 +59,9 @@ fn a_recovery_keeps_the_plaintext_port_beside_a_tls_port_on_loopback() {
     let ports = "--ports $((PORT + 1)):$((PORT + 2)) --client-port $((PORT + 3))";
     let recover = format!("zkctl cluster recover @1 --id 1 {ports} --conf etc/zoo.cfg --dry-run");
     has(&hosts.ok(&format!("./ssh @1 \"{recover}\"")), "\nclientPortAddress=127.0.0.1\n");
+
+    hosts.ok("echo reconfigEnabled=true >> @1/etc/zoo.cfg");
+    let planned = hosts.ok(&format!("./ssh @1 \"{recover}\""));
+    has(&planned, &format!("\nclientPortAddress=127.0.0.1\nclientPort={}\n", hosts.port() + 3));
+    assert!(planned.lines().all(|line| !line.starts_with("server.") || !line.contains(';')));
 }

@@ -129,14 +129,22 @@ impl ServerChange {
         let mut settings = without_membership(local);
         settings.remove(|key| [names::CLIENT_PORT, names::CLIENT_PORT_ADDRESS].contains(&key));
         // Beside a TLS port, only its address may keep clients without a certificate off a member.
-        let own_endpoint = membership.servers.get(&id).and_then(|own| own.client.as_ref());
+        let mut membership = membership.clone();
         if let Some(HostPort { host, .. }) = local.plain_port()
             && is_loopback(&host)
             && local.secure_port().is_some()
             && (local.membership.is_some() || ansible_role::manages(&local.settings))
-            && own_endpoint.is_some_and(|endpoint| is_wildcard(&endpoint.host))
+            && let Some(listed) = membership.servers.get(&id).and_then(|own| own.client.clone())
+            && is_wildcard(&listed.host)
         {
             settings.set(names::CLIENT_PORT_ADDRESS, &host);
+            // With `reconfigEnabled`, the server would move its port to the listed address.
+            if settings.is_on(RECONFIG_ENABLED) {
+                settings.set(names::CLIENT_PORT, &listed.port.to_string());
+                for server in membership.servers.values_mut() {
+                    server.client = None;
+                }
+            }
         }
         if settings.has_comment(LOOPBACK_MARKER)
             && settings.value(names::SECURE_CLIENT_PORT_ADDRESS) == Some(LOOPBACK)
@@ -149,7 +157,7 @@ impl ServerChange {
                 settings.set(key, value);
             }
         }
-        add_membership(&mut settings, membership);
+        add_membership(&mut settings, &membership);
         ServerChange { settings, id: Some(id), data }
     }
 

@@ -167,15 +167,20 @@ fn active_membership(ctx: &mut CommandContext) -> Result<Ensemble> {
 /// Returns whether any serving member accepts clients without TLS.
 ///
 /// A member's own report takes precedence, because the membership can omit an open port or list a
-/// closed one. The membership is used only for ZooKeeper servers and for ports on loopback.
+/// closed one. The membership is used only for ZooKeeper servers and for members on loopback.
 fn has_plain_port(membership: &Ensemble, observed: &[ObservedMember]) -> bool {
     let serving = Vec::from_iter(observed.iter().filter(|member| member.status.mode().is_some()));
     let asked = if serving.is_empty() { observed.iter().collect() } else { serving };
-    asked.iter().any(|member| match &member.info {
-        Some(info) if info.plain_port != PlaintextPortExposure::Loopback => {
-            info.plain_port == PlaintextPortExposure::Open
+    asked.iter().any(|member| {
+        let listed = &membership.servers[&member.id];
+        match member.info.as_ref().map(|info| info.plain_port) {
+            Some(PlaintextPortExposure::Open) => true,
+            Some(PlaintextPortExposure::Closed) => false,
+            Some(PlaintextPortExposure::Loopback) if !is_loopback(&listed.addresses[0].host) => {
+                false
+            }
+            _ => listed.client.is_some(),
         }
-        _ => membership.servers[&member.id].client.is_some(),
     })
 }
 
