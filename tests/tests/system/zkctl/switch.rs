@@ -243,7 +243,11 @@ fn the_first_member_of_a_stopped_ensemble_is_switched_without_a_quorum() {
     let more = format!("admin.enableServer=false\ninitLimit=10\nsyncLimit=5\n{members}");
     host.write("zoo.cfg", &host.settings("zookeeper", &more));
     host.write("zookeeper/myid", "1\n");
-    says(&host.forth(&host.start_agent()), Some(0), &["has no quorum"]);
+    says(&host.forth(INTERRUPT), None, &[]);
+    let (data, start) = (host.path("agent").display().to_string(), host.start_agent());
+    let words = ["from-zookeeper", "--conf", "zoo.cfg", "--data-dir", &data, "--yes", "--force"];
+    let forced = host.migrate(&[&words[..], &["--stop", "true", "--start", &start]].concat());
+    says(&forced, Some(0), &["has no quorum"]);
     assert!(host.is_zookeeper_guarded());
 }
 

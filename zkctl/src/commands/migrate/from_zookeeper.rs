@@ -39,6 +39,7 @@ pub fn run(ctx: &mut CommandContext, args: &FromZookeeperArgs) -> Result<()> {
         source.data_dirs_with(&agent, [&data, &log]),
         &source,
     );
+    switch.is_forced = common.force;
     if switch.is_decided().map_err(unchanged)? {
         return resume(ctx, args, switch);
     }

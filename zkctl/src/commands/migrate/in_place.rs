@@ -190,7 +190,11 @@ fn plan_switch<'a>(args: &InPlaceArgs, member: &'a LocalMember) -> ServerSwitch<
         old.data_dirs_with(agent, [&old.data_dir, &old.log_dir]),
         old,
     );
-    ServerSwitch { step_timeout: Duration::from_secs(args.wait.into()), ..switch }
+    ServerSwitch {
+        step_timeout: Duration::from_secs(args.wait.into()),
+        is_forced: args.force,
+        ..switch
+    }
 }
 
 /// Runs all checks, and returns the access rules that the new server must have.

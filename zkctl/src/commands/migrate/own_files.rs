@@ -35,8 +35,10 @@ pub fn reuse(plan: &mut MigrationPlan, zookeeper: &DiscoveredSettings, agent_con
                 restore(key, key);
             }
             // The CA's revocations apply again.
-            if let Some(family) = key.strip_suffix("trustStore.location") {
-                let crl_key = format!("{family}crlFile");
+            if let Some(family) = key.strip_suffix("trustStore.location")
+                && let crl_key = format!("{family}crlFile")
+                && zookeeper.file.value(&crl_key).is_none()
+            {
                 restore(&crl_key, &crl_key);
             }
         }

@@ -28,12 +28,13 @@ pub fn run(ctx: &mut CommandContext, args: &BackToZookeeperArgs) -> Result<()> {
     agent.select(ctx);
     let program = find_agent()?;
     let recorded = records::zookeeper_unit(&common.to);
-    let switch = ServerSwitch::new(
+    let mut switch = ServerSwitch::new(
         ServerService::agent(common.stop.as_deref(), agent.pid),
         ServerService::zookeeper(common.start.as_deref(), zookeeper.pid, &zookeeper.conf, recorded),
         zookeeper.data_dirs_with(&program, [&agent.data_dir, &agent.log_dir]),
         &agent,
     );
+    switch.is_forced = common.force;
     if switch.is_decided().map_err(unchanged)? {
         print_progress(ctx, "ZooKeeper has the newest data, so nothing needs to be exported");
         if common.dry_run {

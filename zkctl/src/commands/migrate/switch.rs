@@ -32,6 +32,8 @@ pub struct ServerSwitch<'a> {
     /// The installation whose client address both servers use.
     pub server: &'a ServerInstallation,
     pub step_timeout: Duration,
+    /// Whether the operator has allowed for a stopped ensemble, with `--force`.
+    pub is_forced: bool,
 }
 
 impl<'a> ServerSwitch<'a> {
@@ -45,7 +47,7 @@ impl<'a> ServerSwitch<'a> {
         if old.unit == new.unit {
             (old.unit, new.unit) = (None, None);
         }
-        ServerSwitch { old, new, data_dirs, server, step_timeout: STEP_TIMEOUT }
+        ServerSwitch { old, new, data_dirs, server, step_timeout: STEP_TIMEOUT, is_forced: false }
     }
 
     fn guard(&self, service: &ServerService) -> DataGuard {
@@ -154,7 +156,7 @@ impl<'a> ServerSwitch<'a> {
             self.check_access(baseline.as_ref())?;
         } else {
             self.new.check_is_known("--start")?;
-            self.start_new(ctx, baseline.as_ref(), true)?;
+            self.start_new(ctx, baseline.as_ref(), false)?;
         }
         old_guard.set(GuardState::Outdated)
     }
@@ -226,13 +228,13 @@ impl<'a> ServerSwitch<'a> {
 
     /// Starts the new server, waits until it is serving, and checks its access rules.
     ///
-    /// The first members of a stopped ensemble cannot serve. Unless `must_serve` is set, a member
-    /// that is still waiting for a quorum at the timeout therefore passes, without a status.
+    /// The first members of a stopped ensemble cannot serve. In a forced switch, a member that was
+    /// not serving and still has no quorum at the timeout therefore passes, without a status.
     fn start_new(
         &self,
         ctx: &CommandContext,
         baseline: Option<&AccessBaseline>,
-        must_serve: bool,
+        was_serving: bool,
     ) -> Result<Option<ServingStatus>> {
         let (address, target) = (&self.server.address, self.new.program);
         print_progress(ctx, &format!("starting {}", target.name()));
@@ -251,7 +253,8 @@ impl<'a> ServerSwitch<'a> {
             status.is_some()
         });
         let Some(status) = status else {
-            if !must_serve && self.server.awaits_quorum(ctx) {
+            let may_be_first = !was_serving && self.server.awaits_quorum(ctx);
+            if may_be_first && self.is_forced {
                 self.check_access(baseline)?;
                 let text = format!(
                     "{address} is running, but has no quorum; if the other members are stopped, \
@@ -261,7 +264,9 @@ impl<'a> ServerSwitch<'a> {
                 return Ok(None);
             }
             let seconds = self.step_timeout.as_secs();
-            let message = format!("{address} did not start serving within {seconds} s");
+            let hint =
+                if may_be_first { "; if the other members are stopped, add --force" } else { "" };
+            let message = format!("{address} did not start serving within {seconds} s{hint}");
             return Err(with_log(CommandFailure::new(exit::TIMEOUT, message)));
         };
         if status.program != target {
