@@ -123,7 +123,7 @@ pub fn import(ctx: &mut CommandContext, args: &ImportArgs) -> Result<()> {
     let conn = ctx.conn()?;
     parents.check(&conn).map_err(unwritten)?;
     if !args.how.no_acl {
-        exposure::check_ancestors((&conn, &exported_root), (&conn, &root), &root_acl)
+        exposure::check_target((&conn, &exported_root), (&conn, &root), &root_acl, args.how.skip)
             .map_err(unwritten)?;
     }
 

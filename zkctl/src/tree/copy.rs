@@ -143,7 +143,7 @@ pub fn copy_subtree(
     args.keeper.check(from)?;
     if !args.how.no_acl {
         let (acl, _) = from.get_acl(&source)?;
-        exposure::check_ancestors((from, &source), (to, &target), &acl)?;
+        exposure::check_target((from, &source), (to, &target), &acl, args.how.skip)?;
         if args.to_servers.is_some() {
             exposure::check_other_servers((from, &source), to, &acl)?;
         }

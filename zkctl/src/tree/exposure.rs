@@ -13,24 +13,28 @@ use crate::session::context::join;
 use crate::session::four_letter::{FourLetterResponse, ask};
 use crate::tree::private_subtrees::RestrictedZnodes;
 
-/// Fails if the ancestors of `source` restrict a znode with the ACL `acl`, and those of `target`
-/// would not. A missing ancestor of the source may have been private.
-pub fn check_ancestors(
+/// Fails if `target` would pass on more permissions to its open descendants than `source`, whose
+/// ACL is `acl`. A missing ancestor of the source may have been private.
+pub fn check_target(
     (from, source): (&ClientSession, &str),
     (to, target): (&ClientSession, &str),
     acl: &[Acl],
+    skips_existing: bool,
 ) -> Result<()> {
-    let withheld = Acl::granted_to_anyone(acl) & !open_permissions_above(from, source, 0)?;
-    if withheld == 0
-        || withheld & open_permissions_above(to, target, perms::ALL)? == 0
+    let before = open_permissions(from, source, acl, 0)?;
+    if before == perms::ALL {
+        return Ok(());
+    }
+    let kept_acl = if skips_existing { to.get_acl(target).ok() } else { None };
+    let target_acl = kept_acl.as_ref().map_or(acl, |(kept, _)| kept);
+    if open_permissions(to, target, target_acl, perms::ALL)? & !before == 0
         || !has_private_subtrees(from)?
     {
         return Ok(());
     }
     refuse(format!(
-        "{source} relies on its ancestors for protection, so {target} would be open to other \
-         applications; create a parent with a private ACL and write below it, or add --no-acl to \
-         open the copy"
+        "{source} belongs to a private subtree, but {target} would be open to other applications; \
+         create a parent with a private ACL and write below it, or add --no-acl to open the copy"
     ))
 }
 
@@ -43,7 +47,7 @@ pub fn check_other_servers(
     if !has_private_subtrees(from)? || has_private_subtrees(to)? {
         return Ok(());
     }
-    let withheld = Acl::granted_to_anyone(acl) & !open_permissions_above(from, source, 0)?;
+    let withheld = Acl::granted_to_anyone(acl) & !open_permissions(from, source, acl, 0)?;
     if withheld == 0 && RestrictedZnodes::find(from, source, None)?.count == 0 {
         return Ok(());
     }
@@ -55,17 +59,18 @@ pub fn check_other_servers(
     ))
 }
 
-/// Returns the permissions that all ancestors of `path` below the real root grant to anyone.
-fn open_permissions_above(conn: &ClientSession, path: &str, if_missing: i32) -> Result<i32> {
+/// Returns the permissions that anyone has on an open child of `path`, if that has the ACL `acl`.
+/// An ancestor that does not exist grants `if_missing`. The real root restricts nothing.
+fn open_permissions(conn: &ClientSession, path: &str, acl: &[Acl], if_missing: i32) -> Result<i32> {
     if let Some(options) = conn.options_without_chroot() {
         let session = ClientSession::open(&options)?;
         let full_path = join("/", &format!("{}{path}", conn.chroot()));
-        let granted = open_permissions_above(&session, &full_path, if_missing)?;
+        let granted = open_permissions(&session, &full_path, acl, if_missing)?;
         session.close()?;
         return Ok(granted);
     }
 
-    let mut granted = perms::ALL;
+    let mut granted = if path == "/" { perms::ALL } else { Acl::granted_to_anyone(acl) };
     for (end, _) in path.match_indices('/').skip(1) {
         match conn.get_acl(&path[..end]) {
             Ok((acl, _)) => granted &= Acl::granted_to_anyone(&acl),

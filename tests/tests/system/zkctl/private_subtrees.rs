@@ -210,6 +210,7 @@ fn no_copy_takes_open_znodes_out_of_a_private_subtree() {
         for path in ["/orders", "/vault"] {
             run(&["create", path, "--acl", "ip:127.0.0.1:cdrwa"]);
         }
+        run(&["create", "/public"]);
         run(&["create", "-p", "/orders/db/password", "secret"]);
         server
     };
@@ -228,6 +229,8 @@ fn no_copy_takes_open_znodes_out_of_a_private_subtree() {
         &["mv", "/orders/db", "/copy/db"],
         &["import", &export, "--to", "/copy"],
         &["import", &orphan],
+        &["cp", "/orders", "/public", "--skip"],
+        &["cp", "/orders", "/", "--overwrite"],
         &["cp", "/orders", "/copy", "--to-servers", &other],
         &["cp", "/orders/db", "/vault/db", "--to-servers", &other],
     ] {
