@@ -22,10 +22,10 @@ jobs:
       matrix:
         stages: >-
           ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[""]' ||
-          '["full code/1", "full server/1", "full server/2", "full faults/1", "full faults/2", "full clients/1",
-          "full clients/2", "full upgrades/1", "full upgrades/2", "full benchmarks/1", "full operations/1",
-          "full operations/2", "full operations/3", "full operations/4", "full packages/1", "full packages/2",
-          "full containers/1", "full ansible/1", "full release/1", "full release/2",
+          '["full code/1", "full server/1", "full server/2", "full server/3", "full faults/1", "full faults/2",
+          "full clients/1", "full clients/2", "full upgrades/1", "full upgrades/2", "full benchmarks/1",
+          "full operations/1", "full operations/2", "full operations/3", "full operations/4", "full packages/1",
+          "full packages/2", "full containers/1", "full ansible/1", "full release/1", "full release/2",
           "advisories", "reproduce"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90

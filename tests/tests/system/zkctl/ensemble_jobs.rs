@@ -106,6 +106,7 @@ fn an_unrelated_ca_and_an_unwritable_password_file_cause_only_warnings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_phases_of_a_ca_rotation_can_be_repeated() {
     let hosts = SshHosts::secured(2);
     let admissions = |file: &str| hosts.each(|n| hosts.admits(n, &format!("--cert {file}")));
@@ -170,6 +171,7 @@ fn without_a_leader_each_host_is_asked_for_the_membership_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_outdated_copy_of_the_ca_revokes_what_another_copy_has_issued() {
     let hosts = SshHosts::secured(2);
     has(&hosts.job(0, "add-app billing --days 800"), "with: zkctl ensemble renew billing");
@@ -314,6 +316,7 @@ fn a_ca_rotation_cuts_off_and_names_only_the_clients_of_the_old_ca() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn jobs_do_what_they_can_while_a_host_is_down() {
     let hosts = SshHosts::secured(3);
     let as_bob = "--user bob --password-file bob.pw";
@@ -347,6 +350,7 @@ fn jobs_do_what_they_can_while_a_host_is_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lost_ca_directory_is_replaced() {
     let hosts = SshHosts::secured(2);
     hosts.ok("zkctl ensemble add-app billing && zkctl ensemble add-app former");
@@ -379,6 +383,7 @@ fn every_job_warns_about_a_certificate_that_is_due_for_renewal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_is_removed_from_every_file_and_loses_its_access() {
     let hosts = SshHosts::secured(3);
     hosts.ok(

@@ -14,6 +14,7 @@ fn has(said: String, words: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_host_brings_its_data_and_all_start_over() {
     let hosts = Hosts::installed(3);
     hosts.ends(1, "zkctl create /other && zkctl ls / && zkctl ls /", 0);
@@ -52,6 +53,7 @@ fn a_mistyped_list_is_corrected_by_the_same_command() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_join_lead_and_leave() {
     let hosts = Hosts::installed(5);
     hosts.init();
@@ -114,6 +116,7 @@ fn root_needs_no_permission_where_clients_do() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_is_replaced_only_beside_a_quorum_and_recovered_only_without_one() {
     let hosts = Hosts::installed(4);
     hosts.init();
@@ -330,6 +333,7 @@ fn join_with_a_tls_port(settings: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn root_needs_no_certificate_and_no_login() {
     let hosts = Hosts::new(4);
     let secrets = "umask 077; echo alice:secret > ../users; echo secret > ../password";

@@ -13,6 +13,7 @@ cmp 1.deb "$TOP/zkctl.deb" && chmod +x 0.deb && mkdir -p "$HOME/bin" && mv 0.deb
 "#;
 
 #[test]
+#[ignore = "slow"]
 fn an_upgrade_leaves_every_member_running_the_new_program() {
     let hosts = SshHosts::unsecured(3);
     hosts.add_program("bin/apt-get", APT_GET);
@@ -42,6 +43,7 @@ case $* in *skip_if_unavailable=1*) ;; *) echo 'Error: Failed to download metada
 "#;
 
 #[test]
+#[ignore = "slow"]
 fn an_unreachable_repository_is_reported_and_does_not_stop_an_upgrade() {
     let hosts = SshHosts::unsecured(2);
     hosts.add_program("bin/apt-get", APT_GET_WITHOUT_NEWS);
@@ -58,6 +60,7 @@ fn an_unreachable_repository_is_reported_and_does_not_stop_an_upgrade() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restore_replaces_the_data_of_every_member() {
     let hosts = SshHosts::secured(3);
     hosts.ok("zkctl create /saved && ./ssh @2 'zkctl --timeout 60 wait --synced'");

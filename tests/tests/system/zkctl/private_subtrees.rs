@@ -29,6 +29,7 @@ fn check_closed(hosts: &SshHosts, paths: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_command_protects_an_ensemble_that_the_previous_release_secured() {
     let hosts = hosts(2);
     hosts.job(0, "restart --unset agent.privateSubtrees --yes");
@@ -67,6 +68,7 @@ fn one_command_protects_an_ensemble_that_the_previous_release_secured() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_application_gets_all_of_its_paths_and_cannot_lift_its_quota() {
     let hosts = hosts(2);
     hosts.ok("zkctl ensemble add-app billing && zkctl create -p /locks/old");
@@ -103,6 +105,7 @@ fn an_application_gets_all_of_its_paths_and_cannot_lift_its_quota() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn neither_a_restore_nor_a_reset_opens_the_root_or_a_recorded_path() {
     let hosts = hosts(2);
     hosts.ok("zkctl acl set / world:anyone:cdrwa,sasl:bob:cdrwa");
@@ -183,6 +186,7 @@ fn a_command_for_the_local_socket_names_the_context_that_is_in_its_way() {
 const DPKG_DEB: &str = "#!/bin/sh\ncase $1 in -f) echo zk-agent ;; *) cat \"$2\" ;; esac\n";
 
 #[test]
+#[ignore = "slow"]
 fn a_downgrade_names_the_subtrees_that_it_opens_and_asks() {
     let hosts = hosts(3);
     hosts.add_program("bin/apt-get", "#!/bin/sh\n");

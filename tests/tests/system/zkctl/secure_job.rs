@@ -29,6 +29,7 @@ fn restore(hosts: &SshHosts, name: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_running_ensemble_is_secured_in_two_phases() {
     let hosts = SshHosts::unsecured(3);
     let as_anyone = |n: u8, command: &str| format!("zkctl -s @{n}:$PORT {command}");
@@ -125,6 +126,7 @@ fn a_running_ensemble_is_secured_in_two_phases() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_ensemble_that_the_job_would_weaken_is_refused() {
     let hosts = SshHosts::unsecured(2);
     hosts.ok("cp @2/etc/zoo.cfg unchanged.cfg && echo admin:secret > users");
@@ -168,6 +170,7 @@ fn an_ensemble_that_the_job_would_weaken_is_refused() {
 
 /// Goal: no job needs a session on a leader that has `leaderServes=no`.
 #[test]
+#[ignore = "slow"]
 fn the_jobs_work_with_a_leader_that_refuses_sessions() {
     // One of two voters wins every election, so a restarted member also becomes the leader.
     let hosts = SshHosts::unsecured(2);
@@ -185,6 +188,7 @@ fn the_jobs_work_with_a_leader_that_refuses_sessions() {
 /// Goal: a TLS client that tracks the membership, as Curator does, finds no plaintext address in it,
 /// and removes none by writing it back. Other clients see the addresses until `finish`.
 #[test]
+#[ignore = "slow"]
 fn a_tls_client_that_tracks_the_membership_is_not_sent_to_a_plaintext_port() {
     let hosts = SshHosts::stopped(3);
     hosts.ok("sed -Ei \"/^clientPort/d; s/^server.*=([^:]*):.*/&;\\1:$PORT/\" @?/etc/zoo.cfg");

@@ -10,6 +10,7 @@ use std::net::TcpStream;
 use super::ssh_hosts::{SshHosts, has};
 
 #[test]
+#[ignore = "slow"]
 fn a_protection_that_is_not_in_effect_is_a_warning() {
     let hosts = SshHosts::secured(2);
     hosts.ok("zkctl ensemble add-app billing && zkctl ensemble revoke billing");
@@ -98,6 +99,7 @@ fn a_host_of_zookeeper_is_never_told_to_start_zk_agent() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_applications_suffer_is_a_warning_whose_details_are_private() {
     let hosts = SshHosts::unsecured(3);
     hosts.job(0, "restart --set enforceQuota=true --yes");

@@ -235,7 +235,7 @@ fn repeating_a_migration_does_not_approve_a_server_that_skips_acls() {
 }
 
 #[test]
-#[ignore = "waits two minutes for a quorum"]
+#[ignore = "slow"]
 fn the_first_member_of_a_stopped_ensemble_is_switched_without_a_quorum() {
     let host = Host::new();
     let member = |id| format!("server.{id}={}:{}\n", free_address(), free_address().port());
