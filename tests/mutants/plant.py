@@ -27,8 +27,8 @@ SCOPE = re.compile(
     r"|agent/src/net/(clients/(client_certificates|readmission)|peers/authenticate)"
     r"|agent/src/server/(credentials|sasl|withdrawal|reload/users)"
 )
-# Tests, planted bugs, and the write window, which only tunes throughput.
-EXCLUDED = re.compile(r"test|/bugs\.rs|/write_window/")
+# Tests, planted bugs, the write window, which only tunes throughput, and the allocator, which a switch would reenter.
+EXCLUDED = re.compile(r"test|/bugs\.rs|/write_window/|/sys/heap\.rs")
 OWNERSHIP_ERRORS = {"E0382", "E0499", "E0502", "E0503", "E0505", "E0506"}
 JUMP = re.compile(r"(return|continue|break)\b")
 

@@ -67,6 +67,7 @@ class Runner:
         self.labels = {int(number): label for number, label in self.load("mutants").items()}
         self.tests = {key: Test(**fields) for key, fields in self.load("tests").items()}
         self.verdicts: dict[int, list[str]] = {int(key): value for key, value in self.load("verdicts").items()}
+        self.changes: dict[str, dict[str, Any]] = {"tests": {}, "verdicts": {}}
         self.lock = threading.Lock()
 
     def load(self, name: str) -> Any:
@@ -76,9 +77,7 @@ class Runner:
     def save(self) -> None:
         """Merges the results into the files, which another run may have changed."""
         with self.lock:
-            tests = {key: vars(test) for key, test in self.tests.items()}
-            verdicts = {str(mutant): verdict for mutant, verdict in self.verdicts.items()}
-            for name, results in (("tests", tests), ("verdicts", verdicts)):
+            for name, results in self.changes.items():
                 temporary = self.state / f"{name}.{os.getpid()}"
                 temporary.write_text(json.dumps(self.load(name) | results))
                 temporary.replace(self.state / f"{name}.json")
@@ -127,6 +126,7 @@ class Runner:
             test.affected_by = []
         with self.lock:
             self.tests[str(test)] = test
+            self.changes["tests"][str(test)] = vars(test)
 
     def attempt(self, test: Test, mutants: list[int]) -> Outcome:
         # A test with real processes waits 60 seconds for a condition before it fails.
@@ -152,7 +152,7 @@ class Runner:
         if confirms and (self.attempt(test, []) != "passed" or self.attempt(test, mutants) == "passed"):
             verdict = "flaky"
         with self.lock:
-            self.verdicts[mutants[0]] = [verdict, str(test)]
+            self.verdicts[mutants[0]] = self.changes["verdicts"][str(mutants[0])] = [verdict, str(test)]
         print(f"# {mutants[0]} {verdict}: {test}", flush=True)
         return False
 
@@ -184,7 +184,7 @@ def parse_options() -> argparse.Namespace:
     add("mutants", type=int, nargs="*", help="the numbers of mutants to run instead of a sample")
     add("--seed", type=int, default=1, help="the seed of the sample")
     add("--count", type=int, default=60, help="the size of the sample")
-    add("--without", metavar="SEED:COUNT", help="leave out the mutants of an earlier sample")
+    add("--without", type=Path, metavar="FILE", help="leave out the mutants in the output of an earlier run")
     add("--programs", default=PROGRAMS, metavar="REGEX", help="the test programs, such as agent/core/zk_core")
     add("--tests", default="", metavar="REGEX", help="run only the tests whose names match")
     add("--seconds-max", type=float, default=600, help="leave out tests that take longer")
@@ -201,8 +201,8 @@ def main() -> None:
     runner = Runner(options.scratch.resolve() / "target/mutants")
     population = sorted(runner.labels)
     if options.without:
-        seed, count = map(int, options.without.split(":"))
-        population = sorted(set(population) - set(random.Random(seed).sample(population, count)))
+        earlier = {"\t".join(line.split("\t")[2:5]) for line in options.without.read_text().splitlines()}
+        population = [mutant for mutant in population if runner.labels[mutant] not in earlier]
     sample = options.mutants or random.Random(options.seed).sample(population, options.count)
 
     programs = [program for program in runner.programs if re.fullmatch(options.programs, program)]
