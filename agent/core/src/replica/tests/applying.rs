@@ -8,12 +8,14 @@ use zk_wire::{Acl, Code, Op, Writer, multi};
 use super::standalone::StandaloneDriver;
 use super::testbed::TestEnsemble;
 use crate::config::Config;
-use crate::effect::Effect;
+use crate::effect::{Effect, Effects};
 use crate::event::Event;
 use crate::ids::ConnId;
 use crate::log_events::DIGEST_MISMATCH;
 use crate::members::Sid;
-use crate::replica::DataProblem;
+use crate::replica::context::StepContext;
+use crate::replica::pipeline::TxnRole;
+use crate::replica::{DataProblem, Replica};
 use crate::txn::{Txn, encode_digest};
 use crate::zab::packet::kind;
 
@@ -256,4 +258,31 @@ fn a_digest_of_an_earlier_leader_is_no_evidence_of_a_wrong_tree() {
     bed.advance_time(500);
     assert!(bed.nodes[&1].serves && bed.replica(1).knows_session(7), "{}", bed.logs());
     assert_eq!(problem(&mut bed, 1), None);
+}
+
+#[test]
+fn a_committed_reconfig_waits_for_the_local_disk() {
+    // Server 5 leads.
+    for sid in [2, 5] {
+        let mut bed = TestEnsemble::of(&[1, 2, 3, 4, 5]);
+        bed.create(sid, "/opens-the-session");
+        bed.slow.insert(sid);
+        let xid = bed.reconfigure(sid, &[], "1");
+        assert_eq!(bed.answer(sid, xid), None, "server {sid}");
+        bed.resume_disk(sid);
+        assert_eq!(bed.answer(sid, xid), Some(Code::OK), "server {sid}");
+    }
+}
+
+#[test]
+fn nothing_is_applied_to_a_released_tree() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    driver.connect(0);
+    driver.is_disk_stalled = true;
+    driver.create(0, 1, "/a", 0);
+    let now = driver.now;
+    let Replica { config, pipeline, metrics, .. } = &mut driver.replica;
+    let cx = &mut StepContext { now, config, effects: &mut Effects::new(), metrics };
+    pipeline.release_tree(cx);
+    assert!(pipeline.begin_batch(cx, TxnRole::CatchingUp).is_none());
 }

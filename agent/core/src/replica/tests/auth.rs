@@ -1,11 +1,13 @@
 //! Clients that authenticate by SASL; the test plays the shell that checks their tokens.
 
+use zk_wire::request::encode_auth;
 use zk_wire::{Code, Op};
 
 use super::standalone::StandaloneDriver;
 use crate::config::{Config, SaslConfig};
 use crate::event::{Event, SaslStep};
 use crate::ids::ConnId;
+use crate::trouble::Trouble;
 
 const CLIENT: ConnId = ConnId(0);
 
@@ -74,4 +76,45 @@ fn no_request_is_answered_before_an_enforced_identity_is_there() {
     let code = Code::SESSION_CLOSED_REQUIRE_SASL_AUTH;
     assert_eq!(driver.headers().last().map(|reply| reply.3), Some(code));
     assert_eq!(driver.closed, [CLIENT]);
+}
+
+#[test]
+fn a_trusted_client_needs_no_login() {
+    let mut driver = connected(false, &["sasl"]);
+    driver.step(Event::ClientTrusted { conn: CLIENT });
+    assert_eq!(driver.call(0, Op::PING, |_| {}).0, Code::OK);
+}
+
+#[test]
+fn a_client_may_name_only_this_ensemble() {
+    for (names, name, is_accepted) in [
+        (&["a", "b"][..], "b", true),
+        (&["a", "b"], "c", false),
+        (&["a", "b"], "", true),
+        (&[], "c", true),
+    ] {
+        let ensemble_names = Some(names.iter().map(|name| (*name).to_owned()).collect());
+        let mut driver = StandaloneDriver::new(Config { ensemble_names, ..Config::default() });
+        driver.connect(0);
+        driver.request(0, 1, Op::AUTH, |out| encode_auth(out, "ensemble", name.as_bytes()));
+        assert_eq!(
+            (driver.sent.len(), driver.closed.is_empty()),
+            (is_accepted.into(), is_accepted)
+        );
+        let counts = driver.replica.metrics().counts;
+        let expected = (u64::from(is_accepted), u64::from(!is_accepted));
+        assert_eq!((counts.ensemble_right, counts.ensemble_wrong), expected);
+    }
+}
+
+#[test]
+fn a_malformed_request_closes_its_connection_without_a_reply() {
+    let null_token = (-1i32).to_be_bytes();
+    for (op, body) in [(Op::AUTH, &[][..]), (Op::SASL, &[]), (Op::SASL, &null_token)] {
+        let mut driver = StandaloneDriver::new(Config::default());
+        driver.connect(0);
+        driver.request(0, 1, op, |out| out.extend_from_slice(body));
+        assert!(driver.sent.is_empty() && driver.tokens.is_empty());
+        assert_eq!((driver.closed, driver.refusals), (vec![CLIENT], vec![Trouble::Malformed]));
+    }
 }

@@ -3,9 +3,10 @@
 //! Method: requests wait because the disk or the network of server 1 is stalled.
 
 use zk_wire::header::{RequestHeader, xid};
-use zk_wire::request::{encode_create, encode_path_watch};
+use zk_wire::request::{encode_create, encode_path, encode_path_watch};
 use zk_wire::{Acl, Op};
 
+use super::standalone::StandaloneDriver;
 use super::testbed::{NEW_SESSION, TestEnsemble};
 use crate::config::Config;
 use crate::conn::WAITING_MAX;
@@ -178,4 +179,18 @@ fn unexpectedly_large_replies_from_the_throttle_close_their_connection() {
     bed.resume_disk(1);
     let client = bed.client(1, CLIENT);
     assert!(client.closed && client.replies.len() < 40, "{} replies", client.replies.len());
+}
+
+#[test]
+fn a_count_of_descendants_stays_unread_only_while_it_would_have_to_wait() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    driver.connect(0);
+    let mut count = Vec::new();
+    RequestHeader { xid: 2, op: Op::GET_ALL_CHILDREN_NUMBER }.encode(&mut count);
+    encode_path(&mut count, "/");
+    assert!(driver.replica.admit_read(ConnId(0), &count));
+    driver.is_disk_stalled = true;
+    driver.create(0, 1, "/a", 0);
+    assert!(!driver.replica.admit_read(ConnId(0), &count));
+    assert!(driver.replica.admit_read(ConnId(0), &[]), "a malformed request is refused at once");
 }

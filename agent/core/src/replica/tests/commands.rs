@@ -3,7 +3,7 @@
 use zk_wire::request::ReconfigRequest;
 use zk_wire::{Code, Op};
 
-use super::testbed::{TestEnsemble, voters};
+use super::testbed::{TestEnsemble, line, voters};
 use crate::audit::AuditEntry;
 use crate::event::Event;
 use crate::leader_command::LeaderCommand;
@@ -48,7 +48,20 @@ fn a_membership_change_blocks_other_commands_and_is_audited() {
     bed.resume_disk(1);
     assert_eq!(bed.members(3), [1, 3]);
     assert_eq!(bed.nodes[&3].audit_log, [AuditEntry::reconfig()]);
-    assert_eq!(bed.nodes[&2].audit_log, [], "only the leader audits its command");
+    assert_eq!(bed.nodes[&1].audit_log, [], "only the leader audits its command");
+}
+
+#[test]
+fn the_leader_does_not_audit_a_clients_reconfig_or_its_own_empty_transaction_as_a_command() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.audit = true);
+    bed.create(2, "/opens-the-session");
+    bed.slow.extend([1, 2, 3]);
+    bed.reconfigure(2, &[], "1");
+    // A write during the reconfig makes the leader add the empty transaction.
+    bed.create(2, "/a");
+    (1..=3).for_each(|sid| bed.resume_disk(sid));
+    assert!(bed.has(3, "/a"));
+    assert!(!bed.nodes[&3].audit_log.contains(&AuditEntry::reconfig()));
 }
 
 #[test]
@@ -75,4 +88,83 @@ fn a_leader_answers_the_reconfig_that_removes_it_before_it_disconnects_its_clien
     let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.hold_ms = 0);
     let xid = bed.reconfigure(3, &[], "3");
     assert_eq!(bed.answer(3, xid), Some(Code::OK), "{}", bed.logs());
+}
+
+#[test]
+fn a_server_counts_as_healthy_until_it_has_been_silent_or_stalled_for_too_long() {
+    for (slow, healthy) in [(1, [2, 3]), (3, [1, 2])] {
+        let mut bed = TestEnsemble::of(&[1, 2, 3]);
+        bed.create(2, "/opens-the-session");
+        bed.slow.insert(slow);
+        bed.create(2, "/a");
+        bed.advance_time(1_900);
+        assert_eq!(bed.command(3, &LeaderCommand::Status), Ok(vec![1, 2, 3]));
+        bed.advance_time(800);
+        assert_eq!(bed.command(3, &LeaderCommand::Status), Ok(healthy.to_vec()));
+    }
+
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.create(1, "/a");
+    bed.delayed.insert(1);
+    bed.advance_time(995);
+    assert_eq!(bed.command(3, &LeaderCommand::Status), Ok(vec![1, 2, 3]));
+    bed.advance_time(5);
+    assert_eq!(bed.command(3, &LeaderCommand::Status), Ok(vec![2, 3]));
+}
+
+#[test]
+fn an_observer_neither_succeeds_the_leader_nor_counts_toward_a_new_quorum() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.reconfigure(3, &[line(1, "observer")], "");
+    bed.advance_time(1_000);
+    let refusal = bed.command(3, &LeaderCommand::TransferLeadership(1)).unwrap_err();
+    assert!(refusal.contains("has no vote"), "{refusal}");
+    let refusal = bed.command(3, &change_voters(&[1, 3], -1)).unwrap_err();
+    assert!(refusal.contains("only servers [2, 3]"), "{refusal}");
+}
+
+#[test]
+fn a_transfer_to_the_leader_itself_changes_nothing_and_a_stopping_leader_refuses_changes() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    let epoch = bed.replica(3).leading_epoch();
+    assert!(bed.command(1, &LeaderCommand::TransferLeadership(3)).is_ok());
+    assert_eq!(bed.replica(3).leading_epoch(), epoch);
+
+    let version = bed.replica(3).overview().unwrap().members.version;
+    assert!(bed.command(1, &change_voters(&[2, 3], version)).is_ok());
+    assert_eq!(bed.members(3), [2, 3]);
+
+    bed.step(3, Event::Stopping);
+    let refusal = bed.command(3, &change_voters(&[3], -1)).unwrap_err();
+    assert!(refusal.contains("busy"), "{refusal}");
+}
+
+#[test]
+fn a_removed_leader_is_succeeded_by_the_lowest_voter_that_has_stored_the_reconfig() {
+    for (slow, leaving, successor) in [(None, "5", 1), (Some(1), "5", 2), (None, "1,5", 2)] {
+        let mut bed = TestEnsemble::of(&[1, 2, 3, 4, 5]);
+        bed.create(5, "/opens-the-session");
+        bed.slow.extend(slow);
+        bed.reconfigure(5, &[], leaving);
+        bed.advance_time(100);
+        assert_eq!(bed.leader(), Some(successor), "{}", bed.logs());
+    }
+}
+
+#[test]
+fn a_client_cannot_request_a_membership_that_zookeeper_would_refuse() {
+    for (standalone_enabled, joining, leaving, code) in [
+        (true, "", "1,2", Code::BAD_ARGUMENTS),
+        (false, "", "1,2", Code::OK),
+        (true, "server.-1=h9:1:2:observer;3", "", Code::BAD_ARGUMENTS),
+        (true, "server.8=LOCALHOST:1:2:observer;3,server.9=LOCALHOST:1:2:observer;3", "", Code::OK),
+        (true, "server.8=h9:1:2:observer;3,server.9=h9:1:2:observer;3", "", Code::BAD_ARGUMENTS),
+    ] {
+        let mut bed = TestEnsemble::with(&[1, 2, 3], move |config| {
+            config.standalone_enabled = standalone_enabled;
+        });
+        let joining = Vec::from_iter((!joining.is_empty()).then(|| joining.to_owned()));
+        let xid = bed.reconfigure(3, &joining, leaving);
+        assert_eq!(bed.answer(3, xid), Some(code), "+{joining:?} -{leaving}");
+    }
 }

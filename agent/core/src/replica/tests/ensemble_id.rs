@@ -142,3 +142,24 @@ fn two_servers_with_one_id_are_told() {
     bed.advance_time(1_000);
     assert!((1..=3).all(|sid| bed.nodes[&sid].serves), "nobody is disturbed");
 }
+
+/// Goal: a leader that has the ID can be replaced only by a server that has it too.
+#[test]
+fn an_id_is_agreed_only_after_every_voter_has_stored_it() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    (1..=3).for_each(|sid| bed.crash(sid));
+    (1..=3).for_each(|sid| set_id(&mut bed, sid, 0));
+    (1..=3).for_each(|sid| bed.start(sid));
+    while !bed.nodes[&1].serves {
+        bed.advance_time(5);
+    }
+    bed.delayed.insert(1);
+    bed.advance_time(2_000);
+    let stored =
+        |bed: &mut TestEnsemble, sid| bed.nodes.get_mut(&sid).unwrap().stored().ensemble_id;
+    let has_id = stored(&mut bed, 1).id != 0;
+    assert!(has_id || !stored(&mut bed, 3).agreed, "{}", bed.logs());
+    bed.release(1);
+    bed.advance_time(2_000);
+    assert_eq!([1, 2, 3].map(|sid| id(&bed, sid)), [103; 3]);
+}

@@ -276,3 +276,17 @@ fn a_server_that_does_not_hold_clients_stops_serving_with_its_role() {
     bed.deliver();
     assert!(!bed.nodes[&1].serves && bed.client(1, CLIENT).closed);
 }
+
+#[test]
+fn a_connection_with_a_throttled_request_is_not_held() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.throttle_requests_max = 1);
+    let conns = [ConnId(1), ConnId(2)];
+    for conn in conns {
+        bed.open_session(3, conn, 20_000);
+    }
+    bed.slow.extend([1, 2]);
+    bed.create(3, "/a");
+    bed.send_read(3, conns[1], Op::EXISTS, "/a", false);
+    bed.step(3, Event::HandingOver);
+    assert_eq!(conns.map(|conn| bed.client(3, conn).closed), [false, true]);
+}

@@ -586,3 +586,17 @@ fn a_throttled_write_after_the_close_of_a_local_session_is_dropped() {
     assert_eq!(codes(&bed, 1, ANN), [1, 1, 2].map(|xid| (xid, Code::OK)));
     assert_eq!(bed.nodes[&1].log.len(), 2);
 }
+
+#[test]
+fn a_session_that_is_resumed_elsewhere_during_its_upgrade_loses_its_old_connection() {
+    let mut bed = three(LocalSessionMode::Upgraded);
+    let ann = open(&mut bed, 3, ANN);
+    bed.slow.extend([1, 2, 3]);
+    bed.send(3, ANN, 1, Op::CREATE, &create("/e", 1));
+    bed.connect_client(1, BEN, &hello(Some(&ann)));
+    bed.deliver();
+    (1..=3).for_each(|sid| bed.resume_disk(sid));
+    assert_eq!(session_of(&bed, 1, BEN).session_id, ann.session_id);
+    assert!(bed.client(3, ANN).closed);
+    assert_eq!(codes(&bed, 3, ANN), []);
+}

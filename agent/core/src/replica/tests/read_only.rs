@@ -245,3 +245,20 @@ fn a_read_only_handshake_does_not_wait_for_an_uncommitted_transaction() {
     greet(&mut bed, BEN, (ann.session_id, &ann.password), Some(true));
     assert_eq!(greeted(&bed, BEN).map(|again| again.session_id), Some(ann.session_id));
 }
+
+#[test]
+fn a_read_only_server_does_not_throttle_behind_a_write_that_cannot_commit() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.read_only_after_ms = Some(500);
+        config.throttle_requests_max = 1;
+    });
+    bed.create(3, "/opens-the-session");
+    bed.delayed.extend([1, 2]);
+    bed.create(3, "/uncommitted");
+    (1..=2).for_each(|sid| bed.crash(sid));
+    bed.advance_time(8_000);
+    let conn = ConnId(1);
+    bed.connect_client(3, conn, &ConnectRequest { read_only: Some(true), ..NEW_SESSION });
+    bed.send_read(3, conn, Op::EXISTS, "/", false);
+    assert_eq!(bed.results(3, conn), [(1, Code::OK)], "{}", bed.logs());
+}

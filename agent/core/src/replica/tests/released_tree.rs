@@ -190,3 +190,17 @@ fn a_slow_reload_is_requested_once_and_restores_the_config_znode() {
     let config = replica.tree().data(replica.tree().find(CONFIG_PATH).unwrap());
     assert_eq!(config, Some(replica.overview().unwrap().members.text.as_bytes()));
 }
+
+#[test]
+fn a_snapshot_keeps_the_replaced_files_only_during_a_repair() {
+    for repairs in [false, true] {
+        let mut bed = one_is_far_behind();
+        if repairs {
+            bed.restart_for_repair(RECEIVER);
+        } else {
+            bed.start(RECEIVER);
+        }
+        assert_catches_up(&mut bed);
+        assert_eq!(bed.nodes[&RECEIVER].times_set_aside, usize::from(repairs));
+    }
+}

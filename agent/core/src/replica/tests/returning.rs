@@ -106,3 +106,18 @@ fn only_the_later_of_two_concurrent_handshakes_keeps_the_session() {
     assert!(guest(&bed, 1, OLD).closed);
     assert!(guest(&bed, 1, NEW).connect_response.is_some() && !guest(&bed, 1, NEW).closed);
 }
+
+/// Goal: a read on the old connection cannot show writes that the client sends later on the new one.
+#[test]
+fn a_long_listing_on_a_connection_whose_session_has_moved_is_answered_at_once() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| config.listed_at_once_max = 1);
+    let conn = ConnId(1);
+    let session = bed.open_session(1, conn, 20_000);
+    bed.create(2, "/a");
+    bed.resume_session(2, conn, session);
+    bed.deliver();
+    for (sid, replies) in [(1, 1), (2, 0)] {
+        bed.send_read(sid, conn, Op::GET_CHILDREN, "/", false);
+        assert_eq!(bed.results(sid, conn).len(), replies, "server {sid}");
+    }
+}

@@ -143,3 +143,18 @@ fn a_close_that_lists_no_paths_still_deletes_the_ephemerals() {
     bed.deliver();
     assert_eq!([1, 2, 3].map(|sid| bed.replica(sid).status().ephemerals), [0; 3]);
 }
+
+#[test]
+fn a_close_in_several_transactions_is_answered_after_the_last_and_ignores_later_requests() {
+    let mut bed = ensemble();
+    let conn = ConnId(1);
+    let session = session_with_ephemerals(&mut bed, conn, 8);
+    bed.send(1, conn, 2, Op::CLOSE_SESSION, &[]);
+    bed.deliver();
+    bed.send_read(1, conn, Op::EXISTS, "/", false);
+    assert_eq!(bed.results(1, conn).len(), 8);
+    assert!(!bed.client(1, conn).closed);
+    bed.advance_time(200);
+    assert_eq!(bed.results(1, conn)[8..], [(2, Code::OK)]);
+    assert!(bed.client(1, conn).closed && !bed.replica(1).knows_session(session));
+}

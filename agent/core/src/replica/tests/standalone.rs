@@ -8,15 +8,20 @@ use zk_wire::jute::Reader;
 use zk_wire::request::{encode_create, encode_path_int, encode_path_watch, flags};
 use zk_wire::{Acl, Code, Op, Writer, Zxid, frame};
 
+use super::effect_rules::checked_step;
 use crate::config::Config;
-use crate::effect::{Effect, Effects};
+use crate::effect::Effect;
 use crate::event::Event;
 use crate::ids::ConnId;
 use crate::load::StateLoader;
 use crate::replica::Replica;
 use crate::session::table::EXPIRING_MAX;
+use crate::session_key::SessionKeys;
 use crate::time::Now;
 use crate::trouble::Trouble;
+
+/// The session timeout that the driver's clients request.
+pub(super) const TIMEOUT_MS: i64 = 10_000;
 
 /// A standalone replica with an in-memory disk. It records everything that is sent and logged.
 pub(super) struct StandaloneDriver {
@@ -29,6 +34,7 @@ pub(super) struct StandaloneDriver {
     pub(super) log: Vec<(Zxid, Vec<u8>)>,
     pub(super) pieces: Vec<Vec<u8>>,
     pub(super) snapshot: Option<Zxid>,
+    pub(super) session_keys: SessionKeys,
     pub(super) is_disk_stalled: bool,
 }
 
@@ -46,13 +52,13 @@ impl StandaloneDriver {
             log: Vec::new(),
             pieces: Vec::new(),
             snapshot: None,
+            session_keys: SessionKeys::default(),
             is_disk_stalled: false,
         }
     }
 
     pub(super) fn step(&mut self, event: Event<'_>) {
-        let mut effects = Effects::new();
-        self.replica.step(self.now, event, &mut effects);
+        let effects = checked_step(&mut self.replica, self.now, event);
         let mut durable = None;
         for effect in &effects.list {
             match effect {
@@ -73,6 +79,7 @@ impl StandaloneDriver {
                 Effect::Authenticate { token, .. } => {
                     self.tokens.push(effects.bytes[token.clone()].to_vec());
                 }
+                Effect::SaveSessionKeys { keys } => self.session_keys = **keys,
                 Effect::SnapshotBegin { zxid, .. } => self.snapshot = Some(*zxid),
                 Effect::SnapshotBytes { piece, .. } => {
                     self.pieces.push(effects.bytes[piece.clone()].to_vec());
@@ -92,26 +99,72 @@ impl StandaloneDriver {
         }
     }
 
-    pub(super) fn connect(&mut self, conn: u32) -> i64 {
-        let id = ConnId(conn);
-        self.step(Event::ClientOpened {
-            conn: id,
-            peer: IpAddr::V4(Ipv4Addr::LOCALHOST),
-            certificate: None,
-        });
+    /// Opens a connection without sending its handshake.
+    pub(super) fn open(&mut self, conn: u32, certificate: Option<&str>) {
+        let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
+        self.step(Event::ClientOpened { conn: ConnId(conn), peer, certificate });
+    }
+
+    /// Sends a handshake, and returns the response if there is one.
+    pub(super) fn greet(
+        &mut self,
+        conn: u32,
+        session_id: i64,
+        password: Option<&[u8]>,
+    ) -> Option<ConnectResponse> {
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: 0,
-            timeout_ms: 10_000,
-            session_id: 0,
-            password: None,
+            timeout_ms: TIMEOUT_MS as i32,
+            session_id,
+            password,
             read_only: Some(false),
         };
         let mut bytes = Vec::new();
         request.encode(&mut bytes);
-        self.step(Event::ClientRequest { conn: id, frame: &bytes });
-        let (_, reply) = self.sent.pop().expect("the handshake is answered");
-        ConnectResponse::decode(&mut Reader::new(&reply)).unwrap().session_id
+        let earlier = self.sent.len();
+        self.step(Event::ClientRequest { conn: ConnId(conn), frame: &bytes });
+        let (_, reply) = self.sent.split_off(earlier).pop()?;
+        Some(ConnectResponse::decode(&mut Reader::new(&reply)).unwrap())
+    }
+
+    pub(super) fn connect(&mut self, conn: u32) -> i64 {
+        self.open(conn, None);
+        self.greet(conn, 0, None).expect("the handshake is answered").session_id
+    }
+
+    /// Resumes a session with the password from ZooKeeper's formula. Returns whether it succeeded.
+    pub(super) fn resume(&mut self, conn: u32, session: i64) -> bool {
+        let response = self.greet(conn, session, Some(&session_password(session)));
+        response.is_some_and(|response| response.session_id == session)
+    }
+
+    /// Advances the clock, and ticks only when the replica asks for it.
+    pub(super) fn advance_time(&mut self, ms: i64) {
+        let end_ms = self.now.mono_ms + ms;
+        while self.now.mono_ms < end_ms {
+            let due_ms = self.replica.deadline(self.now).max(self.now.mono_ms + 1);
+            let next_ms = due_ms.min(end_ms);
+            self.now.wall_ms += next_ms - self.now.mono_ms;
+            self.now.mono_ms = next_ms;
+            if due_ms <= end_ms {
+                self.step(Event::Tick);
+            }
+        }
+    }
+
+    /// Sends a request, and returns the result code and the body of its reply.
+    pub(super) fn call(
+        &mut self,
+        conn: u32,
+        op: Op,
+        body: impl FnOnce(&mut Vec<u8>),
+    ) -> (Code, Vec<u8>) {
+        self.request(conn, 1, op, body);
+        let (to, reply) = self.sent.pop().expect("the request is answered");
+        assert_eq!(to, ConnId(conn));
+        let mut reader = Reader::new(&reply);
+        (ReplyHeader::decode(&mut reader).unwrap().code, reader.rest().to_vec())
     }
 
     pub(super) fn request(&mut self, conn: u32, xid: i32, op: Op, body: impl FnOnce(&mut Vec<u8>)) {

@@ -1,12 +1,12 @@
 //! The numbers that operators see match what has happened.
 
 use zk_wire::header::RequestHeader;
-use zk_wire::request::encode_path_watch;
-use zk_wire::{Code, Op, Zxid};
+use zk_wire::request::{encode_path_int, encode_path_watch, encode_set_data};
+use zk_wire::{Code, Op, Writer, Zxid, multi};
 
 use super::inspection::encode_txn;
 use super::standalone::StandaloneDriver;
-use super::testbed::{TestEnsemble, line};
+use super::testbed::{NEW_SESSION, TestEnsemble, line};
 use crate::config::Config;
 use crate::effect::Effects;
 use crate::event::Event;
@@ -144,4 +144,98 @@ fn a_write_is_not_reported_as_slow_after_its_server_has_stopped_serving() {
     bed.advance_time(1_000);
     assert!(bed.has(2, "/a"), "{}", bed.logs());
     assert_eq!(bed.replica(2).metrics().slow_writes, 0);
+}
+
+#[test]
+fn the_counters_match_the_handshakes_and_writes_of_clients() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    let session = bed.open_session(1, ConnId(1), 20_000);
+    bed.send_read(1, ConnId(1), Op::EXISTS, "/a", true);
+    bed.send_create(1, ConnId(1), "/a", 0);
+    bed.resume_session(1, ConnId(2), session);
+    bed.deliver();
+    let counts = bed.replica(1).metrics().counts;
+    assert_eq!((counts.connects, counts.resumes, counts.connects_unserved), (2, 1, 0));
+    assert!(counts.watch_bytes > 0);
+    let stats = bed.replica(1).status().stats;
+    // The watch event is the only frame that is not a response.
+    assert_eq!((stats.received, stats.sent), (4, 5));
+    assert_eq!(bed.replica(3).metrics().counts.revalidations, 1);
+    assert_eq!(Vec::from_iter(bed.replica(3).metrics().ack_ms.keys().copied()), [1, 2]);
+
+    bed.crash(2);
+    bed.crash(3);
+    bed.deliver();
+    bed.connect_client(1, ConnId(3), &NEW_SESSION);
+    assert_eq!(bed.replica(1).metrics().counts.connects_unserved, 1);
+    bed.advance_time(5_000);
+    let counts = bed.replica(1).metrics().counts;
+    assert_eq!((counts.held_released, counts.held_closed), (0, 1));
+}
+
+#[test]
+fn a_leader_counts_each_way_to_synchronize_a_learner() {
+    for (log_sync_permille, missed, expected) in
+        [(None, 0, (1, 0)), (Some(0), 5, (1, 0)), (None, 5, (0, 1))]
+    {
+        let mut bed = TestEnsemble::with(&[1, 2, 3], move |config| {
+            config.cache_txns_min = 1;
+            config.cache_bytes_max = 0;
+            config.log_sync_permille = log_sync_permille;
+        });
+        bed.create(3, "/a");
+        bed.crash(1);
+        for number in 0..missed {
+            bed.create(3, &format!("/{number}"));
+        }
+        bed.replica(3).metrics().counts = Default::default();
+        bed.start(1);
+        bed.advance_time(1_000);
+        let counts = bed.replica(3).metrics().counts;
+        assert_eq!((counts.diff_syncs, counts.snapshot_syncs), expected, "{}", bed.logs());
+    }
+}
+
+#[test]
+fn missed_watch_events_are_counted_as_sent() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    driver.connect(0);
+    driver.request(0, 1, Op::SET_WATCHES, |out| {
+        out.put_long(0);
+        for paths in [&["/gone".to_owned()][..], &["/".to_owned()], &[]] {
+            out.put_strings(paths);
+        }
+    });
+    assert_eq!(driver.sent.len(), 3);
+    assert_eq!(driver.replica.status().stats.sent, 4);
+    assert_eq!(driver.replica.conn_status(ConnId(0)).unwrap().stats.sent, 4);
+}
+
+#[test]
+fn a_sample_of_a_write_has_the_paths_and_sizes_of_its_changes() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    driver.connect(0);
+    driver.replica.metrics().written.set_interval(1);
+    driver.create(0, 1, "/a", 0);
+    for version in [7, -1] {
+        driver.request(0, 2, Op::MULTI, |out| {
+            multi::encode_header(out, Op::SET_DATA.0, false, -1);
+            encode_set_data(out, "/a", Some(b"four"), -1);
+            multi::encode_header(out, Op::DELETE.0, false, -1);
+            encode_path_int(out, "/a", version);
+            multi::encode_end(out);
+        });
+    }
+    let expected = [3, 6, 2].map(|bytes| ("/a".to_owned(), bytes, 1));
+    assert_eq!(driver.replica.metrics().written.samples, expected);
+}
+
+#[test]
+fn a_connection_names_its_last_operation_unless_that_has_failed() {
+    let mut driver = StandaloneDriver::new(Config::default());
+    driver.connect(0);
+    for name in ["CREA", "NA"] {
+        driver.create(0, 1, "/a", 0);
+        assert_eq!(driver.replica.conn_status(ConnId(0)).unwrap().stats.last_op, Some(name));
+    }
 }

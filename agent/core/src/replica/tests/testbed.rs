@@ -10,6 +10,7 @@ use zk_wire::jute::Reader;
 use zk_wire::request::{ReconfigRequest, encode_create};
 use zk_wire::{Acl, Code, Op, Writer, Zxid, frame};
 
+use super::effect_rules::checked_step;
 use super::extra_client::ExtraClient;
 use crate::audit::AuditEntry;
 use crate::config::{Config, EmptyDiskPolicy, EnsembleConfig};
@@ -74,6 +75,8 @@ pub(super) struct TestServer {
     pub unlinked_output: BTreeMap<PeerId, Vec<u8>>,
     pub lines: Vec<String>,
     pub audit_log: Vec<AuditEntry>,
+    /// How often the server has asked to keep the files that a snapshot replaces.
+    pub times_set_aside: usize,
 }
 
 impl TestServer {
@@ -268,6 +271,7 @@ impl TestEnsemble {
             unlinked_output: BTreeMap::new(),
             lines: Vec::new(),
             audit_log: Vec::new(),
+            times_set_aside: 0,
         };
         self.nodes.insert(sid, node);
         self.start(sid);
@@ -333,9 +337,7 @@ impl TestEnsemble {
     pub fn step(&mut self, sid: Sid, event: Event<'_>) {
         let Some(node) = self.nodes.get_mut(&sid) else { return };
         let Some(replica) = &mut node.replica else { return };
-        let mut effects = Effects::new();
-        replica.step(self.now, event, &mut effects);
-        let Effects { list, bytes } = effects;
+        let Effects { list, bytes } = checked_step(replica, self.now, event);
 
         let mut done = VecDeque::new();
         for effect in list {
@@ -458,7 +460,8 @@ impl TestEnsemble {
             Effect::Resume { conn } => node.paused.retain(|paused| *paused != conn),
             Effect::MembershipActivated { .. } => {}
             Effect::ClientRefused { .. } => {}
-            Effect::SetDataAside | Effect::RepairFinished => {}
+            Effect::SetDataAside => node.times_set_aside += 1,
+            Effect::RepairFinished => {}
             other => panic!("server {sid} produced the unexpected effect {other:?}"),
         }
     }

@@ -91,3 +91,20 @@ fn leaders_that_keep_crashing_are_trouble_but_a_rolling_restart_is_not() {
         assert_eq!(reports.any(|report| report.kind == Trouble::LostLeader), expected);
     }
 }
+
+#[test]
+fn empty_disks_cause_no_warning_if_a_quorum_with_data_has_elected_the_leader() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.create(3, "/a");
+    (1..=3).for_each(|sid| bed.crash(sid));
+    (1..=3).for_each(|sid| bed.start(sid));
+    bed.advance_time(3_000);
+    for sid in [1, 2] {
+        bed.crash(sid);
+        bed.add_server(sid, voters(&[1, 2, 3]));
+        bed.advance_time(3_000);
+        assert!(bed.has(sid, "/a"), "{}", bed.logs());
+    }
+    assert_eq!(bed.leader(), Some(3));
+    assert_eq!(bed.count_lines(3, QUORUM_WAS_EMPTY), 0, "{}", bed.logs());
+}

@@ -643,3 +643,102 @@ fn a_withdrawal_ends_when_the_server_joins_a_leader() {
     server.restart(candidate(1, 5));
     assert_eq!(server.election.current(), vote_for(1, 5, 3));
 }
+
+#[test]
+fn the_vote_is_resent_exactly_after_delays_that_double_up_to_a_limit() {
+    let mut server = ScriptedElection::started(3, candidate(1, 5));
+    for due_ms in [200, 600, 1_400, 3_000, 5_000, 7_000] {
+        assert_eq!(server.election.deadline_ms(), due_ms);
+        assert_eq!(server.advance_to(due_ms - 1), []);
+        let resent = ElectionAction::Broadcast(vote_for(1, 5, 1));
+        assert!(server.advance_to(due_ms).contains(&resent));
+    }
+    server.restart(candidate(1, 5));
+    assert_eq!(server.election.deadline_ms(), RESEND_MS_MIN);
+}
+
+#[test]
+fn only_a_looking_server_in_a_later_round_has_begun_a_later_election() {
+    let server = ScriptedElection::started(3, candidate(1, 5));
+    for (state, round, is_later) in [(Looking, 2, true), (Looking, 1, false), (Following, 2, false)]
+    {
+        let notification =
+            VoteNotification { from: 2, state, vote: vote_for(2, 5, round), version: 2 };
+        assert_eq!(server.election.is_of_later_election(&notification), is_later);
+    }
+}
+
+/// Goal: a server that lists its own address twice does not talk to itself forever.
+#[test]
+fn a_server_never_answers_its_own_notification() {
+    for voters in [members(3, 0), EnsembleMembership::parse("server.2=h2:1:2").unwrap()] {
+        for (round, has_leader) in [(0, false), (1, false), (1, true)] {
+            let mut server = ScriptedElection::started(3, candidate(1, 5));
+            server.members = voters.clone();
+            if has_leader {
+                server.election.designate(2, Zxid::ZERO);
+            }
+            assert_eq!(server.hear(1, Looking, vote_for(1, 4, round)), []);
+        }
+    }
+}
+
+#[test]
+fn a_server_joins_a_leader_only_if_the_leader_and_a_quorum_confirm_it() {
+    for round in [1, 7] {
+        for (senders, joins) in [
+            (&[(5, Leading), (2, Following), (3, Following)][..], true),
+            (&[(5, Leading), (2, Following)], false),
+            (&[(5, Leading), (2, Following), (3, Observing)], false),
+            (&[(4, Following), (2, Following), (3, Following)], false),
+            (&[(5, Following), (2, Following), (3, Following)], false),
+        ] {
+            let mut server = ScriptedElection::started(5, candidate(1, 5));
+            let mut actions = Vec::new();
+            for (from, state) in senders {
+                actions.extend(server.hear(*from, *state, vote_for(5, 5, round)));
+            }
+            let expected = Vec::from_iter(joins.then_some(ElectionAction::Settled(5)));
+            assert_eq!(actions, expected, "{senders:?} in round {round}");
+        }
+    }
+}
+
+#[test]
+fn a_server_answers_a_vote_only_if_its_own_is_better() {
+    let own = vote_for(1, 5, 1);
+    for (vote, expected) in [
+        (vote_for(2, 4, 1), vec![ElectionAction::Send(2, Looking, own)]),
+        (own, vec![]),
+        (vote_for(2, 5, 1), vec![ElectionAction::Broadcast(vote_for(2, 5, 1))]),
+        (Vote { zxid: Zxid::NONE, ..vote_for(2, 0, 9) }, vec![]),
+        (Vote { round: 1, ..Vote::NONE }, vec![]),
+        (Vote { round: 2, ..Vote::NONE }, {
+            let next = vote_for(1, 5, 2);
+            vec![ElectionAction::Broadcast(next), ElectionAction::Send(2, Looking, next)]
+        }),
+    ] {
+        let mut server = ScriptedElection::started(3, candidate(1, 5));
+        assert_eq!(server.hear(2, Looking, vote), expected, "{vote:?}");
+    }
+}
+
+#[test]
+fn a_voter_without_weight_is_never_proposed() {
+    let groups = "\ngroup.1=1:2:3\nweight.1=1\nweight.2=0\nweight.3=1";
+    for mut server in [ScriptedElection::started(3, candidate(1, 5)), withdrawn_server()] {
+        server.members = EnsembleMembership::parse(&(members(3, 0).text + groups)).unwrap();
+        let round = server.election.current().round;
+        server.hear(2, Looking, vote_for(2, 9, round));
+        assert_eq!(server.election.current().leader, 1);
+    }
+}
+
+#[test]
+fn a_new_server_without_data_can_withdraw() {
+    let new = Some(ElectionCandidate { zxid: Zxid::ZERO, epoch: 0, disk: EmptyDiskPolicy::Votes });
+    let mut server = ScriptedElection::started(3, new);
+    server.election.withdraw();
+    server.restart(new);
+    assert_eq!(server.election.current().zxid, Zxid::NONE);
+}

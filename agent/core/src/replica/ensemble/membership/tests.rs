@@ -5,9 +5,10 @@ use zk_wire::Zxid;
 use super::MembershipState;
 use crate::config::{Config, EnsembleConfig};
 use crate::effect::{Effect, Effects};
+use crate::hash::SeededRng;
 use crate::ids::StoredEpochs;
 use crate::load::{LoadedState, StateLoader};
-use crate::members::{EnsembleMembership, Sid};
+use crate::members::{EnsembleMembership, KnownMemberships, Sid};
 use crate::metrics::CoreMetrics;
 use crate::provenance::StoredMembership;
 use crate::replica::context::StepContext;
@@ -293,6 +294,16 @@ fn a_server_with_a_foreign_list_serves_once_a_reconfig_adds_it() {
 }
 
 #[test]
+fn a_server_with_a_foreign_list_remembers_it_through_a_reconfig_of_others() {
+    let mut disk = with_stored(reconfigured("- b c d", 5), on_hosts("a - c - e"));
+    disk.stored_membership.as_mut().unwrap().omits_quorum = true;
+    let mut member = TestMember::start(disk, true);
+    member.activate(reconfigured("- b c d - f", 9));
+    assert!(member.membership.refuses_clients());
+    assert!(member.disk.stored_membership.unwrap().omits_quorum);
+}
+
+#[test]
 fn a_removed_server_refuses_clients_once_its_old_file_is_restored() {
     let old = reconfigured("a b c", 5);
     let mut member = TestMember::start(with_stored(old.clone(), old.clone()), true);
@@ -435,4 +446,233 @@ fn an_unchanged_file_undoes_no_move_in_a_mixed_ensemble() {
     let mut disk = with_stored(reconfigured("a b z", 5), on_hosts("a b c"));
     disk.stored_membership.as_mut().unwrap().legacy_voters.insert(2);
     assert_eq!(TestMember::start(disk, false).hosts(), "a b z");
+}
+
+/// Returns a membership of some of the servers 1 to 4, a few of which have moved or only observe.
+fn random_membership(rng: &mut SeededRng, has_own_line: bool) -> EnsembleMembership {
+    let mut text = String::new();
+    for sid in 1..=4 {
+        let is_required = sid == 2 || sid == 1 && has_own_line;
+        if is_required || rng.below(3) > 0 {
+            let host = if rng.below(6) == 0 { "moved" } else { "h" };
+            let role = if sid != 2 && rng.below(6) == 0 { ":observer" } else { "" };
+            text += &format!("server.{sid}={host}{sid}:1:2{role}\n");
+        }
+    }
+    EnsembleMembership::parse(&text).unwrap()
+}
+
+impl TestMember {
+    /// Checks that the disk, the ports and the notifications follow the membership in memory.
+    fn check_published(&self, before: &KnownMemberships) {
+        let MembershipState { known, required, .. } = &self.membership;
+        assert!(known.committed.version >= before.committed.version);
+        assert!(known.proposed.as_ref().is_none_or(|next| next.version > known.committed.version));
+        assert!(known.edited.as_ref().is_none_or(|edit| !edit.same_roles(&known.committed)));
+
+        let stored = self.disk.stored_membership.as_ref().unwrap();
+        assert_eq!((&stored.committed, &stored.proposed), (&known.committed, &known.proposed));
+        assert_eq!((&stored.file, stored.required), (self.membership.file(), *required));
+        assert_eq!(stored.edited, known.edited.is_some());
+        assert_eq!(self.moves_ports(), known.committed != before.committed);
+        if known.proposed.is_some() && known.newest().version != before.newest().version {
+            let is_proposal = |effect: &Effect| matches!(effect, Effect::MembershipProposed { .. });
+            assert!(self.effects.iter().any(is_proposal));
+        }
+        for effect in &self.effects {
+            if let Effect::MembershipActivated { kept, .. } = effect {
+                let is_newer = known.committed.version > before.committed.version;
+                assert!(!kept || is_newer && self.membership.is_dynamic);
+            }
+        }
+
+        assert_eq!(self.voting.trailer.version, known.committed.version);
+        let announced = EnsembleMembership::parse(&self.voting.membership_text).unwrap();
+        let version = if self.membership.is_dynamic { known.committed.version } else { 0 };
+        assert_eq!(announced.version, version);
+        assert!(announced.same_roles(&known.committed));
+        assert!(!self.membership.refuses_clients() || self.membership.warning().is_some());
+    }
+}
+
+/// Goal: every change is stored and announced, and only a reconfig changes the roles.
+/// Method: apply random edits, proposals, activations and notifications to one server.
+#[test]
+fn random_changes_are_stored_and_announced() {
+    for seed in 0..300 {
+        let rng = &mut SeededRng::new(seed);
+        let mut member = one_of_three(seed % 2 == 0);
+        member.step(|membership, cx, _, _| membership.save_if_changed(cx));
+        for counter in 6..14 {
+            let before = member.membership.known().clone();
+            let version = Zxid::new(1, counter - 3 * rng.below(2) as u32).0;
+            let next = random_membership(rng, false).with_version(version);
+            let (mut expected, mut proposed) = (&before.committed, before.proposed.as_ref());
+            let is_newer = version > expected.version;
+            match rng.below(4) {
+                0 => member.reload(&random_membership(rng, true)),
+                1 => {
+                    let next_clone = next.clone();
+                    member.step(|state, cx, voting, _| state.propose(cx, voting, next_clone));
+                    if version != before.newest().version && version >= expected.version {
+                        proposed = is_newer.then_some(&next);
+                    }
+                }
+                2 => {
+                    member.activate(next.clone());
+                    expected = if is_newer { &next } else { expected };
+                }
+                _ => {
+                    member.hear_of(&next.text);
+                    let adopts = is_newer && member.membership.is_dynamic;
+                    expected = if adopts { &next } else { expected };
+                }
+            }
+            let known = member.membership.known();
+            assert_eq!(known.committed.version, expected.version);
+            assert!(known.committed.same_roles(expected));
+            let proposed = proposed.map(|next| next.version).filter(|at| *at > expected.version);
+            assert_eq!(known.proposed.as_ref().map(|next| next.version), proposed);
+            member.check_published(&before);
+        }
+    }
+}
+
+#[test]
+fn an_edit_moves_a_server_in_the_proposed_membership_too() {
+    let mut member = one_of_three(false);
+    let next = reconfigured("a b c d", 9);
+    member.step(|membership, cx, voting, _| membership.propose(cx, voting, next));
+    member.reload(&on_hosts("a b z"));
+    assert_eq!(member.proposed(), Some(reconfigured("a b z d", 9)));
+}
+
+#[test]
+fn a_leader_corrects_the_observers_only_of_a_server_that_is_no_voter() {
+    let theirs = EnsembleMembership::parse(&(voters(3).text + "\nserver.5=h5:1:2:observer"));
+    let own = EnsembleMembership::parse(&(voters(3).text + "\nserver.4=h4:1:2:observer")).unwrap();
+    for (me, adopts) in [(1, false), (4, true)] {
+        let mut member = TestMember::start(config(me, own.clone()), false);
+        for expected in [adopts, false] {
+            let theirs = theirs.clone().unwrap();
+            let adopted =
+                member.step(|state, cx, voting, _| state.adopt_from_leader(cx, voting, theirs));
+            assert_eq!(adopted, expected, "server {me}");
+        }
+    }
+}
+
+#[test]
+fn a_reconfig_is_required_once_its_sender_has_proven_it() {
+    let newer = reconfigured("a b c d", 9);
+    for (counter, required) in [(8, Zxid::ZERO), (9, Zxid::new(1, 9))] {
+        let mut member = one_of_three(true);
+        let vote = Vote { leader: 2, zxid: Zxid::new(1, counter), round: 1, epoch: 1 };
+        let mut payload = Vec::new();
+        notification::put(ElectionState::Looking, vote, &newer.text, &mut payload);
+        assert!(member.step(|membership, cx, voting, pipeline| {
+            membership.adopt_from_notification(cx, voting, pipeline, &payload)
+        }));
+        assert_eq!(member.membership.required(), required);
+    }
+}
+
+#[test]
+fn only_a_voter_can_make_the_ensemble_mixed() {
+    for (sid, is_recorded) in [(2, true), (4, true), (5, true), (6, false)] {
+        let disk = with_stored(reconfigured("a b c", 5), on_hosts("a - c d"));
+        let mut member = TestMember::start(disk, false);
+        let next = reconfigured("a b c - e", 9);
+        member.step(|membership, cx, voting, _| membership.propose(cx, voting, next));
+        member.step(|membership, cx, voting, _| membership.record_peer(cx, voting, sid, false));
+        assert_eq!(member.membership.is_binding(), sid != 2);
+        let stored = member.disk.stored_membership.unwrap();
+        assert_eq!(stored.legacy_voters.contains(&sid), is_recorded, "server {sid}");
+    }
+}
+
+#[test]
+fn a_server_takes_its_own_move_from_a_stale_template_once_a_peer_has() {
+    for (theirs, counter, hosts) in
+        [("x b c", 5, "x b c"), ("x b c", 4, "a b c"), ("a b c", 5, "a b c"), ("x b z", 5, "a b c")]
+    {
+        let mut disk = with_stored(reconfigured("a b c", 5), reconfigured("a b c", 5));
+        disk.stored_membership.as_mut().unwrap().template = Some(on_hosts("a b"));
+        disk.members = on_hosts("x b c");
+        let mut member = TestMember::start(disk, true);
+        assert_eq!(member.hosts(), "a b c");
+        member.hear_of(&reconfigured(theirs, counter).text);
+        assert_eq!(member.hosts(), hosts, "{theirs} at {counter}");
+    }
+}
+
+#[test]
+fn a_wildcard_or_a_missing_client_address_is_no_move() {
+    for (listed, active, has_moved) in [
+        ("a:1:2", "a:1:2", false),
+        ("b:1:2", "a:1:2", true),
+        ("a:9:2", "a:1:2", true),
+        ("a:1:9", "a:1:2", true),
+        ("0.0.0.0:1:2", "a:1:2", false),
+        ("a:1:2", "0.0.0.0:1:2", false),
+        ("0.0.0.0:1:9", "a:1:2", true),
+        ("a:1:2", "a:1:2;3", false),
+        ("a:1:2;3", "a:1:2;3", false),
+        ("a:1:2;9", "a:1:2;3", true),
+    ] {
+        let [file, members] = [listed, active]
+            .map(|line| EnsembleMembership::parse(&format!("server.1={line}")).unwrap());
+        assert_eq!(super::list::describes(&file, &members), !has_moved, "{listed}, {active}");
+    }
+}
+
+#[test]
+fn the_warning_names_the_difference_and_its_remedy() {
+    let parse = |extra: &str| {
+        EnsembleMembership::parse(&format!("{}\n{extra}", on_hosts("a b c").text)).unwrap()
+    };
+    let (three, observed) = (on_hosts("a b c"), parse("server.4=d:1:2:observer"));
+    for (active, file, is_dynamic, parts) in [
+        (reconfigured("a b c", 5), three.clone(), false, &[][..]),
+        (three.clone(), observed.clone(), false, &[]),
+        (reconfigured("a b c", 5), observed, false, &["observers [4]", "save-list"]),
+        (reconfigured("a b c", 5), parse("group.1=1:2:3"), false, &["groups or weights"]),
+        (reconfigured("a b c d", 5), three.clone(), false, &["voters [1, 2, 3],", "save-list"]),
+        (reconfigured("a b c d", 5), three.clone(), true, &["without a version"]),
+        (reconfigured("a b c d", 5), reconfigured("a b c", 4), true, &["and reload before"]),
+        (reconfigured("- b c", 5), three, false, &["is not a member"]),
+        (reconfigured("a b c", 5), on_hosts("a"), false, &["names no other member"]),
+    ] {
+        let member = TestMember::start(with_stored(active, file), is_dynamic);
+        let warning = member.membership.warning().unwrap_or_default();
+        assert_eq!(warning.is_empty(), parts.is_empty(), "{parts:?}: {warning}");
+        assert!(parts.iter().all(|part| warning.contains(part)), "{parts:?}: {warning}");
+    }
+
+    for (stores, part) in [(true, "the change waits"), (false, "a voter runs ZooKeeper")] {
+        let mut member = one_of_three(false);
+        member.step(|membership, cx, voting, _| membership.record_peer(cx, voting, 2, stores));
+        member.reload(&on_hosts("a b c d"));
+        assert!(member.membership.warning().unwrap().contains(part), "{part}");
+    }
+}
+
+#[test]
+fn an_edit_is_deliberate_if_it_was_reloaded_or_only_removes_servers_from_a_shared_list() {
+    for (file, is_list_shared, is_reloaded, is_deliberate) in [
+        ("a b c d", false, true, true),
+        ("a b c d", true, false, false),
+        ("a b", true, false, true),
+        ("a b", false, true, false),
+    ] {
+        let mut disk = with_stored(reconfigured("a b c", 5), on_hosts("a b c"));
+        disk.is_list_shared = is_list_shared;
+        if !is_reloaded {
+            disk.members = on_hosts(file);
+        }
+        let mut member = TestMember::start(disk, false);
+        member.reload(&on_hosts(file));
+        let origin = member.membership.list_status().origin.unwrap();
+        assert_eq!(origin.is_deliberate, is_deliberate, "{file} {is_list_shared} {is_reloaded}");
+    }
 }
