@@ -121,7 +121,7 @@ fn frame(body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     bytes
 }
 
-fn handshake() -> Vec<u8> {
+pub fn handshake() -> Vec<u8> {
     let request = ConnectRequest {
         protocol_version: 0,
         last_zxid_seen: 0,
@@ -133,7 +133,7 @@ fn handshake() -> Vec<u8> {
     frame(|out| request.encode(out))
 }
 
-fn request(xid: i32, op: Op, record: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+pub fn request(xid: i32, op: Op, record: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     frame(|out| {
         out.put_int(xid);
         out.put_int(op.0);
@@ -150,7 +150,7 @@ fn create(path: &str, data: &[u8]) -> Vec<u8> {
     request(1, Op::CREATE, |out| encode_create(out, path, Some(data), &acl, 0, None))
 }
 
-fn receive(stream: &mut TcpStream) -> Vec<u8> {
+pub fn receive(stream: &mut TcpStream) -> Vec<u8> {
     let mut length = [0; 4];
     stream.read_exact(&mut length).unwrap();
     let mut body = vec![0; u32::from_be_bytes(length) as usize];
