@@ -288,3 +288,15 @@ fn an_acl_names_only_certificate_subjects_that_could_exist() {
         assert_eq!(result.is_ok(), is_valid, "{subject:?}");
     }
 }
+
+#[test]
+fn the_acl_of_the_root_does_not_restrict_a_private_subtree() {
+    let mut driver = with_three_clients(true);
+    for path in ["/top", "/top/node", "/top/node/old"] {
+        create(&mut driver, ADMIN, path, &Acl::open(), flags::PERSISTENT);
+    }
+    set_acl(&mut driver, ADMIN, "/", &[ann(perms::ALL)]);
+    for (op, _, encode) in OPERATIONS {
+        assert!(!is_refused(&mut driver, STRANGER, op, encode), "{op:?}");
+    }
+}

@@ -290,3 +290,15 @@ fn a_connection_with_a_throttled_request_is_not_held() {
     bed.step(3, Event::HandingOver);
     assert_eq!(conns.map(|conn| bed.client(3, conn).closed), [false, true]);
 }
+
+#[test]
+fn a_server_that_holds_no_clients_does_not_report_a_hold() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.hold_ms = if config.session_tag == 1 { 0 } else { 3_000 };
+    });
+    bed.open_session(1, ConnId(1), 20_000);
+    bed.crash(3);
+    bed.deliver();
+    assert!(bed.client(1, ConnId(1)).closed);
+    assert_eq!(bed.count_lines(1, CLIENTS_HELD), 0, "{}", bed.logs());
+}

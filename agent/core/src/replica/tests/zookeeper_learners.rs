@@ -5,7 +5,7 @@
 
 use zk_wire::{Op, Reader, Writer, Zxid};
 
-use super::testbed::{ScriptedPeer, TestEnsemble};
+use super::testbed::{ScriptedPeer, TestEnsemble, withhold_introduction};
 use crate::config::Config;
 use crate::event::Event;
 use crate::ids::{ConnId, PeerId, PeerPort};
@@ -195,4 +195,25 @@ fn a_snapshot_replaces_a_log_that_has_failed_to_read() {
             bed.step(3, Event::PeerDrained { peer: follower.peer });
         }
     }
+}
+
+/// Goal: a follower is never told to truncate to a transaction that it has not gone beyond.
+#[test]
+fn a_follower_at_the_start_of_a_later_epoch_gets_an_empty_diff() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.create(3, "/a");
+    // Epoch 2 has no transactions, and epoch 3 is not established until the follower joins.
+    for sids in [&[1, 2, 3][..], &[2, 3]] {
+        (1..=3).for_each(|sid| bed.crash(sid));
+        if sids.len() == 2 {
+            bed.edit_sent = withhold_introduction;
+        }
+        sids.iter().for_each(|sid| bed.start(*sid));
+        bed.advance_time(1_000);
+    }
+    let follower = ScriptedPeer::learner_of(&mut bed, 3);
+    follower.introduce(&mut bed, 1, 2);
+    follower.promise(&mut bed, 1, first_zxid(2));
+    let kinds = Vec::from_iter(follower.take_packets(&mut bed).into_iter().map(|(kind, _)| kind));
+    assert_eq!(kinds, [kind::LEADERINFO, kind::DIFF, kind::NEWLEADER], "{}", bed.logs());
 }

@@ -500,41 +500,45 @@ impl TestMember {
 #[test]
 fn random_changes_are_stored_and_announced() {
     for seed in 0..300 {
-        let rng = &mut SeededRng::new(seed);
-        let mut member = one_of_three(seed % 2 == 0);
-        member.step(|membership, cx, _, _| membership.save_if_changed(cx));
-        for counter in 6..14 {
-            let before = member.membership.known().clone();
-            let version = Zxid::new(1, counter - 3 * rng.below(2) as u32).0;
-            let next = random_membership(rng, false).with_version(version);
-            let (mut expected, mut proposed) = (&before.committed, before.proposed.as_ref());
-            let is_newer = version > expected.version;
-            match rng.below(4) {
-                0 => member.reload(&random_membership(rng, true)),
-                1 => {
-                    let next_clone = next.clone();
-                    member.step(|state, cx, voting, _| state.propose(cx, voting, next_clone));
-                    if version != before.newest().version && version >= expected.version {
-                        proposed = is_newer.then_some(&next);
-                    }
-                }
-                2 => {
-                    member.activate(next.clone());
-                    expected = if is_newer { &next } else { expected };
-                }
-                _ => {
-                    member.hear_of(&next.text);
-                    let adopts = is_newer && member.membership.is_dynamic;
-                    expected = if adopts { &next } else { expected };
+        assert!(std::panic::catch_unwind(|| check_random_changes(seed)).is_ok(), "seed {seed}");
+    }
+}
+
+fn check_random_changes(seed: u64) {
+    let rng = &mut SeededRng::new(seed);
+    let mut member = one_of_three(seed.is_multiple_of(2));
+    member.step(|membership, cx, _, _| membership.save_if_changed(cx));
+    for counter in 6..14 {
+        let before = member.membership.known().clone();
+        let version = Zxid::new(1, counter - 3 * rng.below(2) as u32).0;
+        let next = random_membership(rng, false).with_version(version);
+        let (mut expected, mut proposed) = (&before.committed, before.proposed.as_ref());
+        let is_newer = version > expected.version;
+        match rng.below(4) {
+            0 => member.reload(&random_membership(rng, true)),
+            1 => {
+                let next_clone = next.clone();
+                member.step(|state, cx, voting, _| state.propose(cx, voting, next_clone));
+                if version != before.newest().version && version >= expected.version {
+                    proposed = is_newer.then_some(&next);
                 }
             }
-            let known = member.membership.known();
-            assert_eq!(known.committed.version, expected.version);
-            assert!(known.committed.same_roles(expected));
-            let proposed = proposed.map(|next| next.version).filter(|at| *at > expected.version);
-            assert_eq!(known.proposed.as_ref().map(|next| next.version), proposed);
-            member.check_published(&before);
+            2 => {
+                member.activate(next.clone());
+                expected = if is_newer { &next } else { expected };
+            }
+            _ => {
+                member.hear_of(&next.text);
+                let adopts = is_newer && member.membership.is_dynamic;
+                expected = if adopts { &next } else { expected };
+            }
         }
+        let known = member.membership.known();
+        assert_eq!(known.committed.version, expected.version);
+        assert!(known.committed.same_roles(expected));
+        let proposed = proposed.map(|next| next.version).filter(|at| *at > expected.version);
+        assert_eq!(known.proposed.as_ref().map(|next| next.version), proposed);
+        member.check_published(&before);
     }
 }
 
@@ -675,4 +679,12 @@ fn an_edit_is_deliberate_if_it_was_reloaded_or_only_removes_servers_from_a_share
         let origin = member.membership.list_status().origin.unwrap();
         assert_eq!(origin.is_deliberate, is_deliberate, "{file} {is_list_shared} {is_reloaded}");
     }
+}
+
+#[test]
+fn a_reloaded_edit_is_no_longer_deliberate_after_a_restart() {
+    let mut member = one_of_three(false);
+    member.disk.members = on_hosts("a b c d");
+    member.reload(&on_hosts("a b c d"));
+    assert!(!member.restarted().membership.list_status().origin.unwrap().is_deliberate);
 }
