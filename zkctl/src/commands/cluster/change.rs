@@ -383,8 +383,7 @@ fn start(command: &str) -> Result<()> {
         match journal.map(|output| output.stdout).unwrap_or_default().trim() {
             "" => failure,
             reason => CommandFailure::failed(format!(
-                "the server failed to start: {reason}. Fix this, then run the same command \
-                     again"
+                "the server failed to start: {reason}. Fix this, then run the same command again"
             )),
         }
     })
