@@ -501,13 +501,14 @@ mod tests {
     #[test]
     fn a_member_knows_better_than_the_list_whether_it_has_a_plain_port() {
         for (listed, port, is_plain) in [
-            ("", "open", true),
-            (";3", "none", false),
-            ("", "loopback", false),
-            (";3", "loopback", true),
+            ("h:1:2", "open", true),
+            ("h:1:2;3", "none", false),
+            ("h:1:2;3", "loopback", false),
+            ("127.0.0.2:1:2", "loopback", false),
+            ("127.0.0.2:1:2;3", "loopback", true),
         ] {
             let membership =
-                zoo_cfg::parse_members(&format!("server.1=h:1:2{listed}\n")).unwrap().unwrap();
+                zoo_cfg::parse_members(&format!("server.1={listed}\n")).unwrap().unwrap();
             let report = "Id: 1\nMode: leader\nZxid: 0x1\nEpoch: 1\nZnodes: 0\nHighest id: 1\n";
             let answer = format!("{report}Plain port: {port}\n");
             let status = ServingState::from_response(&FourLetterResponse::Text(answer.clone()));
