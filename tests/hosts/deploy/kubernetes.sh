@@ -112,7 +112,8 @@ tls: {enabled: true, secret: zk-tls, plain: true}|tls.enabled has no effect
 auth: {client: {enabled: false}}|auth.client has no effect
 log: {enabled: "false"}|counts as true
 tls: {secret: zk-tls, plain: false}|
-tls: {secret: zk-tls, plain: false, clientAuth: want}|port 2181 stays open
+{tls: {secret: zk-tls, plain: false}, networkPolicy: {enabled: false}}|
+{tls: {secret: zk-tls, plain: false, clientAuth: want}, networkPolicy: {enabled: false}}|port 2181 stays open
 terminationGracePeriod: 30|raise terminationGracePeriod
 handOver: 2m|raise terminationGracePeriod
 handOver: 1000000|raise terminationGracePeriod
