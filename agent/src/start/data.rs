@@ -17,7 +17,9 @@ use crate::disk::directory::identity::{DirectoryIdentity, load_epochs};
 use crate::disk::directory::layout::LOCK_PAUSE;
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::directory::{provenance, session_keys, set_aside};
-use crate::disk::recovery::load::{LoadSummary, load, save_import, without_data};
+use crate::disk::recovery::load::{
+    LoadSummary, has_unsaved_import, load, save_import, without_data,
+};
 use crate::disk::recovery::lost_files;
 use crate::disk::{DataDir, DiskError, DiskService, EXIT_REFUSED, RecoveredLogState};
 use crate::log_events::REPAIR_BEGUN;
@@ -77,7 +79,7 @@ pub fn recover(
     };
 
     // An import is repeated until it has a snapshot, so an interrupted startup cannot skip this.
-    if loaded.wants_snapshot && dir.identity().imported_zxid == Some(recovered.tree.last_zxid()) {
+    if has_unsaved_import(&dir, &recovered, &loaded) {
         guard_imported_files(&dir);
     }
 

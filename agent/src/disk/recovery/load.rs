@@ -83,6 +83,11 @@ pub fn load(
     ))
 }
 
+/// Returns whether the state is exactly ZooKeeper's imported data, and has no snapshot yet.
+pub fn has_unsaved_import(dir: &DataDir, state: &LoadedState, summary: &LoadSummary) -> bool {
+    summary.wants_snapshot && dir.identity().imported_zxid == Some(state.tree.last_zxid())
+}
+
 /// Writes a newly imported state as the first snapshot, from which the history replays the log.
 ///
 /// This must happen before a member joins, because catching up changes the state. The snapshot may
@@ -91,7 +96,7 @@ pub fn load(
 /// tries again once it is serving.
 pub fn save_import(dir: &DataDir, state: &mut LoadedState, summary: &mut LoadSummary) {
     let zxid = state.tree.last_zxid();
-    if !summary.wants_snapshot || dir.identity().imported_zxid != Some(zxid) {
+    if !has_unsaved_import(dir, state, summary) {
         return;
     }
     let systemd = SystemdNotifier::from_environment();
