@@ -140,6 +140,7 @@ pub fn read(
     let asks_client_port = stores.is_some_and(|stores| stores.family == quorum_tls::FAMILY)
         && ["ssl.", quorum_tls::FAMILY].into_iter().any(has_separate_trust);
 
+    let is_secured = is_enforced(|key| values.flag(key));
     Ok(AdminSettings {
         port,
         asks_client_port,
@@ -153,7 +154,7 @@ pub fn read(
         command_path: command_path(values)?,
         snapshot: values.flag("admin.snapshot.enabled"),
         restore: values.flag("admin.restore.enabled"),
-        secured_config: source.file.clone().filter(|_| is_enforced(|key| values.flag(key))),
+        secured_config: if is_secured { source.file.clone() } else { None },
         rate_interval: values.int("admin.rateLimiterIntervalInMS")? as u64,
         trusts_open_root,
         trusted_users: trusted_users(values, look_up_user),

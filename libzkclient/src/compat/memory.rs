@@ -110,11 +110,13 @@ pub fn decode_string_vector(reader: &mut Reader<'_>) -> Option<StringVector> {
     let mut vector = StringVector { count: 0, data };
     for index in 0..count {
         let item = reader.buffer("string").ok().map(|text| alloc_string(text.unwrap_or(b"")));
-        let Some(item) = item.filter(|_| !data.is_null()) else {
-            free_strings(&mut vector);
-            return None;
-        };
-        put(data.wrapping_add(index), item);
+        match item {
+            Some(item) if !data.is_null() => put(data.wrapping_add(index), item),
+            _ => {
+                free_strings(&mut vector);
+                return None;
+            }
+        }
         vector.count += 1;
     }
     Some(vector)
@@ -140,11 +142,13 @@ pub fn decode_acl_vector(reader: &mut Reader<'_>) -> Option<AclVector> {
     let data = alloc_zeroed::<Acl>(count);
     let mut vector = AclVector { count: 0, data };
     for index in 0..count {
-        let Some(entry) = decode_acl_entry(reader).ok().filter(|_| !data.is_null()) else {
-            free_acl(&mut vector);
-            return None;
-        };
-        put(data.wrapping_add(index), entry);
+        match decode_acl_entry(reader) {
+            Ok(entry) if !data.is_null() => put(data.wrapping_add(index), entry),
+            _ => {
+                free_acl(&mut vector);
+                return None;
+            }
+        }
         vector.count += 1;
     }
     Some(vector)

@@ -88,7 +88,8 @@ pub struct WorkspaceBuilder {
 impl WorkspaceBuilder {
     /// Returns the builder for this machine.
     pub fn host(root: &Path, target: &Path) -> WorkspaceBuilder {
-        let (root, target) = (root.to_owned(), target.to_owned());
+        let root = root.to_owned();
+        let target = target.to_owned();
         WorkspaceBuilder { root, target, toolchain: Toolchain::Host, no_build: false }
     }
 

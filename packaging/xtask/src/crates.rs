@@ -106,7 +106,10 @@ fn add_tree(crates: &mut LinkedCrates, tree: &str, lock_file: &toml::Table) -> R
 fn checksum<'a>(lock_file: &'a toml::Table, name: &str, version: &str) -> Option<&'a str> {
     lock_file.get("package")?.as_array()?.iter().find_map(|package| {
         let field = |key: &str| package.get(key)?.as_str();
-        field("checksum")
-            .filter(|_| field("name") == Some(name) && field("version") == Some(version))
+        if field("name")? == name && field("version")? == version {
+            field("checksum")
+        } else {
+            None
+        }
     })
 }

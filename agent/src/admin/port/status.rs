@@ -94,8 +94,11 @@ fn event_loop_status(view: &mut ServerView<'_>) -> Json {
     let checks = health::run_checks(view).into_iter().map(|check| {
         object! { "name": check.name, "ok": check.failure.is_none(), "reason": check.failure }
     });
-    let leader_id =
-        view.core.overview().filter(|_| view.is_serving()).and_then(|overview| overview.leader);
+    let leader_id = if view.is_serving() {
+        view.core.overview().and_then(|overview| overview.leader)
+    } else {
+        None
+    };
 
     object! {
         "id": info.map_or(0, |info| info.my_id),

@@ -218,7 +218,8 @@ fn no_copy_takes_open_znodes_out_of_a_private_subtree() {
         run(&["create", "-p", "/orders/db/password", "secret"]);
         server
     };
-    let (private, plain) = (start("true"), start("false"));
+    let private = start("true");
+    let plain = start("false");
     let exported = zkctl(private.address(), &["export", "/orders/db"]).out;
     let [export, orphan] = ["orders", "gone"].map(|name| {
         let file = private.home().join(name);
@@ -226,7 +227,8 @@ fn no_copy_takes_open_znodes_out_of_a_private_subtree() {
         file.display().to_string()
     });
 
-    let (other, chroot) = (plain.address().to_string(), format!("{}/orders", private.address()));
+    let other = plain.address().to_string();
+    let chroot = format!("{}/orders", private.address());
     let to_root = private.address().to_string();
     for words in [
         &["cp", "/orders/db", "/copy"][..],

@@ -244,7 +244,8 @@ fn the_first_member_of_a_stopped_ensemble_is_switched_without_a_quorum() {
     host.write("zoo.cfg", &host.settings("zookeeper", &more));
     host.write("zookeeper/myid", "1\n");
     says(&host.forth(INTERRUPT), None, &[]);
-    let (data, start) = (host.path("agent").display().to_string(), host.start_agent());
+    let data = host.path("agent").display().to_string();
+    let start = host.start_agent();
     let words = ["from-zookeeper", "--conf", "zoo.cfg", "--data-dir", &data, "--yes", "--force"];
     let forced = host.migrate(&[&words[..], &["--stop", "true", "--start", &start]].concat());
     says(&forced, Some(0), &["has no quorum"]);

@@ -300,7 +300,8 @@ fn prepare_and_measure<'a>(
     run_bulk(ctx, connections, &mut workload, "preparing", &ctx.stop)?;
     ctx.check_interrupt()?;
 
-    let (znodes, reads) = (args.prepared_znodes(), args.reads_percent());
+    let znodes = args.prepared_znodes();
+    let reads = args.reads_percent();
     let creates = args.kind == WorkloadKind::Create;
     let threads = (args.threads as usize).min(count);
     let connections_per_thread = count.div_ceil(threads);

@@ -73,7 +73,8 @@ pub fn move_data_aside(
     let failed = with_suffix(&aside, ".failed");
     let has_moved = move_contents(dir, &aside, program)?;
     if has_moved {
-        let (from, to) = (dir.display(), aside.display());
+        let from = dir.display();
+        let to = aside.display();
         print_progress(ctx, &format!("moved the files in {from} to {to}"));
     }
     let dir = dir.to_owned();

@@ -284,7 +284,8 @@ pub fn issued(dir: &Path) -> Result<Vec<(CertificateSubject, i64)>> {
         if info.issuer_der != ca.subject_der {
             continue;
         }
-        let (name, hosts) = (name.to_owned(), alternative_names(&info));
+        let name = name.to_owned();
+        let hosts = alternative_names(&info);
         issued.push((
             CertificateSubject { name, is_server: !hosts.is_empty(), hosts },
             info.not_after,

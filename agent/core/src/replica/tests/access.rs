@@ -141,7 +141,8 @@ fn a_refused_create_reveals_only_a_top_level_znode_that_the_client_could_list() 
 #[test]
 fn only_a_superuser_opens_a_private_top_level_znode_further() {
     let ben = Acl::new(perms::READ, "sasl", "ben");
-    let (all, read) = (perms::ALL, perms::READ);
+    let all = perms::ALL;
+    let read = perms::READ;
     let before = vec![ann(all), ben.clone(), anyone(read)];
     let open = Acl::open();
     let named = vec![Acl::new(read, "sasl", "cem"), anyone(all)];

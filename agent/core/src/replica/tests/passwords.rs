@@ -308,8 +308,8 @@ fn keys(epoch: i64, current: u128, previous: Option<u128>) -> SessionKeys {
     }
 }
 
-/// Method: a session of the default client keeps each transition from ending. A `None` stands for
-/// a new key.
+/// Method: a session of the default client keeps each transition from ending. An expected key of
+/// `None` means that the leader creates a new one.
 #[test]
 fn a_new_leader_begins_with_the_newest_keys_and_replaces_only_an_inherited_key() {
     let all = &[1, 2, 3][..];

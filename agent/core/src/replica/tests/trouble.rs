@@ -86,8 +86,10 @@ fn an_expiry_is_recorded_with_an_ephemeral_that_it_has_deleted() {
     for has_ephemeral in [false, true] {
         let mut driver = StandaloneDriver::new(Config::default());
         let sessions = Vec::from_iter((0..REPEATS).map(|conn| driver.connect(conn)));
-        for conn in (0..REPEATS).filter(|_| has_ephemeral) {
-            driver.create(conn, 1, &format!("/{conn}"), flags::EPHEMERAL);
+        if has_ephemeral {
+            for conn in 0..REPEATS {
+                driver.create(conn, 1, &format!("/{conn}"), flags::EPHEMERAL);
+            }
         }
         driver.advance_time(2 * TIMEOUT_MS);
         assert_eq!(driver.replica.status().stats.sessions_expired, REPEATS.into());

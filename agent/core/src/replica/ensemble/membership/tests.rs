@@ -512,7 +512,8 @@ fn check_random_changes(seed: u64) {
         let before = member.membership.known().clone();
         let version = Zxid::new(1, counter - 3 * rng.below(2) as u32).0;
         let next = random_membership(rng, false).with_version(version);
-        let (mut expected, mut proposed) = (&before.committed, before.proposed.as_ref());
+        let mut expected = &before.committed;
+        let mut proposed = before.proposed.as_ref();
         let is_newer = version > expected.version;
         match rng.below(4) {
             0 => member.reload(&random_membership(rng, true)),
@@ -635,7 +636,8 @@ fn the_warning_names_the_difference_and_its_remedy() {
     let parse = |extra: &str| {
         EnsembleMembership::parse(&format!("{}\n{extra}", on_hosts("a b c").text)).unwrap()
     };
-    let (three, observed) = (on_hosts("a b c"), parse("server.4=d:1:2:observer"));
+    let three = on_hosts("a b c");
+    let observed = parse("server.4=d:1:2:observer");
     for (active, file, is_dynamic, parts) in [
         (reconfigured("a b c", 5), three.clone(), false, &[][..]),
         (three.clone(), observed.clone(), false, &[]),
