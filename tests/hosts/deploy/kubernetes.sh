@@ -114,6 +114,7 @@ log: {enabled: "false"}|counts as true
 tls: {secret: zk-tls, plain: false}|
 {tls: {secret: zk-tls, plain: false}, networkPolicy: {enabled: false}}|
 {tls: {secret: zk-tls, plain: false, clientAuth: want}, networkPolicy: {enabled: false}}|port 2181 stays open
+{tls: {secret: zk-tls, plain: false}, networkPolicy: {enabled: false}, config: {enforce.auth.enabled: false}}|port 2181 stays open
 terminationGracePeriod: 30|raise terminationGracePeriod
 handOver: 2m|raise terminationGracePeriod
 handOver: 1000000|raise terminationGracePeriod

@@ -78,6 +78,13 @@ annotations: {{ toJson . }}
 {{- end -}}
 {{- join " " $lines -}}
 {{- end }}
+{{- /* Whether a session needs a certificate even on port 2181; empty for no. That port stays open for the probes and
+hooks, and not every cluster enforces a NetworkPolicy. */ -}}
+{{- define "zk-agent.needsCertificate" -}}
+{{- if and (not .Values.tls.plain) (eq .Values.tls.clientAuth "need") (not (hasKey (.Values.config | default dict) "enforce.auth.enabled")) -}}
+{{- if or (not (.Values.auth).secret) .Values.auth.optional }}yes{{ end -}}
+{{- end -}}
+{{- end }}
 {{- /* The lines for TLS. Both families take the same files. */ -}}
 {{- define "zk-agent.tls" -}}
 {{- $steps := dict "" (list false false) "accept" (list false true) "dial" (list true true) "only" (list true false) -}}
@@ -89,11 +96,8 @@ annotations: {{ toJson . }}
 {{- if .Values.tls.port -}}
 {{- $families = append $families "ssl." -}}
 {{- $lines = append $lines (printf "secureClientPort=%d ssl.clientAuth=%s" (int .Values.tls.port) .Values.tls.clientAuth) -}}
-{{- /* Port 2181 stays open for the probes and hooks, and not every cluster enforces a NetworkPolicy. */ -}}
-{{- if and (not .Values.tls.plain) (eq .Values.tls.clientAuth "need") (not (hasKey (.Values.config | default dict) "enforce.auth.enabled")) -}}
-{{- if or (not (.Values.auth).secret) .Values.auth.optional -}}
+{{- if include "zk-agent.needsCertificate" . -}}
 {{- $lines = append $lines "enforce.auth.enabled=true enforce.auth.schemes=x509" -}}
-{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- if .Values.tls.quorum -}}

@@ -58,8 +58,7 @@ WARNING: {{ $section }}.enabled is the string {{ quote $enabled }}, which counts
 WARNING: metrics.serviceMonitor and metrics.rules have no effect without metrics.enabled=true.
 {{- end }}
 
-{{- $needsCertificate := and (eq .Values.tls.clientAuth "need") (or (not (.Values.auth).secret) .Values.auth.optional) }}
-{{- if not (or (include "zk-agent.plain" .) .Values.networkPolicy.enabled $needsCertificate) }}
+{{- if not (or (include "zk-agent.plain" .) .Values.networkPolicy.enabled (include "zk-agent.needsCertificate" .)) }}
 WARNING: tls.plain=false: port 2181 stays open on every pod without networkPolicy.enabled=true or a policy of your own.
 {{- end }}
 
