@@ -71,6 +71,11 @@ pub struct SessionEntry {
 }
 
 impl SessionEntry {
+    /// Returns whether the leader has yet to learn which server the session's client uses.
+    pub fn is_unclaimed(&self) -> bool {
+        self.learner.is_none() && self.owner.is_none() && !self.was_connected_here
+    }
+
     /// Returns the longest timeout that the client may be relying on. It may have reconnected to
     /// another server since `timeout_ms` was set.
     fn longest_timeout_ms(&self) -> i32 {

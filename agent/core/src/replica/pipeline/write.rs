@@ -310,11 +310,7 @@ impl CommitPipeline {
         if refuses_writes(entry) {
             return Some(Code::SESSION_EXPIRED);
         }
-        if learner.is_some()
-            && entry.learner.is_none()
-            && entry.owner.is_none()
-            && !entry.was_connected_here
-        {
+        if entry.is_unclaimed() {
             entry.learner = learner;
         }
         (entry.learner != learner).then_some(Code::SESSION_MOVED)

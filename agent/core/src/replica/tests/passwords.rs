@@ -283,6 +283,29 @@ fn a_server_without_keys_brings_back_the_formula_only_once_it_is_a_member() {
     assert!((1..=4).all(|sid| !stored(&bed, sid).current.is_secret()));
 }
 
+#[test]
+fn an_unlisted_server_without_keys_resumes_only_its_own_sessions() {
+    let mut bed = ensemble(&[1, 2, 3]);
+    bed.add_server(4, voters(&[1, 2, 3, 4]));
+    bed.advance_time(3_000);
+    for (conn, (home, writes)) in
+        (1..).zip([1, 3, 4].into_iter().flat_map(|sid| [(sid, false), (sid, true)]))
+    {
+        let session_id = bed.open_session(home, ConnId(conn), 20_000);
+        if writes {
+            bed.send_create(home, ConnId(conn), &format!("/{conn}"), 0);
+        }
+        let formula = session_password(session_id);
+        let request = ConnectRequest { session_id, password: Some(&formula), ..NEW_SESSION };
+        bed.connect_client(4, ConnId(conn + 10), &request);
+        bed.advance_time(300);
+        let response = bed.client(4, ConnId(conn + 10)).connect_response.as_ref();
+        let is_resumed = response.is_some_and(|response| response.session_id == session_id);
+        assert_eq!(is_resumed, home == 4, "a session of server {home}");
+        assert_eq!(bed.client(home, ConnId(conn)).closed, home == 4);
+    }
+}
+
 /// Starts three servers again with the given stored keys, as if the leader had crashed.
 fn restarted_with(keys: [SessionKeys; 3], sharing: &[Sid]) -> TestEnsemble {
     let mut bed = ensemble(&[1, 2, 3]);

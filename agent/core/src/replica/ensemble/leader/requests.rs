@@ -167,6 +167,10 @@ impl Leader {
             self.refuse_resume(replica, peer, session);
             return Ok(());
         }
+        if !self.trusts_password_check(replica, peer, session) {
+            self.answer_revalidate(&mut replica.cx, peer, session, false);
+            return Ok(());
+        }
 
         let sessions = replica.pipeline.sessions_mut();
         let slot = sessions.renew(session, timeout_ms);

@@ -13,6 +13,7 @@ use crate::members::Sid;
 use crate::provenance::SyncVerdict;
 use crate::replica::clients::KeySource;
 use crate::replica::ensemble::context::{PacketResult, RoleContext, refuse};
+use crate::session::table::SessionEntry;
 use crate::session_key::{KeyChoice, KeyProgress, KeyVersion, SessionKey, SessionKeys};
 use crate::zab::extension;
 use crate::zab::message::ExtensionMessage;
@@ -188,6 +189,28 @@ impl Leader {
         for peer in self.peers_where(LearnerHandler::serves) {
             self.send_session_keys(replica, peer);
         }
+    }
+
+    /// Returns whether a learner's check of a password is enough to resume `session` there.
+    ///
+    /// An unlisted server without keys, such as a removed member that still runs, accepts the
+    /// formula when no member does. It may keep its own sessions, but not take over any other.
+    pub(super) fn trusts_password_check(
+        &self,
+        replica: &RoleContext,
+        peer: PeerId,
+        session: i64,
+    ) -> bool {
+        let learner = &self.learners[&peer];
+        let passwords = &replica.clients.passwords;
+        let was_created_there = (session >> 56) as u8 == learner.sid as u8;
+        let is_own = |entry: &SessionEntry| {
+            entry.learner == Some(self.owner(peer)) || entry.is_unclaimed() && was_created_there
+        };
+        learner.keys.is_shared
+            || passwords.source != KeySource::Leading
+            || !passwords.keys.accepted().all(SessionKey::is_secret)
+            || replica.pipeline.sessions().find(session).is_some_and(is_own)
     }
 
     /// Returns whether a connected member knows only the formula. Absent members and unlisted
