@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use nix::unistd::User;
-use zk_config::applications::is_enforced;
+use zk_config::names::PRIVATE_SUBTREES;
 use zk_config::tls_stores::{SERVER_TRUST_STORE, store};
 use zk_config::warning_kind::WarningKind::Unused;
 use zk_core::ip;
@@ -140,7 +140,7 @@ pub fn read(
     let asks_client_port = stores.is_some_and(|stores| stores.family == quorum_tls::FAMILY)
         && ["ssl.", quorum_tls::FAMILY].into_iter().any(has_separate_trust);
 
-    let is_secured = is_enforced(|key| values.flag(key));
+    let is_secured = values.flag(PRIVATE_SUBTREES);
     Ok(AdminSettings {
         port,
         asks_client_port,

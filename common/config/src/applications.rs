@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use zk_wire::{Acl, perms};
 
-use crate::names::{ENFORCE_AUTH, PRIVATE_SUBTREES};
+use crate::names::PRIVATE_SUBTREES;
 
 pub const FILE_NAME: &str = "application-paths";
 /// The znodes that only administrators may change. Children come before their parents, so that a
@@ -97,16 +97,11 @@ pub fn parse_path(text: &str) -> Result<String, String> {
     }
 }
 
-/// Returns whether a member with these settings keeps its root protected, if it has the record.
-pub fn is_enforced(is_on: impl Fn(&str) -> bool) -> bool {
-    is_on(PRIVATE_SUBTREES) && is_on(ENFORCE_AUTH)
-}
-
-/// Returns the record of the server with the configuration file `conf`, if the server has the
-/// secured setup. Such a server must not start with data that leaves its root open.
+/// Returns the record of the server with the configuration file `conf`, if the server has
+/// private subtrees. Such a server must not start with data that leaves its root open.
 pub fn enforced_record(conf: &Path, is_on: impl Fn(&str) -> bool) -> Option<PathBuf> {
     let record = conf.canonicalize().ok()?.with_file_name(FILE_NAME);
-    (is_enforced(is_on) && record.exists()).then_some(record)
+    (is_on(PRIVATE_SUBTREES) && record.exists()).then_some(record)
 }
 
 /// Returns the entry that gives an application all permissions.

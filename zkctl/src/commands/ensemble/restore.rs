@@ -10,7 +10,6 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use zk_config::applications::is_enforced;
 use zk_config::names::{DATA_DIR, LOGIN_REQUIREMENTS};
 use zk_status::markers::ERROR_PREFIX;
 use zk_wire::{Acl, Zxid};
@@ -106,12 +105,6 @@ impl<'a> BackupSource<'a> {
             checks::warn(self.member.name(), &warning);
         }
         Ok(())
-    }
-
-    /// Returns whether `zk-agent recover` closes the root and the paths in its host's record.
-    fn applies_record(&self) -> Result<bool> {
-        let conf = &self.member.conf;
-        Ok(is_enforced(|key| conf.document.is_on(key)) && has_private_subtrees(conf)?)
     }
 
     /// Returns whether the backup gives an ensemble that requires a login an open root.
@@ -258,7 +251,7 @@ pub fn restore(job: &mut EnsembleJob<'_>, args: &RestoreEnsembleArgs) -> Result<
         checks::warn(source.member.name(), warning);
     }
     let applications = ApplicationRecord::merged(&members)?;
-    let closes_root = applications.exists() && source.applies_record()?;
+    let closes_root = applications.exists() && has_private_subtrees(&source.member.conf)?;
     let opens_root = !closes_root && source.opens_root();
     let mut states = Vec::new();
     for member in &members {
