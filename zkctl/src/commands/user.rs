@@ -260,6 +260,12 @@ fn change(confs: &[PathBuf], edit: impl Fn(&mut UserFiles) -> Result<()>) -> Res
 pub fn run(ctx: &mut CommandContext, command: &UserCommand) -> Result<()> {
     match command {
         UserCommand::Add(AddUserArgs { user, is_super, password }) => {
+            if user.name == "super" && !is_super {
+                return refuse(
+                    "as in ZooKeeper, a user named super matches every sasl entry in an ACL; \
+                     choose another name, or add --super for an administrator",
+                );
+            }
             // Report unreadable files before prompting for the password.
             for conf in &user.conf.conf {
                 UserFiles::read(conf)?;

@@ -80,6 +80,8 @@ fn instances_in_one_folder_get_a_file_each() {
         std::fs::write(&conf, format!("dataDir={}\nclientPort=0\n", data.display())).unwrap();
         conf.display().to_string()
     });
+    let ran = fed(server.address(), &["user", "add", "super", "--conf", &a], "secret\n");
+    assert!(ran.exit != 0 && ran.error.contains("matches every sasl entry"), "{ran:?}");
     let ran = fed(server.address(), &["user", "add", "ann", "--conf", &a, &b], "secret\n");
     assert_eq!(ran.exit, 0, "{ran:?}");
     for name in ["a.users", "b.users"] {
