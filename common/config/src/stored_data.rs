@@ -31,6 +31,8 @@ pub const ZOOKEEPER_GUARD: &str = "log.7FFFFFFFFFFFFFFF";
 pub const AGENT_GUARD: &str = "moving";
 /// The file in a guard that explains it to an operator.
 pub const GUARD_NOTE_FILE: &str = "README";
+/// The file in a guard that marks the guarded files as the newest, while a switch is in progress.
+pub const GUARD_PAUSED_FILE: &str = "paused";
 /// The extension of the file beside zk-agent's configuration that names ZooKeeper's configuration.
 pub const MIGRATION_ORIGIN: &str = "migrated-from";
 /// The extension of the file that names ZooKeeper's systemd unit. The file is empty if ZooKeeper

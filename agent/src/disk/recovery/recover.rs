@@ -8,6 +8,7 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use zk_config::stored_data::ZOOKEEPER_GUARD;
 use zk_core::StoredEpochs;
 use zk_wire::Zxid;
 
@@ -331,8 +332,9 @@ fn load_initial_state(
                     state.base
                 ),
                 remedy: format!(
-                    "restore the original version-2 directory, or move {} away to repeat the \
-                         import, which loses all writes since the first import",
+                    "restore the original version-2 directory, or move {} away and remove \
+                     {ZOOKEEPER_GUARD} to repeat the import, which loses all writes since the \
+                     first import",
                     dir.data.display()
                 ),
             });

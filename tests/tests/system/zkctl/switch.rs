@@ -226,6 +226,28 @@ fn an_import_that_was_interrupted_still_guards_zookeepers_files() {
 }
 
 #[test]
+fn a_server_that_has_lost_its_files_does_not_import_the_outdated_ones_again() {
+    let host = Host::new();
+    let start = || {
+        let mut command = process::command(agent_binary());
+        TestProcess::spawn(command.arg("--config").arg(host.path("zoo.cfg")), &host.path("log"))
+    };
+    let agent = start();
+    wait::until("the server serves", || host.has("/before"));
+    drop(agent);
+    fs::remove_dir_all(host.path("zookeeper/zk-agent")).unwrap();
+    for _ in 0..2 {
+        let mut refused = start();
+        assert_eq!(refused.wait_exit().code(), Some(78));
+        assert!(refused.output().contains("lack every write since"), "{}", refused.output());
+    }
+
+    fs::remove_dir_all(host.path("zookeeper/version-2").join(ZOOKEEPER_GUARD)).unwrap();
+    let _agent = start();
+    wait::until("the server serves", || host.has("/before"));
+}
+
+#[test]
 fn repeating_a_migration_does_not_approve_a_server_that_skips_acls() {
     let host = Host::new();
     let server = format!("{} --config agent.cfg -Dzookeeper.skipACL=yes", agent_binary().display());

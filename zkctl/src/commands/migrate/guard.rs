@@ -15,7 +15,7 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
 use zk_config::stored_data::{
-    GUARD_NOTE_FILE, ZOOKEEPER_GUARD, ZOOKEEPER_SUBDIRECTORY, guard_note,
+    GUARD_NOTE_FILE, GUARD_PAUSED_FILE, ZOOKEEPER_GUARD, ZOOKEEPER_SUBDIRECTORY, guard_note,
 };
 
 use super::newest_data::{MigrationDataDirs, ServerProgram};
@@ -23,8 +23,6 @@ use crate::base::durable_file::{create_dirs, sync_directory};
 use crate::base::failure::{Result, refuse};
 use crate::base::host::{self, file_failure};
 
-/// The file that marks a guard as [`GuardState::Paused`].
-const PAUSED_FILE: &str = "paused";
 /// The name under which a guard is assembled or taken apart, so that both happen atomically.
 const STAGING_DIR: &str = ".zkctl-guard";
 
@@ -58,7 +56,7 @@ impl DataGuard {
 
     pub fn state(&self) -> GuardState {
         let guards = self.dirs.each_ref().map(|dir| dir.join(self.program.guard_name()));
-        if guards.iter().any(|guard| guard.join(PAUSED_FILE).exists()) {
+        if guards.iter().any(|guard| guard.join(GUARD_PAUSED_FILE).exists()) {
             GuardState::Paused
         } else if guards.iter().any(|guard| guard.is_dir()) {
             GuardState::Outdated
@@ -156,7 +154,7 @@ pub fn current_program(data_dirs: &MigrationDataDirs) -> Result<Option<ServerPro
 }
 
 fn mark(guard: &Path, state: GuardState) -> std::io::Result<()> {
-    let marker = guard.join(PAUSED_FILE);
+    let marker = guard.join(GUARD_PAUSED_FILE);
     match (marker.exists(), state == GuardState::Paused) {
         (false, true) => drop(std::fs::File::create_new(marker)?),
         (true, false) => std::fs::remove_file(marker)?,
