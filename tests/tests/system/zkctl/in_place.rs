@@ -106,3 +106,24 @@ fn a_failed_step_is_named_in_the_last_line() {
         assert_eq!(fs::read_dir(member.file(dir)).unwrap().count(), 0, "{dir} keeps its guard");
     }
 }
+
+#[test]
+fn the_first_member_of_a_stopped_ensemble_need_not_catch_up() {
+    let member = Member::new("in-place-stopped");
+    let line = |id| format!("server.{id}={}:{}\n", free_address(), free_address().port());
+    let lines = String::from_iter((1..=3).map(line));
+    member.configure(&format!(
+        "clientPortAddress=127.0.0.1\nadmin.enableServer=false\ninitLimit=10\nsyncLimit=5\n{lines}"
+    ));
+    fs::write(member.file("data/myid"), "1\n").unwrap();
+    // The server stops when the scratch directory is removed.
+    let start = format!(
+        "--start=touch log; ({} --config zoo.cfg & pid=$!; while [ -e log ]; do sleep 0.1; done; \
+         kill $pid) >> log 2>&1 & until {} -s {} srvr 2>&1 | grep -q 'no quorum'; do sleep 0.1; done",
+        agent_binary().display(),
+        binary().display(),
+        member.address
+    );
+    let ran = member.migrate("to-zk-agent", &["--force", "--wait=3", &start]);
+    assert!(ran.exit == 0 && ran.error.contains("has no quorum"), "{ran:?}");
+}

@@ -470,6 +470,10 @@ fn transfer(
 
 fn wait_caught_up(ctx: &CommandContext, args: &InPlaceArgs, member: &LocalMember) -> Result<()> {
     let local_address = &member.addresses[0];
+    // The switch has accepted a first member of a stopped ensemble, which has no leader to follow.
+    if args.force && srvr(local_address).is_none() {
+        return Ok(());
+    }
     // The member has caught up once it reaches the highest zxid that any member had when it started
     // serving.
     let zxids = member.addresses.iter().filter_map(|address| srvr(address)?.zxid);
