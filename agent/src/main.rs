@@ -191,6 +191,7 @@ fn run_tool(tool: FileTool, mut arguments: ToolArguments) -> ExitCode {
             {
                 arguments.log_dir = Some(settings.log_dir.clone());
             }
+            arguments.has_private_subtrees = settings.core.private_subtrees;
             Some(if tool == FileTool::Log { settings.log_dir } else { settings.data_dir })
         }
         Err(refusal) if has_config => return refuse(&refusal.to_string()),

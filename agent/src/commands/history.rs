@@ -13,7 +13,7 @@ use zk_wire::Zxid;
 use zk_wire::wording::{printable, printable_multiline};
 
 use super::server_query::committed_log;
-use super::tools::json_lines::{write_subtree, write_znode};
+use super::tools::json_lines::ExportedSubtree;
 use super::tools::run::ToolError;
 use super::tools::stored_state::StoredState;
 use crate::disk::directory::identity::DirectoryIdentity;
@@ -119,19 +119,22 @@ fn print_state(
 
     close_stdout_to_others().map_err(|error| ToolError::Usage(error.to_string()))?;
     let data = tree.data(root).unwrap_or_default();
+    let has_private_subtrees = settings.core.private_subtrees;
+    let export = |with_ancestors| ExportedSubtree {
+        tree: &tree,
+        root,
+        with_ancestors,
+        has_private_subtrees,
+    };
     let written = match options.output {
         HistoryOutputFormat::Data if stdout().is_terminal() => {
             writeln!(out, "{}", printable_multiline(&String::from_utf8_lossy(data)))
         }
         HistoryOutputFormat::Data => out.write_all(data),
         HistoryOutputFormat::Undelete => {
-            let mut ancestors =
-                path.match_indices('/').skip(1).filter_map(|(end, _)| tree.find(&path[..end]));
-            writeln!(out, "{}", printable(&header.compact()))
-                .and_then(|()| ancestors.try_for_each(|number| write_znode(&tree, number, out)))
-                .and_then(|()| write_subtree(&tree, root, out))
+            writeln!(out, "{}", printable(&header.compact())).and_then(|()| export(true).write(out))
         }
-        _ => write_subtree(&tree, root, out),
+        _ => export(false).write(out),
     };
     flush_output(written, out)
 }

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use zk_config::applications::enforced_record;
 use zk_config::membership::DynamicFileLookup;
+use zk_config::names::PRIVATE_SUBTREES;
 use zk_config::packaged_unit::PackagedUnit;
 use zk_config::shared_options::skip_unusable;
 use zk_core::Config;
@@ -22,7 +23,7 @@ use crate::settings::{
 pub struct OfflineToolSettings {
     pub data_dir: PathBuf,
     pub log_dir: PathBuf,
-    /// The core configuration. Only the settings that affect loading the tree are filled in.
+    /// The core configuration. Only the settings that affect reading the tree are filled in.
     pub core: Config,
     /// The client address, with the TLS settings if the port requires TLS. This is `None` if the
     /// port was not requested or this process cannot use it.
@@ -66,6 +67,7 @@ fn assemble(
     let core = Config {
         digest_enabled: values.flag("digest.enabled"),
         emulate_353_ttl: values.flag("emulate353TTLNodes"),
+        private_subtrees: values.flag(PRIVATE_SUBTREES),
         ..Config::default()
     };
     let admin_socket = match values.text("agent.adminSocket") {

@@ -13,6 +13,7 @@ pub mod hosts;
 pub mod unknown_keys;
 pub mod warning_kind;
 pub mod values;
+pub mod open_access;
 pub mod packaged_unit;
 pub mod source;
 pub mod files;

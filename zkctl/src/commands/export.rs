@@ -6,6 +6,7 @@ use std::os::fd::AsFd;
 use std::path::Path;
 
 use zk_config::private_output::close_stdout_to_others;
+use zk_wire::Acl;
 
 use crate::base::durable_file::{self, FileAccess, IfExists, PendingFile};
 use crate::base::error_messages::RESERVED_ROOT;
@@ -16,6 +17,7 @@ use crate::output::printer::{OutputPrinter, print_notice};
 use crate::output::progress::start_progress;
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
+use crate::tree::exposure::SubtreeAccess;
 use crate::tree::keeper_source::KeeperSourceArgs;
 use crate::tree::subtree::{INCOMPLETE_LINE, absolute_path, check_acl, read, to_json};
 
@@ -122,10 +124,15 @@ fn export_lines(
     mut write: impl FnMut(&str) -> Result<()>,
 ) -> Result<()> {
     let mut hidden = None;
+    let mut access = (!args.no_acl).then(|| SubtreeAccess::of_source(conn, root)).transpose()?;
     read(conn, root, !args.no_acl, args.ephemerals).try_for_each(|node| {
-        let node = node?;
+        let mut node = node?;
+        let path = absolute_path(root, &node.relative);
+        let granted = Acl::granted_to_anyone(&node.acl);
+        let effective = access.as_mut().map(|access| access.visit(&path, granted));
+        node.anyone = effective.filter(|effective| *effective != granted);
         if hidden.is_none() && acl_text::has_masked_digest(&node.acl) {
-            hidden = check_acl(&absolute_path(root, &node.relative), &node.acl).err();
+            hidden = check_acl(&path, &node.acl).err();
         }
         write(&format!("{}\n", to_json(root, &node, !args.no_acl)))
     })?;

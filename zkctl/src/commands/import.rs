@@ -7,7 +7,6 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Cursor, Read, Seek, SeekFrom};
 use std::os::fd::AsFd;
 
-use zk_wire::Acl;
 use zkclient::calls::Mode;
 
 use crate::base::error_messages::is_reserved_path;
@@ -17,7 +16,7 @@ use crate::output::printer::print_notice;
 use crate::output::progress::start_progress;
 use crate::session::context::{CommandContext, join};
 use crate::tree::copy::{CopyOptions, print_summary};
-use crate::tree::exposure;
+use crate::tree::exposure::{COPY_REMEDIES, PlannedZnode, check_planned};
 use crate::tree::restricted_parents::RestrictedParents;
 use crate::tree::sequence_counters::SequenceCounters;
 use crate::tree::subtree::{ZnodeRecord, check_acl, from_json};
@@ -62,25 +61,23 @@ fn open(name: &str) -> std::io::Result<Box<dyn SeekableInput>> {
     Ok(Box::new(Cursor::new(bytes)))
 }
 
-/// Calls `visit` with each znode in the input and its destination path. Returns the exported path
-/// and the ACL of the first znode.
+/// Calls `visit` with each znode in the input and its destination path.
 fn each_node(
     input: &mut dyn SeekableInput,
     to: Option<&str>,
     mut visit: impl FnMut(String, ZnodeRecord) -> Result<()>,
-) -> Result<Option<(String, Vec<Acl>)>> {
+) -> Result<()> {
     let mut first = None;
     for_each_line(input, |line| {
         let (path, node) = from_json(line)?;
-        let (root, _) = first.get_or_insert_with(|| (path.clone(), node.acl.clone()));
+        let root = first.get_or_insert_with(|| path.clone());
         let Some(to) = to else { return visit(path, node) };
         let below = path.strip_prefix(root.trim_end_matches('/'));
         match below.filter(|rest| rest.is_empty() || rest.starts_with('/')) {
             Some(below) => visit(join("/", &format!("{to}{below}")), node),
             None => misuse(format!("{path} is not below {root}; omit --to")),
         }
-    })?;
-    Ok(first)
+    })
 }
 
 pub fn import(ctx: &mut CommandContext, args: &ImportArgs) -> Result<()> {
@@ -95,6 +92,7 @@ pub fn import(ctx: &mut CommandContext, args: &ImportArgs) -> Result<()> {
     let mut ephemerals = 0_u64;
     let mut counters = SequenceCounters::default();
     let mut parents = RestrictedParents::default();
+    let mut planned = Vec::new();
     let checked = each_node(&mut input, to.as_deref(), |path, node| {
         count += 1;
         if matches!(node.mode, Mode::Ephemeral | Mode::EphemeralSequential) {
@@ -102,6 +100,7 @@ pub fn import(ctx: &mut CommandContext, args: &ImportArgs) -> Result<()> {
         }
         if !args.how.no_acl {
             check_acl(&path, &node.acl)?;
+            planned.push(PlannedZnode::new(path.clone(), &node, args.how.on_existing()));
             parents.register(&path, node.acl);
         }
         // An older export of `/` may include the source ensemble's internal `/zookeeper` znodes.
@@ -114,7 +113,8 @@ pub fn import(ctx: &mut CommandContext, args: &ImportArgs) -> Result<()> {
     let unwritten = |failure: CommandFailure| {
         failure.with_context(format_args!("{label}: nothing was written"))
     };
-    let Some(((exported_root, root_acl), root)) = checked.map_err(unwritten)?.zip(root) else {
+    checked.map_err(unwritten)?;
+    let Some(root) = root else {
         return misuse(format!(
             "{label}: the input contains no znodes; check that the export has succeeded"
         ));
@@ -122,10 +122,7 @@ pub fn import(ctx: &mut CommandContext, args: &ImportArgs) -> Result<()> {
 
     let conn = ctx.conn()?;
     parents.check(&conn).map_err(unwritten)?;
-    if !args.how.no_acl {
-        exposure::check_target((&conn, &exported_root), (&conn, &root), &root_acl, args.how.skip)
-            .map_err(unwritten)?;
-    }
+    check_planned(&conn, planned, &COPY_REMEDIES).map_err(unwritten)?;
 
     input.seek(SeekFrom::Start(start)).map_err(read_error)?;
     if !args.how.dry_run {
@@ -139,7 +136,7 @@ pub fn import(ctx: &mut CommandContext, args: &ImportArgs) -> Result<()> {
         progress.inc(1);
         if skips_internal && is_reserved_path(&path) { Ok(()) } else { writer.put(path, node) }
     });
-    let summary = writer.finish(read.map(drop)).map_err(|failure| failure.with_context(&label))?;
+    let summary = writer.finish(read).map_err(|failure| failure.with_context(&label))?;
     drop(progress);
 
     if ephemerals > 0 && ctx.cwd.is_none() && !args.how.dry_run {

@@ -20,6 +20,7 @@ use crate::output::progress::start_progress;
 use crate::output::style::format_thousands;
 use crate::session::client_session::ClientSession;
 use crate::session::context::CommandContext;
+use crate::tree::exposure::{PlannedZnode, Remedies, check_planned};
 use crate::tree::interim_acl::{AWAITS_CHILDREN, AWAITS_DATA, is_interim};
 use crate::tree::pipeline::pipelined;
 use crate::tree::sequence_counters::{SequenceCounters, counter_of};
@@ -28,6 +29,10 @@ use crate::tree::writer::{OnExistingZnode, SubtreeWriter, WriteSummary};
 
 /// The maximum number of paths to list in a warning.
 const EXAMPLE_PATHS_MAX: usize = 5;
+const REMEDIES: Remedies = Remedies {
+    for_open_copy: "first give its parent a private ACL with zkctl acl set",
+    for_opened_znode: "restore a path below it, or leave out --overwrite",
+};
 
 /// Restores deleted znodes.
 #[derive(Clone, Debug, clap::Args)]
@@ -104,6 +109,7 @@ pub fn undelete(ctx: &mut CommandContext, args: &UndeleteArgs) -> Result<()> {
     conn.sync("/")?;
 
     past.compare(ctx, conn, &root, args.overwrite)?;
+    check_planned(conn, past.planned(), &REMEDIES)?;
     let mut warnings = past.warnings();
     for warning in &warnings {
         print_notice(warning);
@@ -267,6 +273,19 @@ impl PastSubtree {
             };
         }
         Ok(())
+    }
+
+    fn planned(&self) -> Vec<PlannedZnode> {
+        let znodes = self.znodes.iter().filter(|(.., status)| *status != RestoreStatus::Ephemeral);
+        let planned = znodes.map(|(path, node, status)| {
+            let existing = match status {
+                RestoreStatus::Missing => OnExistingZnode::Refuse,
+                RestoreStatus::Overwrite | RestoreStatus::Unfinished => OnExistingZnode::Overwrite,
+                _ => OnExistingZnode::Skip,
+            };
+            PlannedZnode::new(path.clone(), node, existing)
+        });
+        planned.collect()
     }
 
     /// Returns an error if some of the requested znodes cannot be restored.

@@ -8,7 +8,7 @@ use crate::base::failure::{CommandFailure, Result, misuse};
 use crate::output::encoding::from_base64;
 
 /// Converts permission letters such as `cdrwa` into a bit mask.
-fn parse_permissions(text: &str) -> Result<i32> {
+pub fn parse_permissions(text: &str) -> Result<i32> {
     let mut perms = 0;
     for c in text.chars() {
         let Some((_, bit)) = LETTERS.iter().find(|(letter, _)| *letter == c) else {

@@ -54,16 +54,20 @@ pub struct CopyArgs {
 }
 
 impl CopyOptions {
-    /// Creates a writer that applies these options and writes to `conn`.
-    pub fn writer(self, conn: &ClientSession, counters: SequenceCounters) -> SubtreeWriter<'_> {
-        let existing = if self.overwrite {
+    pub fn on_existing(self) -> OnExistingZnode {
+        if self.overwrite {
             OnExistingZnode::Overwrite
         } else if self.skip {
             OnExistingZnode::Skip
         } else {
             OnExistingZnode::Refuse
-        };
-        SubtreeWriter::new(conn, existing, !self.no_acl, self.exact, counters).dry_run(self.dry_run)
+        }
+    }
+
+    /// Creates a writer that applies these options and writes to `conn`.
+    pub fn writer(self, conn: &ClientSession, counters: SequenceCounters) -> SubtreeWriter<'_> {
+        SubtreeWriter::new(conn, self.on_existing(), !self.no_acl, self.exact, counters)
+            .dry_run(self.dry_run)
     }
 }
 
@@ -142,11 +146,7 @@ pub fn copy_subtree(
 
     args.keeper.check(from)?;
     if !args.how.no_acl {
-        let (acl, _) = from.get_acl(&source)?;
-        exposure::check_target((from, &source), (to, &target), &acl, args.how.skip)?;
-        if args.to_servers.is_some() {
-            exposure::check_other_servers((from, &source), to, &acl)?;
-        }
+        exposure::check_copy((from, &source), (to, &target), args.how.on_existing())?;
     }
     if !args.how.dry_run {
         crate::tree::znode::create_parents(to, &target)?;

@@ -32,6 +32,8 @@ pub struct ZnodeRecord {
     pub relative: String,
     pub data: Option<Vec<u8>>,
     pub acl: Vec<Acl>,
+    /// The permissions that anyone really has, if a private subtree withholds some that `acl` grants.
+    pub anyone: Option<i32>,
     /// The create mode. Sequential znodes are copied with their full names.
     pub mode: Mode,
     /// The data version, which is negative if it has overflowed.
@@ -73,6 +75,7 @@ pub fn read(
                     relative: relative(root, &znode.path).to_owned(),
                     data,
                     acl,
+                    anyone: None,
                     mode: if is_ephemeral { Mode::Ephemeral } else { Mode::Persistent },
                     version: stat.version,
                     counter: counter_of(&stat),
@@ -120,6 +123,9 @@ pub fn to_json(root: &str, node: &ZnodeRecord, with_acl: bool) -> Value {
     if with_acl {
         object.insert("acl".to_owned(), acl_text::to_json(&node.acl));
     }
+    if let Some(anyone) = node.anyone {
+        object.insert("anyone".to_owned(), json!(zk_wire::perms::letters(anyone)));
+    }
     for (name, number) in [("version", node.version), ("counter", node.counter)] {
         if number != 0 {
             object.insert(name.to_owned(), json!(number));
@@ -135,13 +141,16 @@ pub fn from_json(line: &str) -> Result<(String, ZnodeRecord)> {
     }
 
     // `stat` is accepted but ignored, so that the output of `get -o json` can be imported.
-    let fields = ["path", "data", "data64", "acl", "mode", "ttl", "version", "counter", "stat"];
+    let fields =
+        ["path", "data", "data64", "acl", "anyone", "mode", "ttl", "version", "counter", "stat"];
     let object = input_lines::parse_object(line, &fields)?;
     let path = input_lines::string_field(&object, "path")?;
     let path = path.ok_or_else(|| CommandFailure::usage("the field `path` is missing"))?;
     zk_wire::path::check(path).map_err(|error| CommandFailure::invalid_path(path, error))?;
     let mode = mode_from_json(&object)?;
     let acl = object.get("acl").map_or_else(|| Ok(Acl::open()), acl_text::from_json)?;
+    let anyone = input_lines::string_field(&object, "anyone")?;
+    let anyone = anyone.map(acl_text::parse_permissions).transpose()?;
 
     let integer_field = |name: &str, min: i32| -> Result<i32> {
         let number = input_lines::int_field(&object, name)?.unwrap_or(0);
@@ -155,7 +164,7 @@ pub fn from_json(line: &str) -> Result<(String, ZnodeRecord)> {
     let data = data_from_json(&object)?;
     let version = integer_field("version", i32::MIN)?;
     let counter = integer_field("counter", 0)?;
-    let record = ZnodeRecord { relative: String::new(), data, acl, mode, version, counter };
+    let record = ZnodeRecord { relative: String::new(), data, acl, anyone, mode, version, counter };
     Ok((path.to_owned(), record))
 }
 
@@ -170,6 +179,7 @@ mod tests {
                 relative: "x".to_owned(),
                 data: Some(vec![1, 0xff]),
                 acl: vec![Acl::new(1, "digest", "a:b")],
+                anyone: Some(0),
                 mode,
                 version: 3,
                 counter: i32::MAX,

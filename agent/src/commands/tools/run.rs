@@ -8,7 +8,7 @@ use zk_core::Config;
 use zk_wire::Zxid;
 
 use super::dump_log::{DumpOptions, TxnFilter, dump};
-use super::json_lines::write_subtree;
+use super::json_lines::ExportedSubtree;
 use super::state_export::{
     ExportSource, ExportSummary, SnapshotOutputFormat, export, load_snapshot, print_state,
 };
@@ -118,6 +118,8 @@ pub struct ToolArguments {
     pub data_dir: Option<PathBuf>,
     pub log_dir: Option<PathBuf>,
     pub path: Option<PathBuf>,
+    /// Whether the configuration file turns on `agent.privateSubtrees`.
+    pub has_private_subtrees: bool,
 }
 
 /// Runs one of `log`, `snapshot`, `verify` and `export`.
@@ -176,7 +178,10 @@ pub fn run(
             let path = arguments.filter.path.as_deref().unwrap_or("/");
             let missing = || ToolError::NoZnode(format!("{path} is not in this snapshot"));
             let root = tree.find(path).ok_or_else(missing)?;
-            write_subtree(&tree, root, &mut BufWriter::new(out)).map_err(write_error)
+            let has_private_subtrees = arguments.has_private_subtrees;
+            ExportedSubtree { tree: &tree, root, with_ancestors: false, has_private_subtrees }
+                .write(&mut BufWriter::new(out))
+                .map_err(write_error)
         }
         FileTool::Snapshot => {
             let view = if arguments.json {
@@ -215,8 +220,16 @@ fn run_export(
         log_dir: arguments.log_dir.as_deref(),
         keeps_ttls: arguments.extended_types,
     };
-    let ExportSummary { zxid, znodes, sessions, member_id } = export(source, config, &target)?;
+    let ExportSummary { zxid, znodes, sessions, has_secret_passwords, member_id } =
+        export(source, config, &target)?;
 
+    if sessions > 0 && has_secret_passwords {
+        print_notice(
+            "warning: ZooKeeper does not accept the passwords of the exported sessions, so they \
+             will expire. To keep them, start zk-agent, run `zkctl cluster passwords formula`, \
+             stop it, and export again",
+        );
+    }
     if let Some(member) = member_id {
         print_notice(&uncommitted_warning(member, zxid));
     }

@@ -16,6 +16,7 @@ use crate::disk::apache::file_names::{SnapshotCompression, ZooKeeperFiles};
 use crate::disk::apache::snapshot::{ZooKeeperSnapshotError, read_snapshot};
 use crate::disk::directory::identity::DirectoryIdentity;
 use crate::disk::directory::layout::{DataDir, list_snapshots};
+use crate::disk::directory::session_keys;
 use crate::disk::error::{DiskError, IoErrorContext, Result};
 use crate::disk::log::segment_set::{LogItem, SegmentSet};
 use crate::disk::recovery::loader_adapter::LoaderReplayTarget;
@@ -179,6 +180,8 @@ pub struct ExportSummary {
     pub zxid: Zxid,
     pub znodes: usize,
     pub sessions: usize,
+    /// Whether the sessions have passwords that ZooKeeper does not accept.
+    pub has_secret_passwords: bool,
     /// The server ID, if the server was an ensemble member. A member's latest transactions may not
     /// be committed.
     pub member_id: Option<i64>,
@@ -244,7 +247,9 @@ pub fn export(source: ExportSource<'_>, config: &Config, out: &Path) -> Result<E
     finished.context("export to", out)?;
     let znodes = state.tree.len();
     let sessions = state.sessions.len();
-    Ok(ExportSummary { zxid, znodes, sessions, member_id: server_id })
+    let has_secret_passwords =
+        session_keys::load(dir.data()).is_ok_and(|keys| keys.current.is_secret());
+    Ok(ExportSummary { zxid, znodes, sessions, has_secret_passwords, member_id: server_id })
 }
 
 /// Returns a message that lists the TTL znodes, if there are any.

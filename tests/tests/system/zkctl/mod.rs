@@ -18,6 +18,7 @@ mod data;
 mod diagnosis;
 mod enable;
 mod ensemble_jobs;
+mod exposure;
 mod follow;
 mod habits;
 mod history;

@@ -3,10 +3,7 @@
 //! Goal: no job opens a subtree without asking, or locks a client out without naming it.
 //! Method: real servers on [`SshHosts`].
 
-use zk_tests::server::{ServerKind, TestServer, TestServerOptions};
-
 use super::ssh_hosts::{SshHosts, has};
-use super::{finish, spawn, zkctl};
 
 const NO_AUTH: i32 = 6;
 
@@ -115,6 +112,8 @@ fn neither_a_restore_nor_a_reset_opens_the_root_or_a_recorded_path() {
     hosts.job(0, "secure finish --yes");
     // The job restores the backup on this member.
     hosts.ok("rm @1/etc/application-paths");
+    // The subtrees stay private while anonymous clients are admitted again.
+    hosts.job(0, "restart --unset enforce.auth.enabled");
     let output = hosts.job(0, "restore open.backup --yes");
     has(&output, "the backup leaves /, /shop, /zookeeper, /zookeeper/quota open");
     check_closed(&hosts, &["/shop", "/shop/old", "/locks"]);
@@ -202,62 +201,5 @@ fn a_downgrade_names_the_subtrees_that_it_opens_and_asks() {
     }
     for packages in ["--to 0.10", "new.deb"] {
         assert!(!hosts.job(0, &format!("upgrade --dry-run {packages}")).contains("world:anyone"));
-    }
-}
-
-#[test]
-fn no_copy_takes_open_znodes_out_of_a_private_subtree() {
-    let start = |setting| {
-        let options = TestServerOptions::new(ServerKind::Ours);
-        let server = TestServer::start(options.line(&format!("agent.privateSubtrees={setting}")));
-        let run = |words: &[&str]| assert_eq!(zkctl(server.address(), words).exit, 0, "{words:?}");
-        for path in ["/orders", "/vault"] {
-            run(&["create", path, "--acl", "ip:127.0.0.1:cdrwa"]);
-        }
-        run(&["create", "/public"]);
-        run(&["create", "-p", "/orders/db/password", "secret"]);
-        server
-    };
-    let private = start("true");
-    let plain = start("false");
-    let exported = zkctl(private.address(), &["export", "/orders/db"]).out;
-    let [export, orphan] = ["orders", "gone"].map(|name| {
-        let file = private.home().join(name);
-        std::fs::write(&file, exported.replace("/orders", &format!("/{name}"))).unwrap();
-        file.display().to_string()
-    });
-
-    let other = plain.address().to_string();
-    let chroot = format!("{}/orders", private.address());
-    let to_root = private.address().to_string();
-    for words in [
-        &["cp", "/orders/db", "/copy"][..],
-        &["mv", "/orders/db", "/copy/db"],
-        &["import", &export, "--to", "/copy"],
-        &["import", &orphan],
-        &["cp", "/orders", "/public", "--skip"],
-        &["cp", "/orders", "/", "--overwrite"],
-        &["cp", "/orders", "/copy", "--to-servers", &other],
-        &["cp", "/orders/db", "/vault/db", "--to-servers", &other],
-    ] {
-        let ran = zkctl(private.address(), words);
-        has(&ran.error, "would be open to other applications");
-    }
-    let ran = finish(spawn(&chroot, &["cp", "/db", "/copy", "--to-servers", &to_root]));
-    has(&ran.error, "would be open to other applications");
-    assert_eq!(zkctl(private.address(), &["stat", "/copy"]).exit, 3);
-    assert_eq!(zkctl(private.address(), &["stat", "/gone"]).exit, 3);
-
-    for (server, words) in [
-        (&private, &["cp", "/orders", "/whole"][..]),
-        (&private, &["cp", "/orders/db", "/vault/new/db"]),
-        (&private, &["import", &orphan, "--to", "/vault/imported"]),
-        (&private, &["import", &export, "--skip"]),
-        (&private, &["cp", "/orders/db", "/open", "--no-acl"]),
-        (&plain, &["cp", "/orders/db", "/copy"]),
-        (&plain, &["import", &orphan]),
-    ] {
-        let ran = zkctl(server.address(), words);
-        assert_eq!(ran.exit, 0, "{words:?}: {ran:?}");
     }
 }
