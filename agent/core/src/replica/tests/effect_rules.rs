@@ -69,6 +69,7 @@ fn check_nothing_follows_a_close(effects: &Effects) {
         };
         assert!(is_open, "{effect:?} comes too late in {:?}", effects.list);
     }
+    assert!(refused.is_subset(&closed_conns), "a refused client stays in {:?}", effects.list);
 }
 
 /// Checks that the shell and the replica agree on which connections are paused.

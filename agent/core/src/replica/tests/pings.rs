@@ -152,3 +152,26 @@ fn the_leader_applies_an_edit_once_the_new_voter_follows_and_all_files_agree() {
     assert_eq!(bed.members(3), [1, 2, 3, 4], "{}", bed.logs());
     assert_eq!(bed.count_lines(3, "is waiting"), 2, "{}", bed.logs());
 }
+
+/// Goal: no client can reach a server while the quorum depends on a synchronizing follower, so each
+/// session gets a whole new timeout. A follower that only stalls adds just the length of its stall.
+#[test]
+fn sessions_are_renewed_without_a_quorum_but_only_extended_during_a_stall() {
+    for (is_synced, expected_ms) in [(false, 19_000..=21_000), (true, 9_000..=11_000)] {
+        let mut bed = TestEnsemble::of(&[1, 2, 3]);
+        bed.create(3, "/opens-the-session");
+        bed.crash(1);
+        bed.advance_time(10_000);
+        let follower = ScriptedPeer::learner_of(&mut bed, 3);
+        follower.introduce(&mut bed, 1, 1);
+        follower.promise(&mut bed, -1, Zxid::new(1, 2));
+        if is_synced {
+            follower.send(&mut bed, kind::ACK, first_zxid(1), None);
+        }
+        bed.crash(2);
+        bed.advance_time(2_500);
+        assert_eq!(bed.leader(), Some(3), "{}", bed.logs());
+        let left_ms = bed.replica(3).sessions_from(false, i64::MIN).next().unwrap().expires_in_ms;
+        assert!(expected_ms.contains(&left_ms), "{left_ms} ms are left, is_synced={is_synced}");
+    }
+}

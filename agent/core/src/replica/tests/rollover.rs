@@ -346,3 +346,25 @@ fn a_promise_with_a_different_last_zxid_does_not_count() {
     assert_eq!(lines(&bed, "the learner's log ends at"), 2, "{}", bed.logs());
     assert_eq!(bed.nodes[&3].epochs.current, 2);
 }
+
+/// Goal: writes do not wait indefinitely for a leader whose disk is too slow to finish the old
+/// epoch, even if it makes steady progress and the followers are up to date.
+#[test]
+fn a_leader_whose_own_disk_delays_the_rollover_steps_down_after_sync_limit() {
+    let mut bed = short_epochs();
+    bed.create(3, "/opens-the-session");
+    let durable = logged(&bed, 3);
+    bed.slow.insert(3);
+    for number in 0..12 {
+        bed.create(3, &format!("/{number}"));
+    }
+    for half_seconds in 1..=9 {
+        bed.step(3, Event::Durable { zxid: Zxid(durable.0 + half_seconds) });
+        bed.advance_time(500);
+        if lines(&bed, "were not committed in time") > 0 {
+            assert!(half_seconds >= 6, "{}", bed.logs());
+            return;
+        }
+    }
+    panic!("the leader is still waiting: {}", bed.logs());
+}
