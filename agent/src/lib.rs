@@ -25,3 +25,5 @@ pub mod admin;
 pub mod server;
 pub mod start;
 pub mod commands;
+#[cfg(test)]
+mod test_server;

@@ -122,6 +122,7 @@ mod tests {
     use zk_core::trouble::Trouble;
 
     use super::*;
+    use crate::test_server::TestServer;
 
     #[test]
     fn the_diagnosis_names_only_existing_kinds_of_trouble() {
@@ -130,6 +131,79 @@ mod tests {
         for (consequence, cause) in codes::CONSEQUENCES {
             let is_latency = consequence == codes::SLOW_WRITES;
             assert!(is_latency || is_known(consequence) && is_known(cause), "{cause}");
+        }
+    }
+
+    type ViewChange = fn(&mut ServerView<'_>);
+
+    fn codes_of(warnings: Vec<Warning>) -> Vec<String> {
+        warnings.into_iter().filter_map(|warning| warning.code).collect()
+    }
+
+    /// Method: add one problem after another. The warning of a slow disk replaces that of slow
+    /// writes.
+    #[test]
+    fn each_problem_of_a_server_adds_its_warning() {
+        let mut test = TestServer::standalone("");
+        let view = &mut test.server.view();
+        assert_eq!(view.warnings(), []);
+        let problems: [(ViewChange, &str); 5] = [
+            (|view| view.high_memory_percent = Some(93), "high_memory"),
+            (
+                |view| view.meters.snapshots.last_error = Some("no space".to_owned()),
+                "high_memory snapshot_failed",
+            ),
+            (
+                |view| {
+                    let event = zk_core::Event::TreeLimitChanged { bytes_max: 1 };
+                    view.core.step(view.now, event, &mut zk_core::Effects::new());
+                },
+                "high_memory tree_near_budget snapshot_failed",
+            ),
+            (
+                |view| view.meters.commits.total_us.add_times(2_000_000, 3),
+                "high_memory tree_near_budget snapshot_failed slow_writes",
+            ),
+            (
+                |view| view.meters.sync_us.add_times(2_000_000, 3),
+                "high_memory tree_near_budget snapshot_failed slow_disk",
+            ),
+        ];
+        for (add_problem, expected) in problems {
+            add_problem(view);
+            assert_eq!(codes_of(view.warnings()).join(" "), expected);
+        }
+        assert_eq!(view.warnings()[0].cause, "MEMORY 93 % of the limit");
+        assert_eq!(view.warnings_except_latency(), view.warnings()[..3]);
+        assert_eq!(view.private_warnings(), []);
+    }
+
+    #[test]
+    fn only_private_warnings_name_the_path_and_the_client_of_recent_trouble() {
+        let mut test = TestServer::standalone("");
+        let view = &mut test.server.view();
+        let example = TroubleExample::of_request(Some("/a"), &[zk_wire::Id::new("sasl", "ann")]);
+        let at_ms = view.now.mono_ms - 2500;
+        view.clients.refusals.recent.add(Trouble::ConnectionLimit, at_ms, example.clone());
+        view.core.metrics().trouble.add(Trouble::Stall, at_ms, example);
+
+        let public = Recurrence {
+            count: 1,
+            window_minutes: WINDOW_MINUTES,
+            age_s: 2,
+            ..Recurrence::default()
+        };
+        let private = Recurrence {
+            path: Some("/a".to_owned()),
+            client: Some("ann".to_owned()),
+            ..public.clone()
+        };
+        for (warnings, expected) in [(view.warnings(), public), (view.private_warnings(), private)]
+        {
+            for warning in &warnings {
+                assert_eq!(warning.recurrence.as_ref(), Some(&expected));
+            }
+            assert_eq!(codes_of(warnings), ["connection_limit", "stall"]);
         }
     }
 }

@@ -109,3 +109,36 @@ impl<'a> WithdrawalCheck<'a> {
         Some(IdentityWithdrawal { ends_session: removed.is_some(), reason })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn credentials(users: &[u64], names: Option<&[&str]>) -> AcceptedCredentials {
+        let user_ids = names.map(|names| names.iter().map(|name| (*name).to_owned()).collect());
+        AcceptedCredentials { tls: None, users: users.iter().copied().collect(), user_ids }
+    }
+
+    /// Method: the passwords 1 and 2 were valid, and the client is logged in as `ann`.
+    #[test]
+    fn a_withdrawn_password_ends_the_session_only_if_the_user_is_known_to_be_removed() {
+        let known = |hashes: &[u64]| SaslLogins::Known(hashes.iter().copied().collect());
+        let previous = credentials(&[1, 2], Some(&["ann", "bob"]));
+        let ids = [Id::new("ip", "127.0.0.1"), Id::new("sasl", "ann")];
+        for (logins, current, ends_session) in [
+            (known(&[1]), credentials(&[1], Some(&["ann"])), None),
+            (known(&[]), credentials(&[], Some(&[])), None),
+            (known(&[1]), credentials(&[2, 3], Some(&["ann", "bob"])), Some(false)),
+            (known(&[1, 2]), credentials(&[1], Some(&["ann"])), Some(false)),
+            (known(&[1]), credentials(&[2], Some(&["bob"])), Some(true)),
+            (known(&[1]), credentials(&[], None), Some(false)),
+            (SaslLogins::Unknown, credentials(&[1, 2, 3], Some(&["ann", "bob", "cat"])), None),
+            (SaslLogins::Unknown, credentials(&[1], Some(&["ann"])), Some(false)),
+            (SaslLogins::Unknown, credentials(&[2], Some(&["bob"])), Some(true)),
+        ] {
+            let withdrawal = WithdrawalCheck::new(&previous, &current).find(None, &logins, &ids);
+            let actual = withdrawal.map(|withdrawal| withdrawal.ends_session);
+            assert_eq!(actual, ends_session, "{logins:?} with {:?}", current.users);
+        }
+    }
+}

@@ -371,3 +371,6 @@ impl RunningServer {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -264,3 +264,129 @@ impl SaslAuthenticator {
         self.settings.as_ref().map_or(String::new(), |settings| settings.naming.id(user))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use zk_secure::sasl::ClientStep;
+
+    use super::*;
+    use crate::test_server::{SASL_USERS, TestHost};
+    use crate::testing::logged;
+
+    fn settings(users: &str) -> Option<SaslSettings> {
+        let host = TestHost::new();
+        std::fs::write(host.file("users"), users).unwrap();
+        host.configure(SASL_USERS).1.sasl
+    }
+
+    fn without_users() -> Option<SaslSettings> {
+        Some(SaslSettings { verifier: SaslVerifier::NoUsers, ..settings("ann:secret").unwrap() })
+    }
+
+    fn authenticator(settings: Option<SaslSettings>) -> SaslAuthenticator {
+        SaslAuthenticator::new(settings, &(Arc::new(|| ()) as WakeFn))
+    }
+
+    /// Returns the result for a token from the client in slot 0.
+    fn verify(sasl: &mut SaslAuthenticator, token: &[u8]) -> SaslServerStep {
+        sasl.verify(0, token);
+        assert!(sasl.has_verified());
+        let (slot, step) = sasl.next_verified().unwrap();
+        assert_eq!((slot, sasl.has_verified()), (0, false));
+        assert_eq!(sasl.is_in_exchange(0), matches!(step, SaslServerStep::Continue(_)));
+        step
+    }
+
+    /// Starts an exchange, and returns the client's response to the challenge.
+    fn respond(sasl: &mut SaslAuthenticator, password: &str) -> Vec<u8> {
+        let mut client = digest::DigestClient::new("ann", password, [1; 30], digest::CLIENTS);
+        client.step(b"");
+        let SaslServerStep::Continue(challenge) = verify(sasl, b"") else { panic!("no challenge") };
+        let ClientStep::Continue(response) = client.step(&challenge) else { panic!("no response") };
+        response
+    }
+
+    fn is_refused(step: &SaslServerStep, text: &str) -> bool {
+        matches!(step, SaslServerStep::Refused(reason) if reason.contains(text))
+    }
+
+    #[test]
+    fn a_response_is_checked_against_the_users_at_the_time_of_its_arrival() {
+        for (password, reloaded, is_accepted) in [
+            ("secret", settings("ann:secret"), true),
+            ("wrong", settings("ann:secret"), false),
+            ("secret", settings("ann:new"), false),
+            ("new", settings("ann:new"), true),
+            ("secret", settings("bob:secret"), false),
+            ("secret", without_users(), false),
+        ] {
+            let mut sasl = authenticator(settings("ann:secret"));
+            let response = respond(&mut sasl, password);
+            sasl.replace(reloaded);
+            let step = verify(&mut sasl, &response);
+            assert_eq!(matches!(step, SaslServerStep::Done { .. }), is_accepted, "{step:?}");
+            let hashes = is_accepted.then(|| user_hash("ann", password));
+            assert_eq!(sasl.logins(0), SaslLogins::Known(hashes.into_iter().collect()));
+        }
+    }
+
+    #[test]
+    fn a_connection_authenticates_once_and_leaves_nothing_to_the_next_in_its_slot() {
+        let mut sasl = authenticator(settings("ann:secret"));
+        let response = respond(&mut sasl, "secret");
+        verify(&mut sasl, &response);
+        assert!(is_refused(&verify(&mut sasl, b""), "a second time"));
+
+        sasl.forget(0);
+        assert_eq!(sasl.logins(0), SaslLogins::default());
+        let response = respond(&mut sasl, "secret");
+        sasl.verify(0, &response);
+        sasl.forget(0);
+        sasl.verify(0, b"");
+        assert!(matches!(sasl.next_verified(), Some((0, SaslServerStep::Continue(_)))));
+        assert!(sasl.next_verified().is_none(), "the new client inherited a successful login");
+    }
+
+    #[test]
+    fn an_adopted_connection_keeps_its_logins_and_adds_new_ones() {
+        let both = SaslLogins::Known([1, user_hash("ann", "secret")].into());
+        for (restored, expected) in
+            [(SaslLogins::Known([1].into()), both), (SaslLogins::Unknown, SaslLogins::Unknown)]
+        {
+            let mut sasl = authenticator(settings("ann:secret"));
+            sasl.restore_logins(0, restored);
+            let response = respond(&mut sasl, "secret");
+            verify(&mut sasl, &response);
+            assert_eq!(sasl.logins(0), expected);
+        }
+    }
+
+    #[test]
+    fn a_token_is_refused_unread_if_it_is_too_large_or_there_are_no_users() {
+        for (bytes, is_too_large) in [(TOKEN_BYTES_MAX, false), (TOKEN_BYTES_MAX + 1, true)] {
+            let mut sasl = authenticator(settings("ann:secret"));
+            let step = verify(&mut sasl, &vec![b'x'; bytes]);
+            assert_eq!(is_refused(&step, "SASL token has more than"), is_too_large, "{step:?}");
+        }
+        assert!(is_refused(&verify(&mut authenticator(without_users()), b""), "no users"));
+    }
+
+    #[test]
+    fn a_reload_reports_changed_users_and_cannot_turn_sasl_on_or_off() {
+        for (old, new, is_replaced, is_reported) in [
+            (settings("ann:secret"), settings("ann:secret"), true, false),
+            (settings("ann:secret"), settings("ann:new"), true, true),
+            (settings("ann:secret"), without_users(), true, false),
+            (settings("ann:secret"), None, false, false),
+            (None, settings("ann:secret"), false, false),
+        ] {
+            let is_enabled = old.is_some();
+            let mut sasl = authenticator(old);
+            let lines = logged(|| assert_eq!(sasl.replace(new).is_some(), is_reported));
+            assert_eq!(lines.len(), usize::from(is_reported), "{lines:?}");
+            assert_eq!((sasl.is_replaced, sasl.settings().is_some()), (is_replaced, is_enabled));
+        }
+    }
+}

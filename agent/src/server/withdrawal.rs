@@ -91,3 +91,42 @@ impl RunningServer {
         self.begin_ending_sessions(sessions);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_server::TestServer;
+
+    /// Method: add a session to the list without a request, as if a leader had lost the request.
+    #[test]
+    fn a_lost_request_to_end_a_session_is_repeated_once_per_interval_until_it_has_ended() {
+        let mut test = TestServer::standalone("");
+        let (_client, session) = test.open_session();
+        let server = &mut test.server;
+        server.withdrawals.ending_sessions.push(session);
+        server.withdrawals.retry_ms = server.now.mono_ms + 1;
+        server.end_withdrawn_sessions();
+        assert!(!server.appended, "the request was repeated too early");
+
+        server.now.mono_ms += 1;
+        server.end_withdrawn_sessions();
+        assert!(server.appended, "the request was not repeated");
+        assert_eq!(server.withdrawals.ending_sessions, [session]);
+        assert_eq!(server.withdrawals.retry_ms, server.now.mono_ms + END_RETRY_INTERVAL_MS);
+
+        test.until("the session's end", |server| !server.core.replica.knows_session(session));
+        test.server.withdrawals.retry_ms = 0;
+        test.until("an empty list", |server| server.withdrawals.ending_sessions.is_empty());
+    }
+
+    /// Goal: a member that is behind does not take a session that it lacks for one that has ended.
+    #[test]
+    fn a_member_without_a_leader_keeps_the_sessions_that_must_end() {
+        let mut test = TestServer::member("");
+        let server = &mut test.server;
+        server.begin_ending_sessions(vec![7]);
+        server.now.mono_ms += END_RETRY_INTERVAL_MS;
+        server.end_withdrawn_sessions();
+        assert_eq!(server.withdrawals.ending_sessions, [7]);
+    }
+}

@@ -43,3 +43,52 @@ impl WordCaller {
             .then(|| format!("{REFUSED_LABEL}{word} {NEEDS_SUPERUSER}\n"))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zk_core::{Config, Effects, Event, Now};
+    use zk_wire::Acl;
+
+    use super::*;
+    use crate::testing::{set_acl, state_with};
+
+    #[test]
+    fn a_word_shows_only_what_the_callers_address_and_certificate_allow() {
+        for (enforced, certificate, is_root_open, may_list_root, may_list_clients) in [
+            (None, None, true, true, true),
+            (None, None, false, false, true),
+            (None, Some("CN=app"), false, true, true),
+            (Some("x509"), None, true, false, false),
+            (Some("x509"), Some("CN=app"), false, true, false),
+            (Some("x509"), Some("CN=other"), false, false, false),
+            (Some("digest"), Some("CN=app"), true, false, false),
+            (Some("digest"), Some("CN=root"), false, true, true),
+        ] {
+            let config = Config {
+                x509: true,
+                x509_super: Some("CN=root".to_owned()),
+                enforced_schemes: enforced
+                    .iter()
+                    .flat_map(|scheme| ["sasl", scheme].map(str::to_owned))
+                    .collect(),
+                ..Config::default()
+            };
+            let mut state = state_with(&config, &[]);
+            if !is_root_open {
+                set_acl(&mut state.tree, "/", &[Acl::new(perms::READ, "x509", "CN=app")]);
+            }
+            let mut core = Replica::new(config, state, Now::default());
+            let conn = ConnId(0);
+            let opened = Event::ClientOpened { conn, peer: [127, 0, 0, 1].into(), certificate };
+            core.step(Now::default(), opened, &mut Effects::new());
+
+            let caller = WordCaller::new(&core, conn);
+            let actual = (caller.may_list_root, caller.may_list_clients);
+            assert_eq!(actual, (may_list_root, may_list_clients), "{enforced:?} {certificate:?}");
+            for word in [Word::Cons, Word::Dump, Word::Wchc, Word::Wchp] {
+                assert_eq!(caller.refusal(word).is_none(), may_list_clients, "{word}");
+            }
+            assert_eq!(caller.refusal(Word::Srvr), None);
+        }
+    }
+}

@@ -346,6 +346,7 @@ mod tests {
     use crate::admin::collect;
     use crate::metrics::zookeeper::complete_mntr;
     use crate::settings::{self, PortTlsMode, SettingsSource};
+    use crate::test_server::TestServer;
     use zk_wire::wording::is_refusal;
     use zk_wire::{StatPersisted, Zxid};
 
@@ -505,5 +506,25 @@ mod tests {
         let (name, built) = version.split_once(", built on ").unwrap();
         assert!(name.starts_with("3.9.5-zk-agent-"), "{name}");
         assert_eq!(built.len(), "2026-02-11 20:18 UTC".len(), "{built}");
+    }
+
+    #[test]
+    fn a_backup_is_recorded_only_with_a_token_of_the_data_directory() {
+        let mut test = TestServer::standalone("");
+        let info = test.server.view().info;
+        let directory = info.directory.unwrap();
+        let stored = directory.backup_token(BackupOutcome::Stored);
+        let failed = directory.backup_token(BackupOutcome::UploadFailed);
+        for (wall_ms, token, expected) in [
+            (1, None, (None, false)),
+            (2, Some(stored ^ 1), (None, false)),
+            (3, Some(stored), (Some(3), false)),
+            (4, Some(failed), (Some(3), true)),
+            (5, None, (Some(3), true)),
+            (6, Some(stored), (Some(6), false)),
+        ] {
+            record_backup(info, token, Now { mono_ms: 0, wall_ms });
+            assert_eq!((info.last_backup_ms, info.has_upload_failed), expected, "at {wall_ms}");
+        }
     }
 }

@@ -219,4 +219,41 @@ mod tests {
             assert_eq!(HttpRequest::parse(head.as_bytes()).err().unwrap().0, 400, "{target}");
         }
     }
+
+    #[test]
+    fn each_kind_of_malformed_head_gets_its_own_explanation() {
+        for (head, status, text) in [
+            ("GET / HTTP/1.1\nHost: h\n", 400, "incomplete"),
+            ("GET / HTTP/2.0\n\n", 505, "use HTTP/1.1"),
+            ("GET / FTP/1.1\n\n", 400, "the request line"),
+            ("GET / HTTP/1.1\n\n", 400, "Host header is missing"),
+            ("GET / HTTP/1.0\nno colon\n\n", 400, "a header line"),
+            ("GET / HTTP/1.0\nAuthorization: ip\nAuthorization: x509\n\n", 400, "duplicate"),
+            (
+                "POST / HTTP/1.0\nTransfer-Encoding: chunked\n\n",
+                400,
+                "unsupported Transfer-Encoding",
+            ),
+            ("GET /%zz HTTP/1.0\n\n", 400, "percent-encoded"),
+            ("GET /?a=%4 HTTP/1.0\n\n", 400, "percent-encoded"),
+            ("GET /?%ff HTTP/1.0\n\n", 400, "percent-encoded"),
+        ] {
+            let refusal = HttpRequest::parse(head.as_bytes()).err().expect(head);
+            assert!(refusal.0 == status && refusal.1.contains(text), "{head:?}: {refusal:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_connection_header_ends_a_persistent_connection() {
+        for (field, keep_alive) in
+            [("Connection: TE, Close", false), ("Connection: keep-alive", true), ("A: close", true)]
+        {
+            let head = format!("GET / HTTP/1.1\nHost: h\n{field}\n\n");
+            assert_eq!(
+                HttpRequest::parse(head.as_bytes()).unwrap().keep_alive,
+                keep_alive,
+                "{field}"
+            );
+        }
+    }
 }

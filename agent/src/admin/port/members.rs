@@ -432,3 +432,42 @@ fn probe((host, port): &LookupTarget) -> Option<MemberReport> {
         mode => Some(MemberReport::running(mode, status.zxid)),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zk_core::EnsembleMembership;
+
+    use super::*;
+    use crate::test_server::TestServer;
+
+    /// Method: servers 1 to 3 vote, and server 4 is an observer that is always up.
+    #[test]
+    fn the_quorum_counts_the_voters_that_serve_or_could_take_part_in_an_election() {
+        use ObservedMemberState::{Connected, Missing, Running, Syncing};
+        use ServerRole::{Following, Looking, ReadOnly};
+        let mut local = LocalEnsembleView::capture(&TestServer::member("").server.view()).unwrap();
+        let lines = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\nserver.4=d:1:2:observer";
+        local.overview.members = EnsembleMembership::parse(lines).unwrap();
+        let serving = Running(ServerMode::Follower);
+        let looking = Running(ServerMode::Looking);
+        for (role, states, voters_up) in [
+            (Following, [serving, serving, Connected], 3usize),
+            (Following, [serving, serving, Missing], 2),
+            (Following, [serving, serving, Syncing], 2),
+            (Following, [serving, serving, looking], 2),
+            (Looking, [looking, looking, Missing], 2),
+            (ReadOnly, [looking, looking, looking], 3),
+            (Looking, [looking, Missing, Missing], 1),
+        ] {
+            local.role = role;
+            let states = states.into_iter().chain([Running(ServerMode::Observer)]);
+            let expected = object! {
+                "voters_up": voters_up,
+                "is_reached": voters_up >= 2,
+                "survives_failure": voters_up == 3,
+                "is_majority": true,
+            };
+            assert_eq!(quorum(&local, &Vec::from_iter(states.map(MemberReport::new))), expected);
+        }
+    }
+}

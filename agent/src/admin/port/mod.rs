@@ -30,3 +30,6 @@ mod listen;
 
 pub use listen::{AdminBindError, AdminListener, start};
 pub use shared::DESCRIPTORS_MAX;
+
+#[cfg(test)]
+mod access_tests;

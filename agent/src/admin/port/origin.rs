@@ -77,3 +77,44 @@ impl TrustedUsers {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn a_local_address_is_trusted_only_if_a_trusted_user_owns_the_connection() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let local = listener.local_addr().unwrap();
+        let _client = TcpStream::connect(local).unwrap();
+        let (_accepted, peer) = listener.accept().unwrap();
+        let user = nix::unistd::geteuid().as_raw();
+
+        assert!(is_server_user(local, peer));
+        assert_eq!(TrustedUsers(vec![user]).distrust_reason(local, peer), None);
+        let reason = TrustedUsers(vec![user + 1]).distrust_reason(local, peer).unwrap();
+        assert_eq!(
+            reason.contains(&format!("belongs to user {user},")),
+            is_distinct(user),
+            "{reason}"
+        );
+    }
+
+    /// Method: no connection has these addresses, so the kernel reports no owner.
+    #[test]
+    fn only_a_caller_on_another_host_needs_no_known_owner() {
+        let users = TrustedUsers(vec![nix::unistd::geteuid().as_raw()]);
+        for (local, peer, is_distrusted) in [
+            ("192.0.2.1:1", "192.0.2.2:2", false),
+            ("192.0.2.1:1", "192.0.2.1:2", true),
+            ("[::ffff:192.0.2.1]:1", "192.0.2.1:2", true),
+            ("127.0.0.1:1", "127.0.0.2:2", true),
+        ] {
+            let [local, peer] = [local, peer].map(|address| address.parse().unwrap());
+            assert_eq!(users.distrust_reason(local, peer).is_some(), is_distrusted, "{peer}");
+            assert!(!is_server_user(local, peer));
+        }
+    }
+}

@@ -352,6 +352,7 @@ mod tests {
 
     use super::*;
     use crate::settings::{PortTlsMode, SettingsSource, load};
+    use crate::testing::lock_compaction;
 
     /// With these bounds, memory is always scarce.
     const BOUNDS: SocketMemoryLimits =
@@ -483,6 +484,7 @@ mod tests {
 
     #[test]
     fn the_sent_part_of_an_unfinished_reply_counts() {
+        let _compaction = lock_compaction();
         let (mut clients, mut readers) = connect(Some(PLENTIFUL));
         clients.send(0, &vec![0; 16 * REPLY_BYTES]);
         while clients.buffered_bytes().1 > 8 * REPLY_BYTES {
@@ -491,5 +493,23 @@ mod tests {
         }
         let bounds = SocketMemoryLimits { unread_bytes: 64 * REPLY_BYTES, ..PLENTIFUL };
         assert!(clients.measure_usage(bounds).unread_bytes >= 16 * REPLY_BYTES);
+    }
+
+    #[test]
+    fn a_tree_beyond_half_of_the_limit_takes_up_to_three_quarters_of_the_share() {
+        let bounds = SocketMemoryLimits { limit_bytes: 800, unread_bytes: 200, ..BOUNDS };
+        let shares = [0, 400, 401, 550, 800].map(|bytes| bounds.beside_tree(bytes).unread_bytes);
+        assert_eq!(shares, [200, 200, 199, 50, 50]);
+    }
+
+    #[test]
+    fn a_client_that_is_disconnected_for_its_unread_replies_counts_as_refused() {
+        let (mut clients, _readers) = connect(Some(PLENTIFUL));
+        fill_sockets(&mut clients);
+        clients.bound_sockets(Some(BOUNDS));
+        run_checks(&mut clients);
+        let refused: u64 = clients.refusals.counts().map(|(_, count)| count).sum();
+        assert!(refused > 0);
+        assert_eq!(refused as usize, 24 - clients.count());
     }
 }

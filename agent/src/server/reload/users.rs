@@ -87,3 +87,100 @@ fn read_if_changed(
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+    use std::sync::Arc;
+    use std::time::{Duration, Instant, SystemTime};
+
+    use super::*;
+    use crate::settings::admission::{user_hash, user_hashes};
+    use crate::test_server::{SASL_USERS, TestHost};
+    use crate::testing::{TEST_TIMEOUT, logged};
+
+    struct WatchedUsers {
+        host: TestHost,
+        active: EffectiveSettings,
+        sasl: SaslAuthenticator,
+        watcher: UsersFileWatcher,
+    }
+
+    impl WatchedUsers {
+        fn new() -> WatchedUsers {
+            let host = TestHost::new();
+            let (source, settings) = host.configure(SASL_USERS);
+            let wake: WakeFn = Arc::new(|| ());
+            let sasl = SaslAuthenticator::new(settings.sasl, &wake);
+            let watcher = UsersFileWatcher::new(source, &wake);
+            WatchedUsers { host, active: settings.effective, sasl, watcher }
+        }
+
+        /// Replaces the users with a file that is old enough to be read.
+        fn write(&self, users: &str) {
+            let path = self.host.file("users");
+            fs::write(&path, users).unwrap();
+            let modified = SystemTime::now() - Duration::from_secs(60);
+            File::open(path).unwrap().set_modified(modified).unwrap();
+        }
+
+        /// Completes any check that is due, and returns whether it has replaced the users.
+        fn check(&mut self, now_ms: i64) -> bool {
+            let deadline = Instant::now() + TEST_TIMEOUT;
+            self.watcher.poll(&mut self.sasl, &self.active, now_ms);
+            while self.watcher.worker.pending() > 0 {
+                assert!(Instant::now() < deadline, "the checks do not end");
+                std::thread::sleep(Duration::from_millis(1));
+                self.watcher.poll(&mut self.sasl, &self.active, now_ms);
+            }
+            std::mem::take(&mut self.sasl.is_replaced)
+        }
+    }
+
+    #[test]
+    fn a_changed_file_is_applied_once_at_the_next_check_unless_it_is_invalid() {
+        let mut users = WatchedUsers::new();
+        users.write("ann:1");
+        assert!(users.check(0));
+        assert!(!users.check(CHECK_INTERVAL_MS), "the file has not changed");
+
+        users.write("ann:22");
+        assert!(!users.check(2 * CHECK_INTERVAL_MS - 1), "no check is due");
+        assert!(users.check(2 * CHECK_INTERVAL_MS));
+
+        users.write("no password");
+        assert!(!users.check(3 * CHECK_INTERVAL_MS));
+        assert_eq!(user_hashes(users.sasl.settings()), [user_hash("ann", "22")].into());
+    }
+
+    #[test]
+    fn an_invalid_file_is_reported_once() {
+        let users = WatchedUsers::new();
+        users.write("no password");
+        let file = users.host.file("users");
+        let lines = logged(|| {
+            let (stamp, _) = read_if_changed(&users.watcher.source, &file, None);
+            read_if_changed(&users.watcher.source, &file, stamp);
+        });
+        assert!(matches!(&lines[..], [line] if line.contains("users_refused")), "{lines:?}");
+    }
+
+    #[test]
+    fn users_are_not_applied_together_with_sasl_settings_that_need_a_reload() {
+        let mut users = WatchedUsers::new();
+        users.host.configure(&format!("{SASL_USERS}kerberos.removeRealmFromPrincipal=true"));
+        users.write("ann:new");
+        let lines = logged(|| assert!(!users.check(0)));
+        assert_eq!(lines, ["WARN settings: needs_reload the SASL settings have changed"]);
+    }
+
+    #[test]
+    fn a_discarded_check_changes_nothing_and_is_repeated() {
+        let mut users = WatchedUsers::new();
+        users.write("ann:new");
+        users.watcher.poll(&mut users.sasl, &users.active, 0);
+        users.watcher.discard_pending_check();
+        assert!(!users.check(0));
+        assert!(users.check(CHECK_INTERVAL_MS));
+    }
+}
