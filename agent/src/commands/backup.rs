@@ -177,3 +177,25 @@ fn group_can_read_log(settings: &OfflineToolSettings, to: &Path) -> bool {
         .is_ok_and(|metadata| metadata.gid() == group && metadata.mode() & libc::S_IRGRP != 0)
         && segment.ancestors().skip(1).all(|dir| existing.starts_with(dir) || can_enter(dir))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_members_backup_is_suspect_unless_its_server_is_serving_and_healthy() {
+        let temp = tempfile::tempdir().unwrap();
+        let log = CommittedLog::wait_for(&DataPaths::new(temp.path(), None), Zxid::ZERO);
+        for (problem, committed, member_id, expected) in [
+            (None, Some(log), Some(2), None),
+            (None, None, None, None),
+            (Some("full"), Some(log), None, None),
+            (None, None, Some(2), Some("server 2 is not serving or cannot be reached")),
+            (Some("full"), Some(log), Some(2), Some("server 2 is unhealthy (full)")),
+        ] {
+            let warning =
+                staleness_warning(problem.map(str::to_owned), committed, member_id, Zxid(1));
+            assert_eq!(warning.as_deref().and_then(|text| text.split(',').next()), expected);
+        }
+    }
+}

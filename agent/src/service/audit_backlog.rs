@@ -139,6 +139,8 @@ impl OverflowFile {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
 
     /// Goal: entries keep their order through memory and the file, and memory stays bounded.
@@ -170,5 +172,55 @@ mod tests {
         while backlog.deliver_one(&mut read).unwrap() {}
         assert_eq!(delivered, count);
         assert!(backlog.is_empty() && !backlog.is_full());
+    }
+
+    #[test]
+    fn writes_wait_exactly_while_the_backlog_has_reached_its_threshold() {
+        let mut backlog = AuditBacklog::default();
+        backlog.push(vec![0]).unwrap();
+        backlog.push(vec![0; FULL_BYTES - 2]).unwrap();
+        assert!(!backlog.is_empty() && !backlog.is_full());
+        backlog.push(vec![0]).unwrap();
+        assert!(backlog.is_full());
+        assert!(!backlog.deliver_one(|_| false).unwrap());
+        assert!(backlog.is_full());
+        assert!(backlog.deliver_one(|_| true).unwrap());
+        assert!(!backlog.is_full());
+    }
+
+    #[test]
+    fn entries_in_the_file_count_and_stay_ahead_after_memory_has_drained() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut backlog = AuditBacklog::default();
+        backlog.push(vec![0; MEMORY_BYTES_MAX]).unwrap();
+        assert!(backlog.push(b"lost".to_vec()).is_err(), "there is no directory yet");
+
+        backlog.directory = Some(dir.path().to_owned());
+        backlog.push(b"first".to_vec()).unwrap();
+        let mode = backlog.overflow.as_ref().unwrap().file.metadata().unwrap().permissions().mode();
+        assert_eq!(mode & 0o077, 0, "entries contain client data");
+        backlog.deliver_one(|_| true).unwrap();
+        assert!(!backlog.is_empty() && backlog.is_full());
+
+        backlog.push(b"second".to_vec()).unwrap();
+        for expected in [&b"first"[..], b"second"] {
+            assert!(!backlog.deliver_one(|_| false).unwrap());
+            assert!(backlog.deliver_one(|entry| entry == expected).unwrap());
+        }
+        assert!(backlog.is_empty());
+    }
+
+    #[test]
+    fn the_file_never_takes_more_space_than_it_leaves() {
+        let dir = tempfile::tempdir().unwrap();
+        let overflow = OverflowFile { end: 1 << 62, ..OverflowFile::create(dir.path()).unwrap() };
+        let mut backlog = AuditBacklog {
+            overflow: Some(overflow),
+            directory: Some(dir.path().to_owned()),
+            ..AuditBacklog::default()
+        };
+        assert_eq!(backlog.push(vec![0]).unwrap_err().kind(), io::ErrorKind::StorageFull);
+        assert!(backlog.deliver_one(|_| true).is_err(), "the file is shorter than its entries");
+        assert!(backlog.is_empty(), "an unreadable file must not delay writes forever");
     }
 }

@@ -303,6 +303,10 @@ fn is_writable(fd: &impl AsFd) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Read;
+    use std::os::fd::OwnedFd;
+    use std::os::unix::net::UnixStream;
+
     use super::*;
 
     fn lines(text: &str, with_priority: bool) -> String {
@@ -328,5 +332,56 @@ mod tests {
             writer.write_all(&[0; LINE_BYTES_MAX]).unwrap();
         }
         drop(reader);
+    }
+
+    #[test]
+    fn only_audit_entries_keep_their_tabs_and_text_that_looks_like_an_error_number() {
+        let of = |target| {
+            text(
+                &Record::builder().target(target).args(format_args!("a\tb\n (os error 2)")).build(),
+            )
+        };
+        assert_eq!(of(AUDIT_TARGET), "a\tb  (os error 2)");
+        assert_eq!(of("net"), "a b ");
+    }
+
+    /// Method: the destination is a non-blocking socket, which fills up like a pipe.
+    #[test]
+    fn lines_that_a_slow_reader_has_missed_are_counted_before_the_next_line() {
+        let (mut reader, writer) = UnixStream::pair().unwrap();
+        for end in [&reader, &writer] {
+            end.set_nonblocking(true).unwrap();
+        }
+        let pipe = Some(File::from(OwnedFd::from(writer)));
+        let destination = LogDestination::Stderr { pipe, with_priority: true };
+        let log = || {
+            let mut builder = Record::builder();
+            destination
+                .write_or_count_lost(&builder.level(Level::Warn).args(format_args!("x")).build());
+        };
+        let mut read = || {
+            let mut bytes = Vec::new();
+            reader.read_to_end(&mut bytes).unwrap_err();
+            String::from_utf8(bytes).unwrap()
+        };
+
+        assert!((0..100_000).any(|_| !destination.try_write(&[b'-'; 100])), "it never fills up");
+        for _ in 0..3 {
+            log();
+        }
+        assert!(!read().contains('x'));
+        log();
+        log();
+        assert_eq!(read(), format!("{LINES_LOST} count=3\n<4>x\n<4>x\n"));
+    }
+
+    #[test]
+    fn the_recent_lines_are_the_newest_that_fit() {
+        for number in 0..100 {
+            remember(&Record::builder().args(format_args!("{number:2000}")).build());
+        }
+        let lines = recent();
+        assert_eq!(lines.len(), RECENT_BYTES_MAX / (lines[0].len() + 1));
+        assert!(lines.last().unwrap().ends_with(" 99"));
     }
 }

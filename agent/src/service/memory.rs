@@ -341,6 +341,7 @@ impl MemoryMonitor {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::{lock_compaction, logged, state_with};
 
     struct FakeCgroups(tempfile::TempDir);
 
@@ -449,5 +450,56 @@ mod tests {
         monitor.check_usage(0);
         assert!(!monitor.is_due(CHECK_INTERVAL_MS - 1));
         assert!(monitor.is_due(CHECK_INTERVAL_MS));
+    }
+
+    /// Returns a replica with `count` top-level znodes.
+    fn replica(count: usize, tree_bytes_max: u64) -> Replica {
+        let paths = Vec::from_iter((0..count).map(|number| format!("/{number}")));
+        let config = Config { tree_bytes_max, ..Config::default() };
+        let state = state_with(&config, &Vec::from_iter(paths.iter().map(String::as_str)));
+        Replica::new(config, state, zk_core::Now::default())
+    }
+
+    #[test]
+    fn a_tree_at_nine_tenths_of_its_budget_is_reported_once_per_interval() {
+        let weight = replica(100, u64::MAX).tree().weight();
+        for (budget, is_near) in [(weight / 9 * 10, true), (weight / 9 * 10 + 10, false)] {
+            let core = replica(100, budget);
+            let cause = tree_warning(&core).map(|warning| warning.cause);
+            assert_eq!(cause.is_some_and(|cause| cause.contains("uses 90 %")), is_near);
+            let mut monitor = MemoryMonitor::default();
+            let counts = [0, TREE_WARNING_INTERVAL_MS - 1, TREE_WARNING_INTERVAL_MS]
+                .map(|now_ms| logged(|| monitor.check_tree_size(&core, now_ms)).len());
+            assert_eq!(counts, [is_near, false, is_near].map(usize::from));
+        }
+    }
+
+    #[test]
+    fn scarce_memory_is_logged_when_it_begins_and_forgotten_with_the_limit() {
+        let mut monitor = MemoryMonitor::default();
+        for (check, bytes, count) in
+            [(0, Some(1), 1), (1, Some(1), 0), (2, None, 0), (3, Some(1), 1)]
+        {
+            monitor.limit = bytes.map(|bytes| MemoryLimit { bytes, file: PathBuf::new() });
+            assert_eq!(logged(|| monitor.check_usage(check * CHECK_INTERVAL_MS)).len(), count);
+            assert_eq!(monitor.high_usage_percent().is_some(), bytes.is_some());
+        }
+    }
+
+    #[test]
+    fn compaction_waits_until_a_mass_deletion_has_paused() {
+        let _compaction = lock_compaction();
+        let mut monitor = MemoryMonitor::default();
+        monitor.compact(&mut replica(300, u64::MAX), 0);
+        assert_eq!(monitor.deadline_ms(), i64::MAX, "an idle server must not wake up");
+
+        let mut shrunk = replica(1, u64::MAX);
+        monitor.compact(&mut shrunk, COMPACTION_INTERVAL_MS - 1);
+        assert_eq!(monitor.deadline_ms(), i64::MAX, "no step is due");
+        monitor.compact(&mut shrunk, COMPACTION_INTERVAL_MS);
+        let resumes_ms = COMPACTION_INTERVAL_MS + DELETION_PAUSE_MS;
+        assert_eq!(monitor.deadline_ms(), resumes_ms);
+        monitor.compact(&mut shrunk, resumes_ms);
+        assert_eq!(monitor.deadline_ms(), i64::MAX);
     }
 }

@@ -88,4 +88,20 @@ mod tests {
         assert_eq!(releases([100, 60, 100, 30, 100]), [0; 0]);
         assert_eq!(releases([0, 15, 0, 0, 0]), [0; 0]);
     }
+
+    #[test]
+    fn a_burst_is_the_sum_of_its_intervals_and_ends_at_a_tenth_of_its_own_peak() {
+        assert_eq!(releases([8, 8, 0, 0, 0]), [2]);
+        assert_eq!(releases([100, 11, 10, 0, 0]), [2]);
+        assert_eq!(releases([1000, 0, 20, 20, 0]), [1, 4]);
+    }
+
+    #[test]
+    fn a_pause_within_an_interval_does_not_end_a_burst() {
+        let mut burst = WriteBurst::default();
+        burst.on_logged(100 << 20);
+        assert!(!burst.should_release_memory(false, 0));
+        assert!(!burst.should_release_memory(false, INTERVAL_MS - 1));
+        assert!(burst.should_release_memory(false, INTERVAL_MS));
+    }
 }

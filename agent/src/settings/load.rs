@@ -566,6 +566,8 @@ mod tests {
 
     use super::*;
     use crate::settings::keys::{self, SupportLevel};
+    use crate::settings::tls_stores::TlsStores;
+    use crate::settings::{PeerSettings, PortTlsMode, QuorumSasl, QuorumTls};
 
     /// Goal: loading a configuration file never panics, whatever it contains.
     ///
@@ -643,5 +645,85 @@ mod tests {
         let honoured: BTreeSet<String> = honoured.map(|key| key.name.to_owned()).collect();
         let asked = config.values().keys_read();
         assert_eq!(asked.symmetric_difference(&honoured).collect::<Vec<_>>(), [""; 0]);
+    }
+
+    /// Goal: members share the key for session passwords only if no stranger can pose as one.
+    #[test]
+    fn peers_count_as_authenticated_only_if_both_directions_are() {
+        use ClientCertificatePolicy::{Need, Want};
+        use PortTlsMode::{Either, Secure};
+        let stores = TlsStores::read(&SettingValues::default(), "ssl.quorum.").unwrap();
+        let tls = |dials, accepts, clients| {
+            let mut stores = stores.clone();
+            stores.clients = clients;
+            Some(QuorumTls { dials, accepts, stores, opened: None, members: Default::default() })
+        };
+        let sasl = |authenticates_outgoing, requires_incoming| {
+            let members = Default::default();
+            Some(QuorumSasl { authenticates_outgoing, requires_incoming, logins: None, members })
+        };
+        for (row, (tls, sasl, expected)) in [
+            (None, None, false),
+            (tls(true, Secure, Need), None, true),
+            (tls(false, Secure, Need), None, false),
+            (tls(true, Either, Need), None, false),
+            (tls(true, Secure, Want), None, false),
+            (None, sasl(true, true), true),
+            (None, sasl(true, false), false),
+            (None, sasl(false, true), false),
+            (tls(true, Either, Want), sasl(true, true), true),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            let peers = PeerSettings {
+                election: Vec::new(),
+                quorum: Vec::new(),
+                listen_on_all: false,
+                bind_attempts: None,
+                connect_timeout_ms: 1,
+                tcp_keepalive: false,
+                tls,
+                sasl,
+            };
+            assert_eq!(peers.are_authenticated(), expected, "row {row}");
+        }
+    }
+
+    fn load_lines(lines: &str) -> ServerSettings {
+        let text = format!("dataDir=/d\nclientPort=1\n{lines}\n");
+        load_bytes(Path::new("zoo.cfg"), text.as_bytes()).unwrap()
+    }
+
+    #[test]
+    fn a_threshold_of_zero_is_not_set() {
+        for (number, expected) in [(0, None), (1, Some(1))] {
+            let settings = load_lines(&format!("agent.slowRequestMs={number}"));
+            assert_eq!(settings.core.slow_request_ms, expected);
+        }
+    }
+
+    #[test]
+    fn late_requests_are_dropped_only_if_both_switches_are_on() {
+        for (drops, checks_latency) in [(true, true), (true, false), (false, true)] {
+            let settings = load_lines(&format!(
+                "request_throttle_drop_stale={drops}\nrequest_stale_latency_check={checks_latency}"
+            ));
+            assert_eq!(settings.core.throttle_drops_late, drops && checks_latency);
+            let is_warned =
+                settings.warnings.iter().any(|it| it.text.contains("dropped regardless"));
+            assert_eq!(is_warned, !drops);
+        }
+    }
+
+    #[test]
+    fn a_standalone_server_warns_of_each_switch_for_sasl_between_servers() {
+        for name in ["enableSasl", "learnerRequireSasl", "serverRequireSasl"] {
+            for is_on in [true, false] {
+                let warnings = load_lines(&format!("quorum.auth.{name}={is_on}")).warnings;
+                let count = warnings.iter().filter(|it| it.text.contains("is standalone")).count();
+                assert_eq!(count, usize::from(is_on), "{name}: {warnings:?}");
+            }
+        }
     }
 }

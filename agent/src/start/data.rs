@@ -255,3 +255,50 @@ fn take_initialize(log_dir: &Path) -> Result<bool, ServerError> {
         Err(error) => Err(ServerError::System(format!("remove {}", path.display()), error)),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zk_core::session_key::{KeyVersion, SessionKey};
+
+    use super::*;
+    use crate::test_server::TestServer;
+    use crate::testing::state_with;
+
+    #[test]
+    fn stored_session_keys_are_replaced_only_if_no_session_can_depend_on_them() {
+        let member = TestServer::member("").server.view().core.config().ensemble.clone();
+        let none = SessionKeys::default();
+        let version = KeyVersion { epoch: 2, counter: 3 };
+        let secret = SessionKeys { version, current: SessionKey(7), ..none };
+        let new = none.changed(KeyChoice::NewKey, 4, 9, 5);
+        for (is_member, recovered_epoch, has_session, may_use_session_key, stored, expected) in [
+            (false, None, false, true, secret, SessionKeys { version, ..none }),
+            (false, None, true, true, secret, secret),
+            (true, None, false, true, secret, secret),
+            (true, None, false, true, none, none),
+            (true, Some(4), false, true, none, new),
+            (true, Some(3), false, true, none, none),
+            (true, Some(4), true, true, none, none),
+            (true, Some(4), false, false, none, none),
+            (true, Some(4), false, true, secret, secret),
+        ] {
+            let temp = tempfile::tempdir().unwrap();
+            let open = || DataDir::open(temp.path(), None, 1, 5).unwrap();
+            let dir = open();
+            let (name, bytes) = session_keys::encode(&stored);
+            std::fs::write(dir.data().join(name), bytes).unwrap();
+            let identity = DirectoryIdentity { recovered_epoch, ..dir.identity().clone() };
+            identity.save(&dir.paths().identity_path()).unwrap();
+            drop(dir);
+
+            let ensemble = member.clone().filter(|_| is_member);
+            let config =
+                Config { ensemble, may_use_session_key, startup_secret: 9, ..Config::default() };
+            let mut state = state_with(&config, &[]);
+            state.epochs.current = 4;
+            state.sessions.extend(has_session.then_some((1, 4000)));
+            let keys = initial_session_keys(&open(), &config, &state, 5).unwrap();
+            assert_eq!(keys, expected, "{is_member} {recovered_epoch:?} {has_session} {stored:?}");
+        }
+    }
+}

@@ -121,3 +121,58 @@ fn explain(key: &str, dir: &Path, error: &io::Error) -> String {
         _ => format!("{error}; check its disk, or correct {key}"),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::testing::logged;
+
+    #[test]
+    fn a_switch_is_reported_while_the_replaced_server_could_still_start() {
+        const LOG: &str = "version-2/log.1";
+        let guard = &format!("version-2/{ZOOKEEPER_GUARD}/README")[..];
+        let origin = &format!("zoo.cfg.{MIGRATION_ORIGIN}")[..];
+        let unit = &format!("zoo.cfg.{MIGRATION_UNIT}")[..];
+        for (files, is_reported) in [
+            (&[][..], false),
+            (&["version-2/other"], false),
+            (&[LOG], true),
+            (&[LOG, guard], false),
+            (&[origin], true),
+            (&[origin, unit, LOG], false),
+        ] {
+            let temp = tempfile::tempdir().unwrap();
+            for file in files {
+                let path = temp.path().join(file);
+                fs::create_dir_all(path.parent().unwrap()).unwrap();
+                fs::write(path, "").unwrap();
+            }
+            let paths = DataPaths::new(temp.path(), None);
+            let lines =
+                logged(|| warn_of_unguarded_switch(&paths, Some(&temp.path().join("zoo.cfg"))));
+            assert_eq!(lines.len(), usize::from(is_reported), "{files:?}: {lines:?}");
+        }
+    }
+
+    #[test]
+    fn each_reason_for_an_unusable_directory_has_its_own_remedy() {
+        let temp = tempfile::tempdir().unwrap();
+        fs::write(temp.path().join("file"), "").unwrap();
+        for (dir, kind, remedy) in [
+            (
+                "file/data",
+                ErrorKind::NotADirectory,
+                "file is a file, not a directory; correct dataDir",
+            ),
+            ("data", ErrorKind::PermissionDenied, "fix them with chmod u+rwx"),
+            ("data", ErrorKind::ReadOnlyFilesystem, "ReadWritePaths="),
+            ("data", ErrorKind::NotFound, "create it, or correct dataDir"),
+            ("data", ErrorKind::Other, "check its disk, or correct dataDir"),
+        ] {
+            let reason = explain("dataDir", &temp.path().join(dir), &kind.into());
+            assert!(reason.ends_with(remedy), "{reason}");
+        }
+    }
+}

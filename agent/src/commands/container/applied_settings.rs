@@ -176,3 +176,40 @@ pub fn validate(file: &Path, text: &[u8], variables: &EnvVariables) -> Result<()
 pub fn java_options(variables: &EnvVariables) -> SettingsSource {
     SettingsSource::of_java_options(|name| variables.get(name).cloned().unwrap_or_default())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Method: a space separates the lines of a file.
+    #[test]
+    fn a_new_file_drops_exactly_the_members_users_and_protections_that_it_lacks() {
+        const TWO: &str = "server.1=a:1:2 server.2=b:1:2";
+        let config = |lines: &str| {
+            let text = format!("dataDir=/d {lines}").replace(' ', "\n");
+            ConfigWithJavaOptions::of(text.as_bytes(), &EnvVariables::new()).unwrap()
+        };
+        for (previous, new, dropped) in [
+            ("tickTime=1 maxClientCnxns=1", "", ""),
+            (TWO, "server.1=a:1:2:participant;2181 server.2=b:1:2 server.3=c:1:2", ""),
+            (TWO, "server.1=a:1:2 server.2=c:1:2", "server.2=b:1:2"),
+            ("server.1=a:1:2", "", ""),
+            ("", "skipACL=yes", "skipACL=no"),
+            ("skipACL=yes", "skipACL=yes", ""),
+            ("skipACL=yes", "", ""),
+            ("", "ssl.quorum.clientAuth=none", ""),
+            ("sslQuorum=true", "sslQuorum=true", ""),
+            ("sslQuorum=true", "sslQuorum=false", "sslQuorum=true"),
+            (
+                "sslQuorum=true",
+                "sslQuorum=true ssl.quorum.clientAuth=WANT",
+                "ssl.quorum.clientAuth=need",
+            ),
+            ("sasl.users=/u", "", "sasl.users=/u"),
+            ("sasl.users=/u", "java.security.auth.login.config=/j", ""),
+        ] {
+            let lines = config(new).dropped_lines(&config(previous));
+            assert_eq!(lines.join(" "), dropped, "from {previous:?} to {new:?}");
+        }
+    }
+}

@@ -58,3 +58,29 @@ pub fn is_same_path(left: &Path, right: &Path) -> bool {
     let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     resolve(left) == resolve(right)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_regular_file_exists_and_a_broken_path_is_not_taken_for_a_missing_file() {
+        let temp = tempfile::tempdir().unwrap();
+        fs::write(temp.path().join("script"), "A=b").unwrap();
+        fs::write(temp.path().join("empty"), "").unwrap();
+        for (name, is_file, text) in [
+            ("script", true, "A=b"),
+            ("empty", true, ""),
+            ("missing", false, ""),
+            ("script/below", false, ""),
+            (".", false, ""),
+        ] {
+            let path = temp.path().join(name);
+            assert_eq!((exists(&path), read(&path)), (Ok(is_file), Ok(text.to_owned())), "{name}");
+        }
+
+        let link = temp.path().join("loop");
+        std::os::unix::fs::symlink(&link, &link).unwrap();
+        assert!(exists(&link).is_err() && read(&link).is_err());
+    }
+}

@@ -49,3 +49,21 @@ pub fn check_is_first_import(data_dir: &Path, paths: &DataPaths) -> Result<()> {
         ),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_guard_explains_itself_and_is_never_rewritten() {
+        let dir = tempfile::tempdir().unwrap();
+        let note = dir.path().join(ZOOKEEPER_GUARD).join(GUARD_NOTE_FILE);
+        add(dir.path()).unwrap();
+        assert!(fs::read_to_string(&note).unwrap().starts_with("zk-agent has replaced ZooKeeper"));
+        fs::write(&note, "earlier").unwrap();
+        add(dir.path()).unwrap();
+        assert_eq!(fs::read_to_string(&note).unwrap(), "earlier");
+    }
+}

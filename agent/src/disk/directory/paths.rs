@@ -198,3 +198,33 @@ fn close_to_others(dir: &Path) {
         let _ = std::fs::set_permissions(dir, Permissions::from_mode(metadata.mode() & 0o7770));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_guard_in_either_directory_keeps_the_server_from_starting() {
+        for guarded in ["data", "logs"] {
+            let temp = tempfile::tempdir().unwrap();
+            let paths = DataPaths::new(&temp.path().join("data"), Some(&temp.path().join("logs")));
+            paths.check_not_replaced().unwrap();
+            let dir = temp.path().join(guarded).join(AGENT_DIR);
+            fs::create_dir_all(dir.join(stored_data::AGENT_GUARD)).unwrap();
+            let error = paths.check_not_replaced().unwrap_err().to_string();
+            assert!(error.contains(&format!("{} may be outdated", dir.display())), "{error}");
+        }
+    }
+
+    #[test]
+    fn locking_closes_a_directory_to_other_users_unless_they_may_write_to_it() {
+        for (before, after) in [(0o755, 0o750), (0o701, 0o700), (0o777, 0o777)] {
+            let temp = tempfile::tempdir().unwrap();
+            fs::set_permissions(temp.path(), Permissions::from_mode(before)).unwrap();
+            lock(temp.path()).unwrap();
+            assert_eq!(temp.path().metadata().unwrap().mode() & 0o777, after, "{before:o}");
+        }
+    }
+}

@@ -177,3 +177,33 @@ pub fn log_dir_of(dir: &Path) -> Option<PathBuf> {
         |dir: &PathBuf| generation_of(dir).ok() == Some(Some(extent.generation));
     [logs.join(data.file_name()?), logs].into_iter().find(has_same_generation)
 }
+
+#[cfg(test)]
+mod tests {
+    use zk_config::stored_data::AGENT_GUARD;
+
+    use super::*;
+
+    #[test]
+    fn zookeepers_files_are_set_aside_but_their_guard_stays() {
+        let temp = tempfile::tempdir().unwrap();
+        let zookeeper = temp.path().join(ZOOKEEPER_DIR);
+        fs::create_dir_all(zookeeper.join(ZOOKEEPER_GUARD)).unwrap();
+        assert_eq!(set_aside(temp.path(), None, 0).unwrap(), None, "a guard is not data");
+
+        fs::write(zookeeper.join("log.1"), "").unwrap();
+        let aside = set_aside(temp.path(), None, 0).unwrap().unwrap();
+        assert!(zookeeper.join(ZOOKEEPER_GUARD).is_dir() && !zookeeper.join("log.1").exists());
+        assert_eq!(file_names(&aside.join(ZOOKEEPER_DIR)).unwrap(), ["log.1"]);
+    }
+
+    #[test]
+    fn a_rollback_guard_is_not_set_aside() {
+        let temp = tempfile::tempdir().unwrap();
+        let guard = temp.path().join(AGENT_DIR).join(AGENT_GUARD);
+        fs::create_dir_all(&guard).unwrap();
+        let error = set_aside(temp.path(), None, 0).unwrap_err().to_string();
+        assert!(error.contains("rolled back to ZooKeeper"), "{error}");
+        assert!(guard.is_dir());
+    }
+}

@@ -119,3 +119,40 @@ pub fn without_data(dir: &DataDir, config: &Config) -> Result<LoadedState, DiskE
     let epochs = load_epochs(&dir.epochs_path())?.unwrap_or_default();
     Ok(LoadedState { epochs, ..StateLoader::new(config).finish() })
 }
+
+#[cfg(test)]
+mod tests {
+    use zk_wire::Zxid;
+
+    use super::*;
+    use crate::testing::{logged, state_with};
+
+    /// Method: the state ends at zxid 1. A directory with the snapshot's name makes the write fail.
+    #[test]
+    fn only_an_unchanged_import_is_saved_at_startup_and_a_failure_leaves_it_due() {
+        for (imported, wants_snapshot, is_blocked, is_saved) in [
+            (Some(Zxid(1)), true, false, true),
+            (Some(Zxid(1)), true, true, false),
+            (Some(Zxid(1)), false, false, false),
+            (Some(Zxid(0)), true, false, false),
+            (None, true, false, false),
+        ] {
+            let temp = tempfile::tempdir().unwrap();
+            let mut dir = DataDir::open(temp.path(), None, 0, 5).unwrap();
+            if let Some(zxid) = imported {
+                dir.save_imported(zxid).unwrap();
+            }
+            let path = snapshot_path(dir.data(), Zxid(1));
+            if is_blocked {
+                std::fs::create_dir(&path).unwrap();
+            }
+
+            let mut state = state_with(&Config::default(), &["/a"]);
+            let mut summary = LoadSummary { wants_snapshot, ..LoadSummary::default() };
+            let lines = logged(|| save_import(&dir, &mut state, &mut summary));
+            assert_eq!(path.is_file(), is_saved, "{imported:?} {wants_snapshot}");
+            assert_eq!(summary.wants_snapshot, wants_snapshot && !is_saved);
+            assert_eq!(lines.iter().any(|line| line.starts_with("WARN")), is_blocked, "{lines:?}");
+        }
+    }
+}

@@ -71,3 +71,46 @@ fn encode(acl: &[Acl]) -> Vec<u8> {
     Acl::encode_list(acl, &mut bytes);
     bytes
 }
+
+#[cfg(test)]
+mod tests {
+    use zk_config::applications::owner_entry;
+    use zk_core::Config;
+    use zk_wire::perms;
+
+    use super::*;
+    use crate::testing::{set_acl, state_with};
+
+    #[test]
+    fn open_and_missing_application_paths_are_closed_and_other_acls_are_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        let record = dir.path().join("application-paths");
+        std::fs::write(&record, "app 1 /app /closed /missing\ndamaged\n").unwrap();
+        let mut tree = state_with(&Config::default(), &["/app", "/closed", "/other"]).tree;
+        let closed = vec![Acl::new(perms::ALL, "sasl", "ann")];
+        set_acl(&mut tree, "/closed", &closed);
+
+        let warnings = close_open_znodes(&mut tree, &record, 5).unwrap();
+        let [damaged, changed] = &warnings[..] else { panic!("{warnings:?}") };
+        assert!(damaged.starts_with("skipping the damaged line 2 of"), "{damaged}");
+        assert!(changed.contains("leaves /, /app, /zookeeper, /zookeeper/quota open"), "{changed}");
+        assert_eq!(close_open_znodes(&mut tree, &record, 6).unwrap(), warnings[..1]);
+
+        let read_only = vec![Acl::new(perms::READ, "world", "anyone")];
+        for (path, acl, version) in [
+            ("/", read_only.clone(), 1),
+            ("/zookeeper/quota", read_only, 1),
+            ("/app", vec![owner_entry("app")], 1),
+            ("/missing", vec![owner_entry("app")], 0),
+            ("/closed", closed, 1),
+            ("/other", Acl::open(), 0),
+        ] {
+            let node = tree.node(tree.find(path).unwrap());
+            assert_eq!(
+                (tree.acls.list(node.acl), node.stat.aversion),
+                (&acl[..], version),
+                "{path}"
+            );
+        }
+    }
+}

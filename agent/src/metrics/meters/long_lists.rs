@@ -107,3 +107,68 @@ impl LongChildListMonitor {
         true
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zk_core::Config;
+    use zk_wire::request::encode_create;
+    use zk_wire::{Acl, Writer};
+
+    use super::*;
+    use crate::testing::{logged, state_with};
+
+    /// Returns a tree in which `/a` has `count` children, which take `bytes` each in a listing.
+    fn tree_with_children(count: usize, bytes: usize) -> DataTree {
+        let children = (0..count).map(|number| format!("/a/{number:0width$}", width = bytes - 4));
+        let paths = Vec::from_iter(["/a".to_owned()].into_iter().chain(children));
+        state_with(&Config::default(), &Vec::from_iter(paths.iter().map(String::as_str))).tree
+    }
+
+    /// Encodes a request. The monitor reads no further than the path, except within a multi.
+    fn request(op: Op, path: &str) -> Vec<u8> {
+        let mut frame = Vec::new();
+        RequestHeader { xid: 1, op }.encode(&mut frame);
+        if op == Op::MULTI {
+            frame.put_int(Op::CREATE.0);
+            frame.push(0);
+            frame.put_int(-1);
+        }
+        encode_create(&mut frame, path, None, &Acl::open(), 0, None);
+        frame
+    }
+
+    #[test]
+    fn a_long_list_is_reported_for_each_request_that_reads_or_extends_it() {
+        let bytes = WARNING_BYTES.div_ceil(CHILDREN_MIN);
+        let tree = tree_with_children(CHILDREN_MIN, bytes);
+        let mut monitor = LongChildListMonitor::default();
+        let lines = logged(|| {
+            for (op, path, is_reported) in [
+                (Op::GET_CHILDREN, "/a", true),
+                (Op::GET_CHILDREN2, "/a", true),
+                (Op::CREATE, "/a/b", true),
+                (Op::MULTI, "/a/b", true),
+                (Op::CREATE, "/a", false),
+                (Op::GET_DATA, "/a", false),
+            ] {
+                let example = monitor.check_request(&request(op, path), &tree, 0);
+                let reported_path = example.and_then(|example| example.path);
+                assert_eq!(reported_path.as_deref(), is_reported.then_some("/a"), "{op:?} {path}");
+            }
+        });
+        assert_eq!((lines.len(), monitor.warnings), (1, 1));
+
+        for (count, bytes) in [(CHILDREN_MIN, bytes - 1), (CHILDREN_MIN - 1, 2 * bytes)] {
+            let tree = tree_with_children(count, bytes);
+            assert!(monitor.check_request(&request(Op::GET_CHILDREN, "/a"), &tree, 0).is_none());
+        }
+    }
+
+    #[test]
+    fn warnings_are_limited_for_each_znode_and_in_total() {
+        let mut monitor = LongChildListMonitor::default();
+        assert_eq!((0..100).filter(|number| monitor.should_warn(*number, 0)).count(), WARNINGS_MAX);
+        assert!(!monitor.should_warn(0, WARNING_INTERVAL_MS - 1));
+        assert!(monitor.should_warn(0, WARNING_INTERVAL_MS));
+    }
+}

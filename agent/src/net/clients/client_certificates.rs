@@ -247,4 +247,30 @@ mod tests {
         certificates.remove(&second);
         assert_eq!((certificates.warning(NOW_S), certificates.earliest_expiry_s()), (None, None));
     }
+
+    #[test]
+    fn a_certificate_is_short_lived_up_to_eight_days() {
+        let is_reported = |seconds| CertificateExpiry::new(0, seconds, false).is_some();
+        assert_eq!([8 * DAY_S, 8 * DAY_S + 1].map(is_reported), [false, true]);
+    }
+
+    #[test]
+    fn warnings_count_all_expiring_certificates_and_name_the_most_urgent() {
+        let mut certificates = ClientCertificates::default();
+        certificates.add(certificate(99, 365, 100));
+        certificates.add(certificate(12, 365, 0));
+        let cause = certificates.warning(NOW_S).unwrap().cause;
+        assert_eq!(cause, "a connected client's certificate expires on 1972-09-27");
+
+        for number in 1..=11 {
+            certificates.add(certificate(number, 365, i64::from(number) - 12));
+        }
+        let cause = certificates.warning(NOW_S).unwrap().cause;
+        assert!(cause.starts_with("12 certificates"), "{cause}");
+        assert!(cause.ends_with("the first expired on 1972-09-16"), "{cause}");
+        assert_eq!(certificates.earliest_expiry_s(), Some(NOW_S - 11 * DAY_S));
+        let holders = certificates.named_warnings(NOW_S).into_iter().map(|warning| warning.holder);
+        let expected = (1..=NAMED_MAX).map(|number| Some(format!("CN=app{number}")));
+        assert_eq!(Vec::from_iter(holders), Vec::from_iter(expected));
+    }
 }

@@ -155,3 +155,77 @@ impl ClientTable {
         alive
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+    use crate::settings::{PortTlsMode, SettingsSource, load};
+
+    const TIMEOUT_MS: i32 = 10_000;
+
+    /// Returns a table whose only client has unread input, and the listener at its other end.
+    fn one_client() -> (ClientTable, TcpListener) {
+        let overrides = vec![("dataDir".to_owned(), "/none".to_owned())];
+        let limits = load(&SettingsSource::default().with_command_line(overrides)).unwrap().limits;
+        let mut clients = ClientTable::new(limits, 1);
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let arrival = (mio::net::TcpStream::connect(address).unwrap(), address, PortTlsMode::Plain);
+        clients
+            .admit(arrival, mio::Poll::new().unwrap().registry(), Default::default(), 0)
+            .unwrap();
+        clients.get_mut(0).unwrap().io.readable = true;
+        (clients, listener)
+    }
+
+    #[test]
+    fn a_wait_for_the_audit_log_ends_the_connection_after_two_fifths_of_a_timeout_without_data() {
+        for (active_ms, dropped_ms) in [(None, 4100), (Some(3000), 7100)] {
+            let (mut clients, _listener) = one_client();
+            clients.wait_for_audit_log(0, 0);
+            for now_ms in (CHECK_INTERVAL_MS..=dropped_ms).step_by(CHECK_INTERVAL_MS as usize) {
+                let is_active = active_ms == Some(now_ms);
+                clients.get_mut(0).expect("it was dropped too early").liveness.was_active =
+                    is_active;
+                let alive = clients.check_liveness(now_ms, true, |_| TIMEOUT_MS);
+                assert_eq!(alive.len(), usize::from(is_active), "at {now_ms}");
+            }
+            assert_eq!(clients.count(), 0);
+        }
+    }
+
+    #[test]
+    fn a_client_is_read_again_without_a_time_limit_once_the_audit_log_has_caught_up() {
+        let (mut clients, _listener) = one_client();
+        clients.wait_for_audit_log(0, 0);
+        assert!(!clients.is_served(0));
+        clients.resume_audited_writers();
+        assert!(clients.is_served(0));
+        assert_eq!(clients.pop_ready(), Some(0));
+        clients.check_liveness(60_000, true, |_| TIMEOUT_MS);
+        assert_eq!((clients.count(), clients.liveness.deadline_ms()), (1, None));
+    }
+
+    #[test]
+    fn unread_input_keeps_a_paused_client_alive_unless_the_pause_has_no_time_limit() {
+        for (reason, has_input, has_hung_up, is_alive) in [
+            (ReadPauseReason::Requested, true, false, true),
+            (ReadPauseReason::Requested, false, false, false),
+            (ReadPauseReason::Requested, true, true, false),
+            (ReadPauseReason::WriteWindow, true, false, true),
+            (ReadPauseReason::OutputFull, true, false, false),
+            (ReadPauseReason::AuditLog, true, false, false),
+        ] {
+            let (mut clients, _listener) = one_client();
+            let conn = clients.get_mut(0).unwrap();
+            conn.pause.insert(reason);
+            conn.io.readable = has_input;
+            conn.io.hung_up = has_hung_up;
+            clients.monitor_liveness(0);
+            let alive = clients.check_liveness(0, true, |_| TIMEOUT_MS);
+            assert_eq!(alive == [0], is_alive, "{reason:?} {has_input} {has_hung_up}");
+        }
+    }
+}

@@ -52,4 +52,16 @@ mod tests {
         let kept = Vec::from_iter(table.iter().map(|(address, _)| address));
         assert_eq!(kept, Vec::from_iter([0].into_iter().chain(745..1000).map(address)));
     }
+
+    #[test]
+    fn a_probe_from_a_known_address_displaces_neither_its_session_nor_another_address() {
+        let address = |number: u8| IpAddr::from([10, 0, 0, number]);
+        let mut table = PlaintextUse::default();
+        for number in 0..=255 {
+            table.add(address(number), true, number.into());
+        }
+        table.add(address(255), false, 1000);
+        let last = LastPlaintextUse { session_ms: Some(255), connection_ms: 1000 };
+        assert_eq!(table.iter().enumerate().last(), Some((255, (address(255), last))));
+    }
 }

@@ -209,4 +209,18 @@ mod tests {
         assert!(kept_bytes <= queue.retained_bytes() + (64 << 10), "{kept_bytes}");
         assert!(queue.unsent().iter().all(|byte| *byte == 1));
     }
+
+    #[test]
+    fn sent_bytes_count_as_retained_until_they_are_discarded_or_compacted() {
+        let mut queue = OutputQueue::default();
+        queue.push(&vec![1; DISCARD_STEP_BYTES + 10]);
+        for (start, retained) in [(100, 100), (DISCARD_STEP_BYTES, 0), (DISCARD_STEP_BYTES + 4, 4)]
+        {
+            queue.start = start;
+            queue.discard_sent();
+            assert_eq!(queue.retained_bytes(), retained);
+        }
+        queue.push(&[2]);
+        assert_eq!((queue.retained_bytes(), queue.unsent()), (0, &[1, 1, 1, 1, 1, 1, 2][..]));
+    }
 }

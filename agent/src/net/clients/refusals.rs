@@ -84,6 +84,7 @@ fn rate_limit_key(cause: Trouble, reason: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::logged;
 
     #[test]
     fn causes_are_told_apart_and_names_are_not() {
@@ -95,5 +96,27 @@ mod tests {
         };
         assert_eq!(key("ann", "expired on 2020"), key("b\"ob", "expired on 2021"));
         assert_ne!(key("ann", "is revoked"), key("ann", "has an unknown issuer"));
+    }
+
+    #[test]
+    fn a_repeated_refusal_is_counted_each_time_but_logged_once() {
+        for (cause, event) in [
+            (Trouble::Sasl, "WARN sasl: client_refused"),
+            (Trouble::LoginRequired, "WARN client: login_required"),
+            (Trouble::Overflow, "WARN net: overflow"),
+            (Trouble::ConnectionLimit, "WARN net: client_refused"),
+            (Trouble::Ahead, "INFO net: client_refused"),
+            (Trouble::Unavailable, "INFO net: client_refused"),
+        ] {
+            let mut refusals = RefusalLog::default();
+            let lines = logged(|| {
+                for number in 1..=3 {
+                    refusals.add(([127, 0, 0, 1], number).into(), cause, format!("try {number}"));
+                }
+            });
+            assert_eq!(lines, [format!("{event} peer=127.0.0.1:1 reason=\"try 1\"")]);
+            let counts = Vec::from_iter(refusals.counts().filter(|(_, count)| *count > 0));
+            assert_eq!(counts, [(cause.description().refusal_label.unwrap(), 3)]);
+        }
     }
 }
