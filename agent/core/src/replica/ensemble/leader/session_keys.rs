@@ -204,8 +204,14 @@ impl Leader {
         let learner = &self.learners[&peer];
         let passwords = &replica.clients.passwords;
         let was_created_there = (session >> 56) as u8 == learner.sid as u8;
-        let is_own = |entry: &SessionEntry| {
-            entry.learner == Some(self.owner(peer)) || entry.is_unclaimed() && was_created_there
+        // The owner of a session may be a connection that has since been closed.
+        let is_own = |entry: &SessionEntry| match self
+            .learners
+            .keys()
+            .find(|peer| entry.learner == Some(self.owner(**peer)))
+        {
+            Some(owner) => self.learners[owner].sid == learner.sid,
+            None => was_created_there && (entry.learner.is_some() || entry.is_unclaimed()),
         };
         learner.keys.is_shared
             || passwords.source != KeySource::Leading
