@@ -142,7 +142,10 @@ fn run_history(options: &history::HistoryOptions) -> ExitCode {
         Some(dir) => Ok(OfflineToolSettings {
             data_dir: dir.clone(),
             log_dir: log_dir_of(&dir).unwrap_or(dir),
-            core: Default::default(),
+            core: zk_core::Config {
+                private_subtrees: has_private_subtrees(config.clone()),
+                ..Default::default()
+            },
             port: None,
             admin_socket: None,
             application_record: None,
@@ -167,12 +170,20 @@ fn run_history(options: &history::HistoryOptions) -> ExitCode {
     }
 }
 
+/// Returns the setting of this host's server. A backup or a copy of a directory does not record it.
+fn has_private_subtrees(config: Option<PathBuf>) -> bool {
+    let settings = load_offline(config.or_else(default_config_file), Vec::new(), false);
+    settings.is_ok_and(|settings| settings.core.private_subtrees)
+}
+
 /// Runs a file tool. If no path is given, the tool uses the configured data directories.
 fn run_tool(tool: FileTool, mut arguments: ToolArguments) -> ExitCode {
     let mut config = arguments.config.take();
     if config.is_none() && arguments.path.is_none() && !arguments.help {
         config = default_config_file();
     }
+
+    arguments.has_private_subtrees = arguments.export && has_private_subtrees(config.clone());
 
     // An export contains all data, regardless of ACLs.
     umask(umask(Mode::S_IRWXO) | Mode::S_IRWXO);
@@ -191,7 +202,6 @@ fn run_tool(tool: FileTool, mut arguments: ToolArguments) -> ExitCode {
             {
                 arguments.log_dir = Some(settings.log_dir.clone());
             }
-            arguments.has_private_subtrees = settings.core.private_subtrees;
             Some(if tool == FileTool::Log { settings.log_dir } else { settings.data_dir })
         }
         Err(refusal) if has_config => return refuse(&refusal.to_string()),
