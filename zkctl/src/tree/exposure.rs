@@ -7,11 +7,11 @@
 use zk_config::names::PRIVATE_SUBTREES;
 use zk_config::open_access::OpenAccess;
 use zk_status::{MemberStatus, ServerStatus};
+use zk_wire::path::is_inside;
 use zk_wire::{Acl, perms};
 
 use crate::base::failure::{Result, exit, refuse};
 use crate::session::client_session::ClientSession;
-use crate::session::context::join;
 use crate::session::four_letter::{FourLetterResponse, ask};
 use crate::tree::listing::acls;
 use crate::tree::pipeline::pipelined;
@@ -37,12 +37,18 @@ impl SubtreeAccess {
         let mut access = OpenAccess::new(is_private);
         if is_private && let Some(options) = conn.options_without_chroot() {
             let session = ClientSession::open(&options)?;
-            visit_ancestors(&session, &join("/", &format!("{chroot}{top}")), &mut access)?;
+            for (ancestor, granted) in ancestor_grants(&session, &chroot, None)? {
+                access.visit(ancestor, granted);
+            }
             session.close()?;
-        } else if is_private {
-            visit_ancestors(conn, top, &mut access)?;
         }
-        Ok(SubtreeAccess { chroot, access })
+        let mut subtree = SubtreeAccess { chroot, access };
+        if is_private {
+            for (ancestor, granted) in ancestor_grants(conn, top, None)? {
+                subtree.visit(ancestor, granted);
+            }
+        }
+        Ok(subtree)
     }
 
     /// Returns the permissions that anyone has on the next znode, whose ACL grants them `granted`.
@@ -54,16 +60,24 @@ impl SubtreeAccess {
     }
 }
 
-/// A missing ancestor will be created with the open ACL, and an unreadable one is private.
-fn visit_ancestors(conn: &ClientSession, path: &str, access: &mut OpenAccess) -> Result<()> {
-    for (end, _) in path.match_indices('/').skip(1) {
-        let granted = current_grant(conn.get_acl(&path[..end]).map(|(acl, _)| acl))?;
-        access.visit(&path[..end], granted.unwrap_or(perms::ALL));
-    }
-    Ok(())
+/// Returns what each ancestor of `path` grants to anyone, unless it also contains the znode
+/// `visited`. A missing ancestor will be created with the open ACL.
+fn ancestor_grants<'p>(
+    conn: &ClientSession,
+    path: &'p str,
+    visited: Option<&str>,
+) -> Result<Vec<(&'p str, i32)>> {
+    let ancestors = path.match_indices('/').map(|(end, _)| &path[..end.max(1)]);
+    let is_new = |ancestor: &&str| visited.is_none_or(|visited| !is_inside(ancestor, visited));
+    let grants = ancestors.filter(|ancestor| *ancestor != path).filter(is_new).map(|ancestor| {
+        let granted = current_grant(conn.get_acl(ancestor).map(|(acl, _)| acl))?;
+        Ok((ancestor, granted.unwrap_or(perms::ALL)))
+    });
+    grants.collect()
 }
 
 /// Returns the permissions that a znode's ACL grants to anyone, or `None` if it does not exist.
+/// An ACL that cannot be read grants none.
 fn current_grant(acl: Result<Vec<Acl>>) -> Result<Option<i32>> {
     match acl {
         Ok(acl) => Ok(Some(Acl::granted_to_anyone(&acl))),
@@ -161,12 +175,21 @@ fn check(
         let may_exist = znode.existing != OnExistingZnode::Refuse;
         may_exist.then(|| to.start_get_acl(&znode.path)).transpose()
     };
+    let mut previous = top.to_owned();
     for started in pipelined(znodes, |_| 0, start) {
         let (PlannedZnode { path, granted, effective, existing }, reply) = started?;
         let current = match reply {
             Some(reply) => current_grant(reply.wait().map(|(acl, _)| acl))?,
             None => None,
         };
+        // Several exports may have been joined or filtered.
+        if is_private {
+            for (ancestor, granted) in ancestor_grants(to, &path, Some(&previous))? {
+                before.visit(ancestor, granted);
+                after.visit(ancestor, granted);
+            }
+        }
+        previous.clone_from(&path);
         let kept = current.filter(|_| existing == OnExistingZnode::Skip);
         let future = after.visit(&path, kept.unwrap_or(granted));
         let present = current.map_or(perms::ALL, |current| before.visit(&path, current));

@@ -90,7 +90,9 @@ fn no_copy_takes_open_znodes_out_of_a_private_subtree() {
         OPEN_COPY,
     );
 
+    let joined = save(&private, "joined", &(exported + &succeeds(&private, "export /vault/app")));
     for line in [
+        &format!("import {joined} --overwrite"),
         "cp /orders /whole",
         "cp /orders/db /vault/new/db",
         "cp /app /vault/app --skip",
