@@ -30,6 +30,7 @@ pub fn add(dir: &Path) -> Result<()> {
 pub fn check_is_first_import(data_dir: &Path, paths: &DataPaths) -> Result<()> {
     let guard = paths.zookeeper_data.join(ZOOKEEPER_GUARD);
     if StoredDataFormat::of(DirectoryRole::Data, data_dir) != StoredDataFormat::ZooKeeper
+        || StoredDataFormat::of(DirectoryRole::Log, &paths.log_dir) == StoredDataFormat::ZkAgent
         || !exists(&guard)?
         || exists(&guard.join(GUARD_PAUSED_FILE))?
     {

@@ -372,7 +372,7 @@ fn zookeeper_files_warning(dir: &DataDir) -> Option<String> {
     if newest > imported {
         return Some(format!(
             "{zookeeper_dir} contains ZooKeeper files that are not part of this state and are \
-             ignored; to start from them, move {agent_dir} away"
+             ignored; to start from them, move {agent_dir} away and remove {ZOOKEEPER_GUARD}"
         ));
     }
     let imported = imported?;
