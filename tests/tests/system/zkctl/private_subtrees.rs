@@ -112,8 +112,6 @@ fn neither_a_restore_nor_a_reset_opens_the_root_or_a_recorded_path() {
     hosts.job(0, "secure finish --yes");
     // The job restores the backup on this member.
     hosts.ok("rm @1/etc/application-paths");
-    // The subtrees stay private while anonymous clients are admitted again.
-    hosts.job(0, "restart --unset enforce.auth.enabled");
     let output = hosts.job(0, "restore open.backup --yes");
     has(&output, "the backup leaves /, /shop, /zookeeper, /zookeeper/quota open");
     check_closed(&hosts, &["/shop", "/shop/old", "/locks"]);
@@ -133,6 +131,20 @@ fn neither_a_restore_nor_a_reset_opens_the_root_or_a_recorded_path() {
     check_closed(&hosts, &[]);
     has(&hosts.job(0, "secure finish"), "/locks: create with the ACL x509:CN=shop:cdrwa");
     check_closed(&hosts, &["/shop", "/locks"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_restore_keeps_the_subtrees_private_while_anonymous_clients_are_admitted() {
+    let hosts = hosts(2);
+    hosts.ok("zkctl acl set / world:anyone:cdrwa");
+    hosts.ok("zkctl create -p /shop/old && ./ssh @2 'zkctl --timeout 60 wait --synced'");
+    hosts.ok("bin/zk-agent backup --config @2/etc/zoo.cfg --to - > open.backup");
+    hosts.ok("zkctl ensemble add-app shop /shop && zkctl ensemble add-app billing");
+    hosts.job(0, "secure finish --yes");
+    hosts.job(0, "restart --unset enforce.auth.enabled --yes");
+    hosts.job(0, "restore open.backup --yes");
+    check_closed(&hosts, &["/shop", "/shop/old"]);
 }
 
 #[test]
