@@ -138,6 +138,20 @@ impl LogArchive {
         for member in final_logs {
             self.add(member);
         }
+        // If a snapshot has replaced every zk-agent log that showed the end of an epoch, only
+        // ZooKeeper's logs show it. They may have gaps, so the longest one counts.
+        let mut zookeeper_ends = BTreeMap::new();
+        for member in final_logs.iter().filter(|member| member.has_zookeeper_files) {
+            for (previous, current) in member.log.keys().zip(member.log.keys().skip(1)) {
+                if epoch(*previous) < epoch(*current) && *current as u32 == 1 {
+                    let end = zookeeper_ends.entry(epoch(*previous)).or_insert(*previous);
+                    *end = (*end).max(*previous);
+                }
+            }
+        }
+        for (epoch, end) in zookeeper_ends {
+            self.epoch_ends.entry(epoch).or_insert(end);
+        }
         let ends = &self.epoch_ends;
         let is_uncommitted = |zxid: &i64| ends.get(&epoch(*zxid)).is_some_and(|end| zxid > end);
         for member in final_logs.iter().filter(|member| !member.has_zookeeper_files) {
@@ -341,5 +355,23 @@ mod tests {
             anomalies.iter().any(|anomaly| anomaly.rule == ConsistencyRule::Durable),
             "{anomalies:?}"
         );
+    }
+
+    #[test]
+    fn zookeepers_log_ends_an_epoch_whose_leader_later_received_a_snapshot() {
+        let member = |zxids: &[i64], base, has_zookeeper_files| MemberLog {
+            log: zxids.iter().map(|zxid| (*zxid, Vec::new())).collect(),
+            base,
+            has_zookeeper_files,
+        };
+        let committed = [0x1_0000_0001, 0x1_0000_0002, 0x2_0000_0001, 0x2_0000_0002];
+        let mut archive = LogArchive::default();
+        archive.add(&member(&[committed[0], committed[1], 0x1_0000_0003], Some(0), false));
+        let log = archive.finish(&[
+            member(&committed, None, true),
+            member(&[committed[0], committed[2], committed[3]], None, true),
+            member(&committed[3..], Some(committed[2]), false),
+        ]);
+        assert_eq!(Vec::from_iter(log.into_keys()), committed);
     }
 }
