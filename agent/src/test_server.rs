@@ -37,7 +37,8 @@ impl TestHost {
         self.0.path().join(name)
     }
 
-    /// Writes the configuration file, and loads it. An `@` in `lines` stands for the directory.
+    /// Writes the configuration file, and loads it. Each `@` in `lines` is replaced by the host's
+    /// directory.
     pub fn configure(&self, lines: &str) -> (SettingsSource, ServerSettings) {
         let text = format!(
             "dataDir=@/data\nforceSync=no\nclientPortAddress=127.0.0.1\nclientPort=0\n\

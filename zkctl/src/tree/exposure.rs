@@ -92,7 +92,7 @@ pub struct PlannedZnode {
     path: String,
     /// The permissions that the new ACL grants to anyone.
     granted: i32,
-    /// Those of them that anyone really had on the original.
+    /// The effective `world:anyone` permissions of the source znode.
     effective: i32,
     existing: OnExistingZnode,
 }

@@ -425,8 +425,8 @@ fn responses_share_their_memory_and_stay_failed_after_exceeding_it() {
     assert_eq!(second.check_size().unwrap_err().status, 503);
 }
 
-/// Goal: the diagnostic pages reveal a deleted path, a client or a login only to those who may list
-/// clients or see logins, and an existing path only to those who could find it.
+/// Goal: the diagnostic pages show deleted paths, clients and logins only to callers with permission
+/// to see them, and show an existing path only to callers whose ACL permissions would reveal it.
 #[test]
 fn diagnostics_name_only_the_paths_and_clients_that_the_caller_may_see() {
     let port = AdminPort::new(Root::Grants(perms::ALL, "x509", "CN=admin"));
