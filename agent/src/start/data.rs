@@ -21,6 +21,7 @@ use crate::disk::recovery::load::{
     LoadSummary, has_unsaved_import, load, save_import, without_data,
 };
 use crate::disk::recovery::lost_files;
+use crate::disk::recovery::recover::has_imported_files;
 use crate::disk::{DataDir, DiskError, DiskService, EXIT_REFUSED, RecoveredLogState};
 use crate::log_events::REPAIR_BEGUN;
 use crate::settings::ServerSettings;
@@ -53,7 +54,7 @@ pub fn recover(
     let wall_ms = clock::now().wall_ms;
     let pause = || std::thread::sleep(LOCK_PAUSE);
     let paths = DataPaths::new(&settings.data_dir, log_dir);
-    guard::check_is_first_import(&settings.data_dir, &paths)?;
+    guard::check_no_files_lost(&paths, settings.has_other_voter())?;
     let prepare = |paths: &DataPaths| lost_files::recreate(paths, &config);
     let opened =
         DataDir::open_waiting(&settings.data_dir, log_dir, server_id, wall_ms, prepare, pause);
@@ -79,8 +80,8 @@ pub fn recover(
         return recover(settings, wake);
     };
 
-    // An import is repeated until it has a snapshot, so an interrupted startup cannot skip this.
-    if has_unsaved_import(&dir, &recovered, &loaded) {
+    // Every startup does this, because an import may have been interrupted or made by 0.4.0.
+    if has_unsaved_import(&dir, &recovered, &loaded) || has_imported_files(&dir) {
         guard_imported_files(&dir);
     }
 
@@ -130,7 +131,8 @@ pub fn recover(
 /// Keeps ZooKeeper from starting on the imported files. They may be read-only, such as a mounted
 /// backup, so a failure does not prevent startup.
 fn guard_imported_files(dir: &DataDir) {
-    for imported in BTreeSet::from([&dir.paths().zookeeper_data, &dir.paths().zookeeper_logs]) {
+    let directories = BTreeSet::from([&dir.paths().zookeeper_data, &dir.paths().zookeeper_logs]);
+    for imported in directories.into_iter().filter(|directory| directory.exists()) {
         if let Err(error) = guard::add(imported) {
             log::warn!("start: guard_failed reason=\"{error}\"");
         }
@@ -291,7 +293,7 @@ mod tests {
             identity.save(&dir.paths().identity_path()).unwrap();
             drop(dir);
 
-            let ensemble = member.clone().filter(|_| is_member);
+            let ensemble = if is_member { member.clone() } else { None };
             let config =
                 Config { ensemble, may_use_session_key, startup_secret: 9, ..Config::default() };
             let mut state = state_with(&config, &[]);

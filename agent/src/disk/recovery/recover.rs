@@ -359,14 +359,25 @@ fn load_initial_state(
     Ok(state)
 }
 
-/// Returns a warning if unused ZooKeeper files are present. After a migration, jobs that back up or
-/// remove ZooKeeper's directory no longer affect the live data.
-fn zookeeper_files_warning(dir: &DataDir) -> Option<String> {
+/// Returns the highest zxid in the names of ZooKeeper's files, and the last one that was imported.
+fn zookeeper_zxids(dir: &DataDir) -> (Option<Zxid>, Option<Zxid>) {
     let newest = [&dir.paths().zookeeper_data, &dir.paths().zookeeper_logs]
         .into_iter()
         .filter_map(|path| ZooKeeperFiles::list(path).ok()?.highest_zxid())
         .max();
-    let imported = dir.identity().imported_zxid.or(dir.identity().ended_import);
+    (newest, dir.identity().imported_zxid.or(dir.identity().ended_import))
+}
+
+/// Returns whether the imported files are still there, and ZooKeeper has added none since.
+pub fn has_imported_files(dir: &DataDir) -> bool {
+    let (newest, imported) = zookeeper_zxids(dir);
+    newest.is_some() && newest <= imported
+}
+
+/// Returns a warning if unused ZooKeeper files are present. After a migration, jobs that back up or
+/// remove ZooKeeper's directory no longer affect the live data.
+fn zookeeper_files_warning(dir: &DataDir) -> Option<String> {
+    let (newest, imported) = zookeeper_zxids(dir);
     let zookeeper_dir = dir.paths().zookeeper_data.display();
     let agent_dir = dir.data().display();
     if newest > imported {

@@ -72,6 +72,11 @@ impl Host {
         self.starter(&format!("{} --config agent.cfg", agent_binary().display()))
     }
 
+    fn start_in_place(&self) -> TestProcess {
+        let mut command = process::command(agent_binary());
+        TestProcess::spawn(command.arg("--config").arg(self.path("zoo.cfg")), &self.path("log"))
+    }
+
     fn migrate(&self, words: &[&str]) -> Output {
         let mut command = Command::new(binary());
         isolate(&mut command).args(["-o", "plain", "migrate"]).args(words);
@@ -218,32 +223,42 @@ fn an_import_that_was_interrupted_still_guards_zookeepers_files() {
     assert!(dir.identity().imported_zxid.is_some() && !host.is_zookeeper_guarded());
     drop(dir);
 
-    let mut command = process::command(agent_binary());
-    command.arg("--config").arg(host.path("zoo.cfg"));
-    let _agent = TestProcess::spawn(&mut command, &host.path("log"));
+    let _agent = host.start_in_place();
     wait::until("the server serves", || host.has("/before"));
     assert!(host.is_zookeeper_guarded());
 }
 
 #[test]
+fn a_start_adds_a_missing_guard_unless_zookeeper_has_written_since_the_import() {
+    let host = Host::new();
+    let start_without_guard = || {
+        let _ = fs::remove_dir_all(host.path("zookeeper/version-2").join(ZOOKEEPER_GUARD));
+        let _agent = host.start_in_place();
+        wait::until("the server serves", || host.has("/before"));
+    };
+    start_without_guard();
+    start_without_guard();
+    assert!(host.is_zookeeper_guarded());
+    host.write("zookeeper/version-2/log.100000001", "");
+    start_without_guard();
+    assert!(!host.is_zookeeper_guarded());
+}
+
+#[test]
 fn a_server_that_has_lost_its_files_does_not_import_the_outdated_ones_again() {
     let host = Host::new();
-    let start = || {
-        let mut command = process::command(agent_binary());
-        TestProcess::spawn(command.arg("--config").arg(host.path("zoo.cfg")), &host.path("log"))
-    };
-    let agent = start();
+    let agent = host.start_in_place();
     wait::until("the server serves", || host.has("/before"));
     drop(agent);
     fs::remove_dir_all(host.path("zookeeper/zk-agent")).unwrap();
     for _ in 0..2 {
-        let mut refused = start();
+        let mut refused = host.start_in_place();
         assert_eq!(refused.wait_exit().code(), Some(78));
-        assert!(refused.output().contains("lack every write since"), "{}", refused.output());
+        assert!(refused.output().contains("lacks every write since"), "{}", refused.output());
     }
 
     fs::remove_dir_all(host.path("zookeeper/version-2").join(ZOOKEEPER_GUARD)).unwrap();
-    let _agent = start();
+    let _agent = host.start_in_place();
     wait::until("the server serves", || host.has("/before"));
 }
 
