@@ -28,7 +28,7 @@ use super::rollback_warnings;
 use super::service::ServerService;
 use super::session_passwords;
 use super::steps::{self, print_progress};
-use super::switch::ServerSwitch;
+use super::switch::{ServerSwitch, SwitchOutcome};
 use super::systemd_units::SystemdUnit;
 use super::undo::UndoStack;
 use crate::base::duration::whole_seconds;
@@ -141,7 +141,10 @@ pub fn run(ctx: &CommandContext, args: &InPlaceArgs) -> Result<()> {
             switch.run(ctx, |_| Ok(()), |undo| transfer(ctx, args, &member, undo), || baseline)
         }
     };
-    let caught_up = switched.and_then(|()| wait_caught_up(ctx, args, &member));
+    let caught_up = switched.and_then(|outcome| match outcome {
+        SwitchOutcome::Serving => wait_caught_up(ctx, args, &member),
+        SwitchOutcome::AwaitsQuorum => Ok(()),
+    });
     caught_up.map_err(|failure| CommandFailure::failed(failure.message))?;
     if member.target == ServerProgram::ZkAgent {
         steps::back_up(ctx, &args.config, &member.old.data_dir, false);
@@ -470,10 +473,6 @@ fn transfer(
 
 fn wait_caught_up(ctx: &CommandContext, args: &InPlaceArgs, member: &LocalMember) -> Result<()> {
     let local_address = &member.addresses[0];
-    // The switch has accepted a first member of a stopped ensemble, which has no leader to follow.
-    if args.force && srvr(local_address).is_none() {
-        return Ok(());
-    }
     // The member has caught up once it reaches the highest zxid that any member had when it started
     // serving.
     let zxids = member.addresses.iter().filter_map(|address| srvr(address)?.zxid);

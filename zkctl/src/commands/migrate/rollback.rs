@@ -41,10 +41,11 @@ pub fn run(ctx: &mut CommandContext, args: &BackToZookeeperArgs) -> Result<()> {
             return Ok(());
         }
         confirm(common, "start ZooKeeper?")?;
-        return switch.resume(ctx, || {
+        switch.resume(ctx, || {
             let config = ZooKeeperConfig::plan(&agent, &zookeeper, None)?;
             Ok(agent.baseline_of_settings(ctx, &zookeeper.conf, config.required))
-        });
+        })?;
+        return Ok(());
     }
 
     switch.check_is_behind(ctx).and_then(|()| switch.check_units()).map_err(unchanged)?;
@@ -97,7 +98,8 @@ pub fn run(ctx: &mut CommandContext, args: &BackToZookeeperArgs) -> Result<()> {
     let install = |undo: &mut UndoStack| {
         steps::install_export(ctx, export, &zookeeper.data_dir, &zookeeper.log_dir, undo)
     };
-    switch.run(ctx, configure, install, || baseline)
+    switch.run(ctx, configure, install, || baseline)?;
+    Ok(())
 }
 
 /// Fails unless the member is serving. Otherwise it may have missed a change of the membership,

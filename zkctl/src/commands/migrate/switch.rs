@@ -24,6 +24,14 @@ use crate::session::four_letter::connect;
 /// How long to wait by default for the old server to stop, and for the new one to start serving.
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// The state in which a switch has left the new server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SwitchOutcome {
+    Serving,
+    /// The server is one of the first members of a stopped ensemble.
+    AwaitsQuorum,
+}
+
 /// A switch from the server `old` to the server `new` on this host.
 pub struct ServerSwitch<'a> {
     pub old: ServerService,
@@ -106,7 +114,7 @@ impl<'a> ServerSwitch<'a> {
         configure: impl FnOnce(&mut UndoStack) -> Result<()>,
         transfer: impl FnOnce(&mut UndoStack) -> Result<Option<Zxid>>,
         baseline: impl FnOnce() -> AccessBaseline,
-    ) -> Result<()> {
+    ) -> Result<SwitchOutcome> {
         let before = self.server.srvr(ctx);
         let mut undo = UndoStack::default();
         let prepared = self
@@ -122,7 +130,9 @@ impl<'a> ServerSwitch<'a> {
         match self.start_new(ctx, Some(&baseline()), before.is_some()) {
             Ok(after) => {
                 self.guard(&self.old).set(GuardState::Outdated)?;
-                after.map_or(Ok(()), |after| check_no_data_lost(before.as_ref(), zxid, &after))
+                let Some(after) = after else { return Ok(SwitchOutcome::AwaitsQuorum) };
+                check_no_data_lost(before.as_ref(), zxid, &after)?;
+                Ok(SwitchOutcome::Serving)
             }
             Err(failure) => Err(self.after_failed_start(ctx, failure, undo)),
         }
@@ -136,7 +146,7 @@ impl<'a> ServerSwitch<'a> {
         &self,
         ctx: &CommandContext,
         baseline: impl FnOnce() -> Result<AccessBaseline>,
-    ) -> Result<()> {
+    ) -> Result<SwitchOutcome> {
         let old_guard = self.guard(&self.old);
         let baseline = (old_guard.state() == GuardState::Paused).then(baseline).transpose()?;
         if old_guard.state() == GuardState::Open {
@@ -151,14 +161,16 @@ impl<'a> ServerSwitch<'a> {
             }
         }
         self.hand_over(&mut UndoStack::default())?;
-        if self.server.srvr(ctx).is_some_and(|status| status.program == self.new.program) {
+        let mut status = self.server.srvr(ctx).filter(|status| status.program == self.new.program);
+        if status.is_some() {
             print_progress(ctx, &format!("{} is already serving", self.new.program.name()));
             self.check_access(baseline.as_ref())?;
         } else {
             self.new.check_is_known("--start")?;
-            self.start_new(ctx, baseline.as_ref(), false)?;
+            status = self.start_new(ctx, baseline.as_ref(), false)?;
         }
-        old_guard.set(GuardState::Outdated)
+        old_guard.set(GuardState::Outdated)?;
+        Ok(if status.is_some() { SwitchOutcome::Serving } else { SwitchOutcome::AwaitsQuorum })
     }
 
     /// Guards the old server on a host where the new one has taken over without a guard.
