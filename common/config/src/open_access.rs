@@ -29,6 +29,12 @@ impl OpenAccess {
         }
         effective
     }
+
+    /// Visits the next znode, and returns its permissions only if they are fewer than `granted`.
+    /// This is the field `anyone` of an export.
+    pub fn visit_restricted(&mut self, path: &str, granted: i32) -> Option<i32> {
+        Some(self.visit(path, granted)).filter(|effective| *effective != granted)
+    }
 }
 
 #[cfg(test)]

@@ -129,8 +129,7 @@ fn export_lines(
         let mut node = node?;
         let path = absolute_path(root, &node.relative);
         let granted = Acl::granted_to_anyone(&node.acl);
-        let effective = access.as_mut().map(|access| access.visit(&path, granted));
-        node.anyone = effective.filter(|effective| *effective != granted);
+        node.anyone = access.as_mut().and_then(|access| access.visit_restricted(&path, granted));
         if hidden.is_none() && acl_text::has_masked_digest(&node.acl) {
             hidden = check_acl(&path, &node.acl).err();
         }

@@ -52,10 +52,15 @@ impl SubtreeAccess {
     }
 
     /// Returns the permissions that anyone has on the next znode, whose ACL grants them `granted`.
-    pub fn visit(&mut self, path: &str, granted: i32) -> i32 {
+    fn visit(&mut self, path: &str, granted: i32) -> i32 {
+        self.visit_restricted(path, granted).unwrap_or(granted)
+    }
+
+    /// Visits the next znode, as [`OpenAccess::visit_restricted`] does.
+    pub fn visit_restricted(&mut self, path: &str, granted: i32) -> Option<i32> {
         match (self.chroot.as_str(), path) {
-            ("", full) | (full, "/") => self.access.visit(full, granted),
-            (chroot, _) => self.access.visit(&format!("{chroot}{path}"), granted),
+            ("", full) | (full, "/") => self.access.visit_restricted(full, granted),
+            (chroot, _) => self.access.visit_restricted(&format!("{chroot}{path}"), granted),
         }
     }
 }
@@ -190,7 +195,7 @@ fn check(
             }
         }
         previous.clone_from(&path);
-        let kept = current.filter(|_| existing == OnExistingZnode::Skip);
+        let kept = if existing == OnExistingZnode::Skip { current } else { None };
         let future = after.visit(&path, kept.unwrap_or(granted));
         let present = current.map_or(perms::ALL, |current| before.visit(&path, current));
 

@@ -84,9 +84,7 @@ fn write_znode(
     let entries = tree.acls.list(tree.node(number).acl);
     let mut acl = object! { "acl": Json::list(entries.iter().map(format_entry)) };
     let path = tree.path(number);
-    let granted = Acl::granted_to_anyone(entries);
-    let effective = access.visit(&path, granted);
-    if effective != granted {
+    if let Some(effective) = access.visit_restricted(&path, Acl::granted_to_anyone(entries)) {
         acl = acl.and(object! { "anyone": perms::letters(effective) });
     }
 
