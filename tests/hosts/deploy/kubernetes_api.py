@@ -145,6 +145,8 @@ class Helm3Tests(unittest.TestCase):
             values = "zk-agent.fullnameOverride=ignored"
             manifests = self.helm("template", "zk", self.parent, "--skip-tests", "--set", values)
             self.kubectl("apply", "--server-side", "--filename=-", stdin=manifests)
+            # Argo CD deletes the hook jobs, as their annotations ask it to.
+            self.kubectl("delete", "jobs", "--all")
             self.assertEqual(self.names("statefulsets"), ["zk"])
 
         self.use_previous_chart()
