@@ -7,6 +7,7 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,6 +34,10 @@ use crate::worker::{WakeFn, WorkerTask, WorkerThread};
 pub const DISK_FULL_RETRY: Duration = Duration::from_secs(1);
 pub(super) const DIRECTORY_REMOVED: &str =
     "the log directory was removed; recreate it so that the server can save its state there";
+/// The tree is taken to have grown by `1 / GROWTH_PART` of the log since the newest snapshot, and by
+/// at least `GROWTH_BYTES_MIN`.
+const GROWTH_PART: u64 = 8;
+const GROWTH_BYTES_MIN: u64 = 4 << 20;
 
 /// A segment that is durable under its final name but has no records yet.
 #[derive(Debug)]
@@ -57,9 +62,21 @@ pub struct LogSpaceAllowance {
     /// Whether to report a full disk rather than use the snapshot reserve. This is set if the
     /// settings prevent purging, and correcting them may free nothing without a new snapshot.
     pub stops_at_reserve: bool,
+    /// The smallest size that the next snapshot can have, if it needs space on the log's volume and
+    /// would release the log.
+    pub snapshot_bytes_min: Option<u64>,
     /// The space that the log may use only at the rate of one small segment for each snapshot.
     pub rationed_bytes: u64,
     pub newest_snapshot: Zxid,
+}
+
+impl LogSpaceAllowance {
+    /// Returns the likely size of a snapshot after `log_bytes` of log, if it frees more than that.
+    fn snapshot_space(&self, log_bytes: u64) -> Option<Range<u64>> {
+        let start = self.snapshot_bytes_min?;
+        let end = start + (log_bytes / GROWTH_PART).clamp(GROWTH_BYTES_MIN, SEGMENT_BYTES_MAX);
+        (log_bytes > end).then_some(start..end)
+    }
 }
 
 impl Default for LogSpaceAllowance {
@@ -71,6 +88,7 @@ impl Default for LogSpaceAllowance {
             segment_bytes_max: SEGMENT_BYTES_MAX,
             snapshot_reserve_bytes: 0,
             stops_at_reserve: false,
+            snapshot_bytes_min: None,
             rationed_bytes: 0,
             newest_snapshot: Zxid::ZERO,
         }
@@ -459,6 +477,15 @@ impl SegmentAllocatorTask {
         self.lacks_space(size + self.allowed.snapshot_reserve_bytes)
     }
 
+    /// Returns whether a segment would take the last space for a snapshot. This is measured here,
+    /// because queued transactions can use up new space before the next purge has seen it.
+    fn would_displace_snapshot(&self, size: u64) -> bool {
+        let newest = Some(self.allowed.newest_snapshot);
+        let unsaved = self.segments.iter().filter(|segment| segment.after >= newest);
+        let needed = self.allowed.snapshot_space(unsaved.map(|segment| segment.size).sum());
+        needed.is_some_and(|it| self.lacks_space(size + it.end) && !self.lacks_space(it.start))
+    }
+
     fn lacks_space(&self, bytes: u64) -> bool {
         space(&self.segment_dir.dir).is_ok_and(|(free, total)| total > 0 && free < bytes)
     }
@@ -475,6 +502,7 @@ impl SegmentAllocatorTask {
         let has_ration = size <= smallest && !is_spent;
         let created = if (stops_at_reserve && self.would_take_reserve(size))
             || (needs_ration && !has_ration)
+            || self.would_displace_snapshot(size)
         {
             Err(io::Error::from_raw_os_error(libc::ENOSPC))
         } else {
@@ -732,6 +760,22 @@ mod tests {
         allocator.take(2, 1 << 20).unwrap();
         assert_eq!(SegmentFile::open(&backup).unwrap().unwrap().header, used.header);
         assert!(!spare.exists());
+    }
+
+    #[test]
+    fn space_is_kept_only_for_a_snapshot_that_is_smaller_than_the_log() {
+        for (snapshot_mib, log_mib, expected_mib) in [
+            (None, 100, None),
+            (Some(2), 6, None),
+            (Some(2), 7, Some(2..6)),
+            (Some(2), 80, Some(2..12)),
+            (Some(500), 8000, Some(500..564)),
+        ] {
+            let snapshot_bytes_min = snapshot_mib.map(|mib: u64| mib << 20);
+            let allowance = LogSpaceAllowance { snapshot_bytes_min, ..Default::default() };
+            let space = allowance.snapshot_space(log_mib << 20);
+            assert_eq!(space.map(|it| it.start >> 20..it.end >> 20), expected_mib, "{log_mib}");
+        }
     }
 
     #[test]

@@ -60,6 +60,8 @@ pub struct RetentionPolicy {
     peak_bytes: u64,
     /// How much the running snapshot may still grow before spares have to give way.
     snapshot_headroom_bytes: u64,
+    /// The size that the latest snapshot reached, even if it then failed.
+    attempted_bytes: u64,
 }
 
 /// The assumption that a purge makes about free disk space.
@@ -125,6 +127,7 @@ impl RetentionPolicy {
             inventory: FileInventory::default(),
             peak_bytes: 0,
             snapshot_headroom_bytes: 0,
+            attempted_bytes: 0,
         }
     }
 
@@ -214,6 +217,9 @@ impl RetentionPolicy {
         } else {
             budget.is_retention_unreachable().then(|| UNREACHABLE_RETENTION.to_owned())
         };
+        // With any other retention, one snapshot does not release the log.
+        let competes_with_log =
+            self.snapshots == SnapshotRetention::Default && budget.data_volume.is_none();
         Ok(PurgeOutcome {
             log: LogSpaceAllowance {
                 through,
@@ -223,6 +229,8 @@ impl RetentionPolicy {
                 snapshot_reserve_bytes: budget.snapshot_reserve_bytes(),
                 stops_at_reserve: (!purges && current.states.len() <= 1)
                     || budget.protects_last_snapshot(),
+                snapshot_bytes_min: competes_with_log
+                    .then_some(budget.snapshot_bytes.max(self.attempted_bytes)),
                 rationed_bytes: 0,
                 newest_snapshot: newest,
             },
@@ -262,10 +270,12 @@ impl RetentionPolicy {
         let below_peak_bytes = self.measure_files().map_or(0, |bytes| self.peak_bytes - bytes);
         let budget = self.budget(FreeSpaceAssumption::Reported);
         self.snapshot_headroom_bytes = budget.snapshot_headroom_bytes(below_peak_bytes);
+        self.attempted_bytes = 0;
     }
 
     /// Removes the spares that have to give way before the running snapshot grows by `bytes`.
     pub fn make_space_for_snapshot(&mut self, bytes: u64) {
+        self.attempted_bytes += bytes;
         if bytes > self.snapshot_headroom_bytes {
             let missing_bytes = bytes - self.snapshot_headroom_bytes;
             // The snapshot may fit anyway, and the log reports a spare that cannot be removed.
