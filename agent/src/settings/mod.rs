@@ -208,12 +208,6 @@ pub struct ThrottleSettings {
 }
 
 impl ServerSettings {
-    /// Returns whether another server could supply the data if this one has none.
-    pub fn has_other_voter(&self) -> bool {
-        let ensemble = self.core.ensemble.as_ref();
-        ensemble.is_some_and(|it| it.members.voters().any(|sid| sid != it.me))
-    }
-
     /// Returns the source for reloads, which may skip only the options that startup skipped.
     pub fn source_for_reloads(&self, mut source: SettingsSource) -> SettingsSource {
         // Essential options stay marked as shared. They are never skipped anyway, and a shared

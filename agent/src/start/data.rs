@@ -54,7 +54,7 @@ pub fn recover(
     let wall_ms = clock::now().wall_ms;
     let pause = || std::thread::sleep(LOCK_PAUSE);
     let paths = DataPaths::new(&settings.data_dir, log_dir);
-    guard::check_no_files_lost(&paths, settings.has_other_voter())?;
+    guard::check_is_first_import(&settings.data_dir, &paths)?;
     let prepare = |paths: &DataPaths| lost_files::recreate(paths, &config);
     let opened =
         DataDir::open_waiting(&settings.data_dir, log_dir, server_id, wall_ms, prepare, pause);

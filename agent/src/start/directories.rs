@@ -45,10 +45,12 @@ pub(super) fn check(settings: &ServerSettings) -> Result<(), ServerError> {
 /// Fails if a server without other voters would start empty while its service's state directory
 /// contains transactions. A user's own default directory only holds the data of experiments.
 pub(super) fn check_no_data_left_behind(settings: &ServerSettings) -> Result<(), ServerError> {
+    let ensemble = settings.core.ensemble.as_ref();
+    let has_other_voter = ensemble.is_some_and(|it| it.members.voters().any(|sid| sid != it.me));
     let is_new =
         [AGENT_DIR, ZOOKEEPER_DIR].iter().all(|name| !settings.data_dir.join(name).exists());
     if is_new
-        && !settings.has_other_voter()
+        && !has_other_voter
         && let Some(old) = service_state_dir()
         && let Ok(Some(LogExtentRecord { zxid, .. })) = LogExtentRecord::load(&old.join(AGENT_DIR))
         && zxid.0 > 0

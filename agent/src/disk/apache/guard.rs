@@ -26,17 +26,10 @@ pub fn add(dir: &Path) -> Result<()> {
     write(&guard.join(GUARD_NOTE_FILE), |file| file.write_all(note.as_bytes()))
 }
 
-/// Fails if a guard shows that zk-agent's own files are gone, and the server would serve the
-/// guarded files or an empty tree instead.
-pub fn check_no_files_lost(paths: &DataPaths, has_other_voter: bool) -> Result<()> {
+/// Fails if zk-agent's own files are gone, and it would import the guarded files a second time.
+pub fn check_is_first_import(data_dir: &Path, paths: &DataPaths) -> Result<()> {
     let guard = paths.zookeeper_data.join(ZOOKEEPER_GUARD);
-    let is_safe = match StoredDataFormat::of(DirectoryRole::Data, &paths.data_dir) {
-        StoredDataFormat::ZkAgent => true,
-        StoredDataFormat::ZooKeeper => false,
-        // An empty member fetches its data from the leader.
-        StoredDataFormat::None => has_other_voter,
-    };
-    if is_safe
+    if StoredDataFormat::of(DirectoryRole::Data, data_dir) != StoredDataFormat::ZooKeeper
         || StoredDataFormat::of(DirectoryRole::Log, &paths.log_dir) == StoredDataFormat::ZkAgent
         || !exists(&guard)?
         || exists(&guard.join(GUARD_PAUSED_FILE))?
@@ -45,13 +38,14 @@ pub fn check_no_files_lost(paths: &DataPaths, has_other_voter: bool) -> Result<(
     }
     Err(DiskError::Refused {
         detail: format!(
-            "{} is missing or empty, and {} lacks every write since zk-agent imported it",
+            "{} is missing or empty, and the files in {} lack every write since zk-agent imported \
+             them",
             paths.data.display(),
             paths.zookeeper_data.display()
         ),
         remedy: format!(
             "restore a backup, or run `zk-agent set-aside` so that a member fetches its data from \
-             the leader. To accept the loss, remove {}",
+             the leader. To accept the outdated files, remove {}",
             guard.display()
         ),
     })
@@ -72,18 +66,5 @@ mod tests {
         fs::write(&note, "earlier").unwrap();
         add(dir.path()).unwrap();
         assert_eq!(fs::read_to_string(&note).unwrap(), "earlier");
-    }
-
-    #[test]
-    fn only_a_member_may_start_with_nothing_but_a_guard() {
-        let dir = tempfile::tempdir().unwrap();
-        let paths = DataPaths::new(dir.path(), None);
-        fs::create_dir(&paths.zookeeper_data).unwrap();
-        assert!(check_no_files_lost(&paths, false).is_ok());
-        add(&paths.zookeeper_data).unwrap();
-        assert!(check_no_files_lost(&paths, false).is_err());
-        assert!(check_no_files_lost(&paths, true).is_ok());
-        fs::write(paths.zookeeper_data.join("snapshot.0"), "").unwrap();
-        assert!(check_no_files_lost(&paths, true).is_err());
     }
 }

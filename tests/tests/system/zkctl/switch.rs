@@ -254,7 +254,7 @@ fn a_server_that_has_lost_its_files_does_not_import_the_outdated_ones_again() {
     for _ in 0..2 {
         let mut refused = host.start_in_place();
         assert_eq!(refused.wait_exit().code(), Some(78));
-        assert!(refused.output().contains("lacks every write since"), "{}", refused.output());
+        assert!(refused.output().contains("lack every write since"), "{}", refused.output());
     }
 
     fs::remove_dir_all(host.path("zookeeper/version-2").join(ZOOKEEPER_GUARD)).unwrap();
