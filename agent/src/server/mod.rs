@@ -145,7 +145,7 @@ impl RunningServer {
         self.poll(events)?;
         self.take_disk_reports();
         self.take_reloaded();
-        self.disk.purge_if_due(self.now.mono_ms);
+        self.disk.purge_if_due(self.core.replica.tree().weight(), self.now.mono_ms);
 
         self.serve_peers();
         self.end_withdrawn_sessions();

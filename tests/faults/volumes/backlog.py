@@ -18,8 +18,8 @@ from other_program import RECOVERY_S, WRITE_BYTES
 from scenario import SUPPORTED_MIB, wait_for_writes
 
 SETTINGS = Settings({"initLimit": "10", "syncLimit": "5"})
-# These writes make a snapshot larger than the smallest segment.
-TREE_WRITES = 4
+# The follower has no snapshot yet from which it could tell the size of this tree.
+TREE_WRITES = 24
 MISSED_WRITES = 100
 
 

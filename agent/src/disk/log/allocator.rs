@@ -7,7 +7,6 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,10 +33,6 @@ use crate::worker::{WakeFn, WorkerTask, WorkerThread};
 pub const DISK_FULL_RETRY: Duration = Duration::from_secs(1);
 pub(super) const DIRECTORY_REMOVED: &str =
     "the log directory was removed; recreate it so that the server can save its state there";
-/// The tree is taken to have grown by `1 / GROWTH_PART` of the log since the newest snapshot, and by
-/// at least `GROWTH_BYTES_MIN`.
-const GROWTH_PART: u64 = 8;
-const GROWTH_BYTES_MIN: u64 = 4 << 20;
 
 /// A segment that is durable under its final name but has no records yet.
 #[derive(Debug)]
@@ -45,6 +40,22 @@ pub struct EmptySegment {
     pub path: PathBuf,
     pub file: LogFile,
     pub header: SegmentHeader,
+}
+
+/// The range in which the size of a future snapshot is expected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SnapshotSize {
+    pub min_bytes: u64,
+    pub max_bytes: u64,
+}
+
+impl SnapshotSize {
+    /// Returns whether the snapshot may fit only without a new segment, and is smaller than the log
+    /// that it would release.
+    fn is_displaced(self, segment_bytes: u64, log_bytes: u64, free_bytes: u64) -> bool {
+        log_bytes > self.max_bytes
+            && (self.min_bytes..self.max_bytes + segment_bytes).contains(&free_bytes)
+    }
 }
 
 /// The limits that the space budget imposes on the log after a purge.
@@ -62,21 +73,11 @@ pub struct LogSpaceAllowance {
     /// Whether to report a full disk rather than use the snapshot reserve. This is set if the
     /// settings prevent purging, and correcting them may free nothing without a new snapshot.
     pub stops_at_reserve: bool,
-    /// The smallest size that the next snapshot can have, if it needs space on the log's volume and
-    /// would release the log.
-    pub snapshot_bytes_min: Option<u64>,
+    /// The next snapshot's size, if it needs space on the log's volume and would release the log.
+    pub next_snapshot: Option<SnapshotSize>,
     /// The space that the log may use only at the rate of one small segment for each snapshot.
     pub rationed_bytes: u64,
     pub newest_snapshot: Zxid,
-}
-
-impl LogSpaceAllowance {
-    /// Returns the likely size of a snapshot after `log_bytes` of log, if it frees more than that.
-    fn snapshot_space(&self, log_bytes: u64) -> Option<Range<u64>> {
-        let start = self.snapshot_bytes_min?;
-        let end = start + (log_bytes / GROWTH_PART).clamp(GROWTH_BYTES_MIN, SEGMENT_BYTES_MAX);
-        (log_bytes > end).then_some(start..end)
-    }
 }
 
 impl Default for LogSpaceAllowance {
@@ -88,7 +89,7 @@ impl Default for LogSpaceAllowance {
             segment_bytes_max: SEGMENT_BYTES_MAX,
             snapshot_reserve_bytes: 0,
             stops_at_reserve: false,
-            snapshot_bytes_min: None,
+            next_snapshot: None,
             rationed_bytes: 0,
             newest_snapshot: Zxid::ZERO,
         }
@@ -430,9 +431,7 @@ impl SegmentAllocatorTask {
             fits
         });
 
-        let can_be_oldest =
-            |segment: &SegmentInfo| segment.after.is_some_and(|after| after <= allowance.through);
-        let count = self.segments.iter().rposition(can_be_oldest).unwrap_or(0);
+        let count = self.segment_after(allowance.through);
         spare_bytes += self.segments[..count].iter().map(|segment| segment.size).sum::<u64>();
         for _ in 0..count {
             let SegmentInfo { serial, path, size, .. } = &self.segments[0];
@@ -480,10 +479,17 @@ impl SegmentAllocatorTask {
     /// Returns whether a segment would take the last space for a snapshot. This is measured here,
     /// because queued transactions can use up new space before the next purge has seen it.
     fn would_displace_snapshot(&self, size: u64) -> bool {
-        let newest = Some(self.allowed.newest_snapshot);
-        let unsaved = self.segments.iter().filter(|segment| segment.after >= newest);
-        let needed = self.allowed.snapshot_space(unsaved.map(|segment| segment.size).sum());
-        needed.is_some_and(|it| self.lacks_space(size + it.end) && !self.lacks_space(it.start))
+        let Some(snapshot) = self.allowed.next_snapshot else { return false };
+        let first_unsaved = self.segment_after(self.allowed.newest_snapshot);
+        let log_bytes = self.segments[first_unsaved..].iter().map(|segment| segment.size).sum();
+        space(&self.segment_dir.dir)
+            .is_ok_and(|(free, total)| total > 0 && snapshot.is_displaced(size, log_bytes, free))
+    }
+
+    /// Returns the index of the segment in which the transactions after `zxid` begin.
+    fn segment_after(&self, zxid: Zxid) -> usize {
+        let is_before = |segment: &SegmentInfo| segment.after.is_some_and(|after| after <= zxid);
+        self.segments.iter().rposition(is_before).unwrap_or(0)
     }
 
     fn lacks_space(&self, bytes: u64) -> bool {
@@ -763,18 +769,13 @@ mod tests {
     }
 
     #[test]
-    fn space_is_kept_only_for_a_snapshot_that_is_smaller_than_the_log() {
-        for (snapshot_mib, log_mib, expected_mib) in [
-            (None, 100, None),
-            (Some(2), 6, None),
-            (Some(2), 7, Some(2..6)),
-            (Some(2), 80, Some(2..12)),
-            (Some(500), 8000, Some(500..564)),
-        ] {
-            let snapshot_bytes_min = snapshot_mib.map(|mib: u64| mib << 20);
-            let allowance = LogSpaceAllowance { snapshot_bytes_min, ..Default::default() };
-            let space = allowance.snapshot_space(log_mib << 20);
-            assert_eq!(space.map(|it| it.start >> 20..it.end >> 20), expected_mib, "{log_mib}");
+    fn space_is_kept_only_for_a_snapshot_that_may_fit_and_frees_more_than_it_takes() {
+        let snapshot = SnapshotSize { min_bytes: 20, max_bytes: 30 };
+        for (log_bytes, free_bytes, expected) in
+            [(31, 19, false), (31, 20, true), (31, 34, true), (31, 35, false), (30, 25, false)]
+        {
+            let is_displaced = snapshot.is_displaced(5, log_bytes, free_bytes);
+            assert_eq!(is_displaced, expected, "{log_bytes} {free_bytes}");
         }
     }
 

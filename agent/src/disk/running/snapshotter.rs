@@ -104,7 +104,9 @@ enum SnapshotCommand {
     /// Applies new history limits, and then purges old files.
     Purge(HistoryLimits),
     /// Purges, and checks for removed files.
-    Check,
+    Check {
+        tree_bytes: u64,
+    },
     /// Purges because the log has run out of disk space.
     FreeSpace,
 }
@@ -208,7 +210,7 @@ impl SnapshotWriter {
     /// Starts a purge if one is due. No purge is queued behind a finishing snapshot, because the
     /// event loop replaces all files once a received snapshot is complete.
     #[inline]
-    pub fn purge_if_due(&mut self, log: &LogWriter, now_ms: i64) {
+    pub fn purge_if_due(&mut self, log: &LogWriter, tree_bytes: u64, now_ms: i64) {
         if self.stage == SnapshotStage::Finishing {
             return;
         }
@@ -223,7 +225,7 @@ impl SnapshotWriter {
         } else if now_ms >= self.check_at_ms && !self.is_checking {
             self.check_at_ms = now_ms + CHECK_MS;
             self.is_checking = true;
-            self.worker.submit(SnapshotCommand::Check);
+            self.worker.submit(SnapshotCommand::Check { tree_bytes });
         }
     }
 
@@ -291,7 +293,7 @@ impl WorkerTask for SnapshotTask {
         let free_space = match (&command, &written) {
             (SnapshotCommand::FreeSpace, _) => Some(FreeSpaceAssumption::Exhausted),
             (_, Err(error)) if is_full(error) => Some(FreeSpaceAssumption::Exhausted),
-            (SnapshotCommand::Purge(_) | SnapshotCommand::Check, _)
+            (SnapshotCommand::Purge(_) | SnapshotCommand::Check { .. }, _)
             | (_, Ok(Some(SnapshotOutcome::Taken(_)))) => Some(FreeSpaceAssumption::Reported),
             _ => None,
         };
@@ -304,7 +306,7 @@ impl WorkerTask for SnapshotTask {
         let housekeeping = &mut self.options.housekeeping;
         Some(SnapshotReport {
             purged: free_space.map(|free_space| housekeeping.purge(free_space)),
-            lacks_metadata_files: matches!(command, SnapshotCommand::Check)
+            lacks_metadata_files: matches!(command, SnapshotCommand::Check { .. })
                 .then(|| housekeeping.lacks_metadata_files()),
             buffer: if let SnapshotCommand::Piece { buffer, .. } = command {
                 Some(buffer)
@@ -346,7 +348,10 @@ impl SnapshotTask {
                 self.options.housekeeping.retention.trust(loaded)
             }
             SnapshotCommand::Purge(limits) => self.options.housekeeping.retention.history = limits,
-            SnapshotCommand::Check | SnapshotCommand::FreeSpace => {}
+            SnapshotCommand::Check { tree_bytes } => {
+                self.options.housekeeping.retention.tree_bytes = tree_bytes
+            }
+            SnapshotCommand::FreeSpace => {}
         }
         Ok(None)
     }

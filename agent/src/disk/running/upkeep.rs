@@ -35,9 +35,9 @@ impl DiskService {
 
     /// Starts a purge if one is due, and restores any metadata files that were found missing.
     #[inline]
-    pub fn purge_if_due(&mut self, now_ms: i64) {
+    pub fn purge_if_due(&mut self, tree_bytes: u64, now_ms: i64) {
         let LogState::Open(log) = &self.log else { return };
-        self.snapshots.purge_if_due(log, now_ms);
+        self.snapshots.purge_if_due(log, tree_bytes, now_ms);
         if self.snapshots.take_lacks_metadata_files() {
             self.restore_metadata_files();
         }

@@ -20,7 +20,7 @@ use crate::disk::directory::layout::{DataDir, shed_spares};
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::Result;
 use crate::disk::files::remove;
-use crate::disk::log::allocator::LogSpaceAllowance;
+use crate::disk::log::allocator::{LogSpaceAllowance, SnapshotSize};
 use crate::disk::log::discarded_tail;
 use crate::disk::log::segment_set::ListedSegment;
 use crate::settings::HistoryLimits;
@@ -28,6 +28,8 @@ use crate::sys::file::dir_bytes;
 
 /// How far a snapshot may grow before it looks for spares again, if it has found none to remove.
 const SPARE_CHECK_BYTES: u64 = 16 << 20;
+/// How much the tree may grow between a purge and the next snapshot.
+const GROWTH_BYTES: u64 = 4 << 20;
 /// The name prefixes of files and directories that are kept for the operator even if space is low.
 const SET_ASIDE_PREFIXES: [&str; 4] = ["aside-", "damaged-", "cut-", "tail-"];
 const UNREACHABLE_RETENTION: &str = "the disk may fill up, because autopurge.snapRetainCount \
@@ -62,6 +64,8 @@ pub struct RetentionPolicy {
     snapshot_headroom_bytes: u64,
     /// The size that the latest snapshot reached, even if it then failed.
     attempted_bytes: u64,
+    /// The weight of the server's tree, which a snapshot rarely exceeds.
+    pub tree_bytes: u64,
 }
 
 /// The assumption that a purge makes about free disk space.
@@ -128,6 +132,7 @@ impl RetentionPolicy {
             peak_bytes: 0,
             snapshot_headroom_bytes: 0,
             attempted_bytes: 0,
+            tree_bytes: 0,
         }
     }
 
@@ -229,8 +234,7 @@ impl RetentionPolicy {
                 snapshot_reserve_bytes: budget.snapshot_reserve_bytes(),
                 stops_at_reserve: (!purges && current.states.len() <= 1)
                     || budget.protects_last_snapshot(),
-                snapshot_bytes_min: competes_with_log
-                    .then_some(budget.snapshot_bytes.max(self.attempted_bytes)),
+                next_snapshot: competes_with_log.then(|| self.next_snapshot_size(&budget)),
                 rationed_bytes: 0,
                 newest_snapshot: newest,
             },
@@ -245,6 +249,11 @@ impl RetentionPolicy {
             is_incomplete: Some(newest) < self.trusted || current.lacks_log_above(newest),
             obstacles,
         })
+    }
+
+    fn next_snapshot_size(&self, budget: &SpaceBudget) -> SnapshotSize {
+        let min_bytes = budget.snapshot_bytes.max(self.attempted_bytes);
+        SnapshotSize { min_bytes, max_bytes: min_bytes.max(self.tree_bytes) + GROWTH_BYTES }
     }
 
     /// Returns the space that an additional snapshot could use if all optional files were purged.

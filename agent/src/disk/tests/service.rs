@@ -141,7 +141,7 @@ fn removed_metadata_files_are_recreated() {
     wait_for_report(&mut disk, |report| {
         matches!(report, DiskServiceEvent::EpochsSaved(EPOCHS_SAVED)).then_some(())
     });
-    disk.purge_if_due(0);
+    disk.purge_if_due(0, 0);
     take_snapshot(&mut disk, 1);
 
     let paths = [IDENTITY, EPOCHS, PROVENANCE].map(|name| disk.dir().data().join(name));
@@ -150,9 +150,9 @@ fn removed_metadata_files_are_recreated() {
     for path in &paths {
         fs::remove_file(path).unwrap();
     }
-    disk.purge_if_due(1000);
+    disk.purge_if_due(0, 1000);
     take_snapshot(&mut disk, 2);
-    disk.purge_if_due(1001);
+    disk.purge_if_due(0, 1001);
     assert!(disk.dir().paths().identity_path().exists());
     disk.submit();
     wait_until(|| read_all() == contents);
@@ -171,7 +171,7 @@ fn a_purge_keeps_the_loaded_snapshot_if_newer_ones_did_not_load() {
         file.unwrap().finish().unwrap();
     }
     let mut disk = start_at(dir, Some(recovery.log));
-    disk.purge_if_due(0);
+    disk.purge_if_due(0, 0);
     wait_until(|| {
         disk.next_report();
         disk.snapshots.last_purge().newest == Zxid(5)
@@ -187,7 +187,7 @@ fn a_request_for_space_removes_surplus_snapshots() {
         take_snapshot(&mut disk, zxid);
     }
     disk.request_space();
-    disk.purge_if_due(0);
+    disk.purge_if_due(0, 0);
     take_snapshot(&mut disk, 4);
     assert_eq!(snapshot_zxids(&disk), [3, 4]);
 }
