@@ -277,6 +277,13 @@ impl ClientManager {
         }
         if alive {
             self.take_over(server, client.conn, session);
+        } else if self.passwords.source == KeySource::Withheld
+            && self.knows_session(server.pipeline, session)
+        {
+            // The session may be alive, so the client must try another server.
+            let reason = "the leader does not let this server resume the session, because it has a \
+                key that only members with required authentication can share";
+            self.reject(server.cx, client.conn, Trouble::Unavailable, reason);
         } else {
             self.answer_expired(server.cx, client.conn);
         }

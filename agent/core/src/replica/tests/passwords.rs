@@ -300,8 +300,9 @@ fn an_unlisted_server_without_keys_resumes_only_its_own_sessions() {
         bed.connect_client(4, ConnId(conn + 10), &request);
         bed.advance_time(300);
         let response = bed.client(4, ConnId(conn + 10)).connect_response.as_ref();
-        let is_resumed = response.is_some_and(|response| response.session_id == session_id);
-        assert_eq!(is_resumed, home == 4, "a session of server {home}");
+        // A response without the session would report that it has expired.
+        let resumed = response.map(|response| response.session_id);
+        assert_eq!(resumed, (home == 4).then_some(session_id), "a session of server {home}");
         assert_eq!(bed.client(home, ConnId(conn)).closed, home == 4);
     }
 }
