@@ -6,12 +6,12 @@ use std::path::Path;
 
 use nix::unistd::{AccessFlags, Uid, User, eaccess, geteuid};
 use zk_config::source::service_state_dir;
-use zk_config::stored_data::{MIGRATION_ORIGIN, MIGRATION_UNIT, ZOOKEEPER_GUARD};
+use zk_config::stored_data::{DirectoryRole, MIGRATION_ORIGIN, MIGRATION_UNIT, ZOOKEEPER_GUARD};
 
 use super::ServerError;
 use crate::disk::apache::file_names::ZooKeeperFiles;
 use crate::disk::directory::log_extent::LogExtentRecord;
-use crate::disk::directory::paths::{AGENT_DIR, DataPaths, ZOOKEEPER_DIR};
+use crate::disk::directory::paths::{AGENT_DIR, DataPaths};
 use crate::disk::error::EXIT_REFUSED;
 use crate::settings::ServerSettings;
 
@@ -47,8 +47,8 @@ pub(super) fn check(settings: &ServerSettings) -> Result<(), ServerError> {
 pub(super) fn check_no_data_left_behind(settings: &ServerSettings) -> Result<(), ServerError> {
     let ensemble = settings.core.ensemble.as_ref();
     let has_other_voter = ensemble.is_some_and(|it| it.members.voters().any(|sid| sid != it.me));
-    let is_new =
-        [AGENT_DIR, ZOOKEEPER_DIR].iter().all(|name| !settings.data_dir.join(name).exists());
+    let is_new = !settings.data_dir.join(AGENT_DIR).exists()
+        && !DirectoryRole::Data.is_stored_in(&settings.data_dir);
     if is_new
         && !has_other_voter
         && let Some(old) = service_state_dir()

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
+use zk_config::stored_data::ZOOKEEPER_GUARD;
 use zk_tests::fixture::RawSession;
 use zk_tests::process::{self, TestProcess};
 use zk_tests::program::agent_binary;
@@ -132,6 +133,8 @@ fn a_new_data_dir_is_refused_until_the_old_data_is_moved_or_renamed() {
         by_user.env("XDG_STATE_HOME", scratch.path()).arg("--config").arg(write_config(&other, ""));
         start(&mut by_user, &other);
 
+        // A guard is all that remains of ZooKeeper's files after the cleanup of a migration.
+        fs::create_dir_all(scratch.path().join("data/version-2").join(ZOOKEEPER_GUARD)).unwrap();
         let log = scratch.path().join("refused.log");
         let mut refused =
             TestProcess::spawn(command().env("STATE_DIRECTORY", &old).args(new), &log);
