@@ -20,7 +20,7 @@ use crate::disk::directory::identity::save_epochs;
 use crate::disk::directory::layout::{list_segments, segment_path, snapshot_path};
 use crate::disk::directory::past_files::keep_as_past;
 use crate::disk::directory::paths::DataPaths;
-use crate::disk::log::allocator::LogSpaceAllowance;
+use crate::disk::log::allowance::LogSpaceAllowance;
 use crate::disk::log::segment::SegmentHeader;
 use crate::disk::log::segment_set::ListedSegment;
 use crate::disk::recover;

@@ -16,11 +16,10 @@ use std::time::{Duration, Instant};
 use zk_secure::process::random_u64;
 use zk_wire::Zxid;
 
+use super::allowance::{LogSpaceAllowance, segment_after, unsaved_bytes};
 use super::cursor::SegmentFile;
 use super::log_file::LogFile;
-use super::segment::{
-    RECORDS_START, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentHeader, SegmentInfo,
-};
+use super::segment::{RECORDS_START, SEGMENT_BYTES_MIN, SegmentHeader, SegmentInfo};
 use super::zero_fill::{LogActivity, create_zeroed};
 use crate::disk::directory::layout::{segment_path, spare_path, temporary_path};
 use crate::disk::error::IoErrorContext;
@@ -40,60 +39,6 @@ pub struct EmptySegment {
     pub path: PathBuf,
     pub file: LogFile,
     pub header: SegmentHeader,
-}
-
-/// The range in which the size of a future snapshot is expected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SnapshotSize {
-    pub min_bytes: u64,
-    pub max_bytes: u64,
-}
-
-impl SnapshotSize {
-    /// Returns whether the snapshot may fit only without a new segment, and is smaller than the log
-    /// that it would release.
-    fn is_displaced(self, segment_bytes: u64, log_bytes: u64, free_bytes: u64) -> bool {
-        log_bytes > self.max_bytes
-            && (self.min_bytes..self.max_bytes + segment_bytes).contains(&free_bytes)
-    }
-}
-
-/// The limits that the space budget imposes on the log after a purge.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LogSpaceAllowance {
-    /// Segments that contain no transaction after this zxid may be released.
-    pub through: Zxid,
-    /// Whether another purge could free space. If so, the disk is not reported as full yet.
-    pub has_surplus: bool,
-    /// The maximum total size of the obsolete segments that are kept for reuse.
-    pub spare_bytes: u64,
-    pub segment_bytes_max: u64,
-    /// The space that new segments must leave free for an upcoming snapshot.
-    pub snapshot_reserve_bytes: u64,
-    /// Whether to report a full disk rather than use the snapshot reserve. This is set if the
-    /// settings prevent purging, and correcting them may free nothing without a new snapshot.
-    pub stops_at_reserve: bool,
-    /// The next snapshot's size, if it needs space on the log's volume and would release the log.
-    pub next_snapshot: Option<SnapshotSize>,
-    /// The space that the log may use only at the rate of one small segment for each snapshot.
-    pub rationed_bytes: u64,
-    pub newest_snapshot: Zxid,
-}
-
-impl Default for LogSpaceAllowance {
-    fn default() -> LogSpaceAllowance {
-        LogSpaceAllowance {
-            through: Zxid::ZERO,
-            has_surplus: false,
-            spare_bytes: 2 * SEGMENT_BYTES_MAX,
-            segment_bytes_max: SEGMENT_BYTES_MAX,
-            snapshot_reserve_bytes: 0,
-            stops_at_reserve: false,
-            next_snapshot: None,
-            rationed_bytes: 0,
-            newest_snapshot: Zxid::ZERO,
-        }
-    }
 }
 
 /// A directory of segments, with the options that all of them share.
@@ -431,7 +376,7 @@ impl SegmentAllocatorTask {
             fits
         });
 
-        let count = self.segment_after(allowance.through);
+        let count = segment_after(&self.segments, allowance.through);
         spare_bytes += self.segments[..count].iter().map(|segment| segment.size).sum::<u64>();
         for _ in 0..count {
             let SegmentInfo { serial, path, size, .. } = &self.segments[0];
@@ -480,16 +425,9 @@ impl SegmentAllocatorTask {
     /// because queued transactions can use up new space before the next purge has seen it.
     fn would_displace_snapshot(&self, size: u64) -> bool {
         let Some(snapshot) = self.allowed.next_snapshot else { return false };
-        let first_unsaved = self.segment_after(self.allowed.newest_snapshot);
-        let log_bytes = self.segments[first_unsaved..].iter().map(|segment| segment.size).sum();
+        let log_bytes = unsaved_bytes(&self.segments, self.allowed.newest_snapshot);
         space(&self.segment_dir.dir)
             .is_ok_and(|(free, total)| total > 0 && snapshot.is_displaced(size, log_bytes, free))
-    }
-
-    /// Returns the index of the segment in which the transactions after `zxid` begin.
-    fn segment_after(&self, zxid: Zxid) -> usize {
-        let is_before = |segment: &SegmentInfo| segment.after.is_some_and(|after| after <= zxid);
-        self.segments.iter().rposition(is_before).unwrap_or(0)
     }
 
     fn lacks_space(&self, bytes: u64) -> bool {
@@ -766,17 +704,6 @@ mod tests {
         allocator.take(2, 1 << 20).unwrap();
         assert_eq!(SegmentFile::open(&backup).unwrap().unwrap().header, used.header);
         assert!(!spare.exists());
-    }
-
-    #[test]
-    fn space_is_kept_only_for_a_snapshot_that_may_fit_and_frees_more_than_it_takes() {
-        let snapshot = SnapshotSize { min_bytes: 20, max_bytes: 30 };
-        for (log_bytes, free_bytes, expected) in
-            [(31, 19, false), (31, 20, true), (31, 34, true), (31, 35, false), (30, 25, false)]
-        {
-            let is_displaced = snapshot.is_displaced(5, log_bytes, free_bytes);
-            assert_eq!(is_displaced, expected, "{log_bytes} {free_bytes}");
-        }
     }
 
     #[test]

@@ -11,6 +11,7 @@ pub mod committed;
 pub mod scan;
 pub mod reader;
 pub mod zero_fill;
+pub mod allowance;
 pub mod allocator;
 pub mod busy_timer;
 mod writer_thread;

@@ -195,7 +195,7 @@ mod tests {
 
     use super::*;
     use crate::disk::directory::layout::list_segments;
-    use crate::disk::log::allocator::LogSpaceAllowance;
+    use crate::disk::log::allowance::LogSpaceAllowance;
     use crate::disk::log::record::bytes_for;
     use crate::disk::log::segment::RECORDS_START;
     use crate::disk::log::writer::RecoveredLogState;

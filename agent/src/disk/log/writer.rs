@@ -13,9 +13,8 @@ use std::time::Duration;
 
 use zk_wire::Zxid;
 
-use super::allocator::{
-    DIRECTORY_REMOVED, EmptySegment, LogSpaceAllowance, SegmentAllocator, SegmentDir,
-};
+use super::allocator::{DIRECTORY_REMOVED, EmptySegment, SegmentAllocator, SegmentDir};
+use super::allowance::LogSpaceAllowance;
 use super::log_file::LogFile;
 use super::record::{self, RecordKind};
 use super::segment::{ActiveSegment, SEGMENT_BYTES_MIN, SegmentHeader, SegmentInfo};

@@ -20,7 +20,7 @@ use crate::disk::directory::layout::{DataDir, shed_spares};
 use crate::disk::directory::paths::DataPaths;
 use crate::disk::error::Result;
 use crate::disk::files::remove;
-use crate::disk::log::allocator::{LogSpaceAllowance, SnapshotSize};
+use crate::disk::log::allowance::{LogSpaceAllowance, SnapshotSize};
 use crate::disk::log::discarded_tail;
 use crate::disk::log::segment_set::ListedSegment;
 use crate::settings::HistoryLimits;

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use zk_wire::Zxid;
 
 use crate::disk::directory::layout::{list_segments, list_spares};
-use crate::disk::log::allocator::LogSpaceAllowance;
+use crate::disk::log::allowance::LogSpaceAllowance;
 use crate::disk::log::cursor::SegmentFile;
 use crate::disk::log::segment::{RECORDS_START, SEGMENT_BYTES_MIN, SegmentHeader};
 use crate::disk::log::segment_set::{ListedSegment, LogItem};
