@@ -54,7 +54,7 @@ fn mistakes_with_znodes() {
         ("create /n -f /no/such", 1, &["/no/such", "readable file"]),
         ("create -e /n", 0, &["deleted when this command exits"]),
         ("word foo", 2, &["unknown word \"foo\"", "srvr"]),
-        ("lock /l -- no-such-program", 127, &["no-such-program"]),
+        ("lock /l -- /no/such/program", 127, &["/no/such/program"]),
     ] {
         let ran = zkctl(server.address(), &line.split(' ').collect::<Vec<_>>());
         names(&ran, exit, words);
