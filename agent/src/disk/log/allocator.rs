@@ -426,12 +426,17 @@ impl SegmentAllocatorTask {
     fn would_displace_snapshot(&self, size: u64) -> bool {
         let Some(snapshot) = self.allowed.next_snapshot else { return false };
         let log_bytes = unsaved_bytes(&self.segments, self.allowed.newest_snapshot);
-        space(&self.segment_dir.dir)
-            .is_ok_and(|(free, total)| total > 0 && snapshot.is_displaced(size, log_bytes, free))
+        self.free_bytes().is_some_and(|free| snapshot.is_displaced(size, log_bytes, free))
     }
 
     fn lacks_space(&self, bytes: u64) -> bool {
-        space(&self.segment_dir.dir).is_ok_and(|(free, total)| total > 0 && free < bytes)
+        self.free_bytes().is_some_and(|free| free < bytes)
+    }
+
+    /// Returns the free space of the log's volume, or `None` if the filesystem does not report it.
+    fn free_bytes(&self) -> Option<u64> {
+        let (free, total) = space(&self.segment_dir.dir).ok()?;
+        (total > 0).then_some(free)
     }
 
     fn make(&mut self, serial: u64, size: u64, min_bytes: u64) -> Option<EmptySegment> {
