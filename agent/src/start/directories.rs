@@ -6,7 +6,9 @@ use std::path::Path;
 
 use nix::unistd::{AccessFlags, Uid, User, eaccess, geteuid};
 use zk_config::source::service_state_dir;
-use zk_config::stored_data::{DirectoryRole, MIGRATION_ORIGIN, MIGRATION_UNIT, ZOOKEEPER_GUARD};
+use zk_config::stored_data::{
+    DirectoryRole, MIGRATION_ORIGIN, MIGRATION_UNIT, StoredDataFormat, ZOOKEEPER_GUARD,
+};
 
 use super::ServerError;
 use crate::disk::apache::file_names::ZooKeeperFiles;
@@ -48,7 +50,9 @@ pub(super) fn check_no_data_left_behind(settings: &ServerSettings) -> Result<(),
     let ensemble = settings.core.ensemble.as_ref();
     let has_other_voter = ensemble.is_some_and(|it| it.members.voters().any(|sid| sid != it.me));
     let is_new = !settings.data_dir.join(AGENT_DIR).exists()
-        && !DirectoryRole::Data.is_stored_in(&settings.data_dir);
+        && !DirectoryRole::Data.is_stored_in(&settings.data_dir)
+        && StoredDataFormat::of(DirectoryRole::Log, &settings.log_dir)
+            != StoredDataFormat::ZooKeeper;
     if is_new
         && !has_other_voter
         && let Some(old) = service_state_dir()

@@ -152,6 +152,29 @@ fn a_new_data_dir_is_refused_until_the_old_data_is_moved_or_renamed() {
 }
 
 #[test]
+fn a_zookeeper_log_without_a_snapshot_is_imported_beside_older_data() {
+    let old = ScratchDir::new("older");
+    let (mut daemon, address) =
+        start(command().env("STATE_DIRECTORY", old.path()).arg("-DclientPort=0"), &old);
+    let create =
+        |address, path| RawSession::open(address).code(Op::CREATE, &record::create(path, b"", 0));
+    assert_eq!(create(address, "/older"), Code::OK);
+    daemon.signal("TERM");
+    daemon.wait_exit();
+
+    let scratch = ScratchDir::new("log-only");
+    let logs = scratch.path().join("logs");
+    fs::create_dir_all(scratch.path().join("data/version-2")).unwrap();
+    fs::create_dir_all(logs.join("version-2")).unwrap();
+    let log = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/apache-3.4.6/data/version-2/log.1");
+    fs::copy(log, logs.join("version-2/log.1")).unwrap();
+    let config = write_config(&scratch, &format!("dataLogDir={}", logs.display()));
+    let (_daemon, address) =
+        start(command().env("STATE_DIRECTORY", old.path()).arg("--config").arg(config), &scratch);
+    assert_eq!(create(address, "/q"), Code::NODE_EXISTS);
+}
+
+#[test]
 fn the_service_manager_is_told() {
     let scratch = ScratchDir::new("notify");
     let path = scratch.path().join("notify");
