@@ -63,8 +63,10 @@ impl Gate {
         let session = self.shared.state.lock().unwrap().session.take().expect("there is a session");
         let mut conn =
             RawSession::reattach(self.shared.server, &session, session.timeout_ms).unwrap();
+        let id = session.session_id;
+        assert_eq!(conn.session.session_id, id, "the server did not resume session {id:#x}");
         conn.send(Op::CLOSE_SESSION, &[]);
-        conn.receive_or_end();
+        assert!(conn.receive_or_end().is_some(), "the server did not close session {id:#x}");
     }
 }
 

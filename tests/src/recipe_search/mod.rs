@@ -37,8 +37,8 @@ pub fn search<S: Subject>(seeds: u64, new_subject: impl Fn() -> S + Sync) {
                 {
                     let mut run = run::Run::new(server.address(), first + index, &mut subject);
                     for _ in 0..STEPS {
-                        steps::random_step(&mut run);
-                        run.settle();
+                        run.timed("the step", steps::random_step);
+                        run.timed("settling", |run| run.settle());
                     }
                     run.finish();
                 }

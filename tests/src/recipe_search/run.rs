@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::{Duration, Instant};
 
 use zkclient::Client;
 
@@ -10,6 +11,9 @@ use super::subject::Subject;
 use crate::gate::Gate;
 use crate::rng::Rng;
 use crate::wait::{self, DEADLINE};
+
+/// A step that takes this long can make a disconnected session expire, which the model cannot know.
+const SLOW_STEP: Duration = Duration::from_secs(5);
 
 pub(super) struct Run<'a> {
     pub(super) rng: Rng,
@@ -85,6 +89,15 @@ impl Run<'_> {
         self.check(answer == expected, &format!("{step} returned {answer:?}, not {expected:?}"));
     }
 
+    /// Runs an action, and adds its duration to the history if it is slow.
+    pub(super) fn timed(&mut self, name: &str, action: fn(&mut Run<'_>)) {
+        let began = Instant::now();
+        action(self);
+        if began.elapsed() > SLOW_STEP {
+            self.history.push(format!("{name} took {:?}", began.elapsed()));
+        }
+    }
+
     fn check(&self, is_right: bool, problem: &str) {
         assert!(
             is_right,
@@ -98,8 +111,9 @@ impl Run<'_> {
     fn wait_children(&self, path: &str, is_right: impl Fn(&[String]) -> bool) -> Vec<String> {
         let list = || self.observer.list(path).unwrap_or_default();
         let names = wait::within(DEADLINE, || Some(list()).filter(|names| is_right(names)));
-        self.check(names.is_some(), &format!("{path} has the wrong children"));
-        names.unwrap()
+        let names = names.unwrap_or_else(list);
+        self.check(is_right(&names), &format!("{path} has the children {names:?}"));
+        names
     }
 
     /// Waits for the znode of a new contender, and adds it to the model's queue.
