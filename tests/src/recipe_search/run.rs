@@ -109,10 +109,12 @@ impl Run<'_> {
 
     /// Waits until the children of `path` satisfy `is_right`, and returns them.
     fn wait_children(&self, path: &str, is_right: impl Fn(&[String]) -> bool) -> Vec<String> {
-        let list = || self.observer.list(path).unwrap_or_default();
-        let names = wait::within(DEADLINE, || Some(list()).filter(|names| is_right(names)));
-        let names = names.unwrap_or_else(list);
-        self.check(is_right(&names), &format!("{path} has the children {names:?}"));
+        let mut names = Vec::new();
+        let outcome = wait::within(DEADLINE, || {
+            names = self.observer.list(path).unwrap_or_default();
+            is_right(&names).then_some(())
+        });
+        self.check(outcome.is_some(), &format!("{path} has the children {names:?}"));
         names
     }
 
