@@ -97,4 +97,7 @@ def upgrade(host: Host) -> None:
 
 
 def downgrade(host: Host) -> None:
+    """Before the first host, gives the sessions passwords that the previous release accepts."""
+    if len({member.metrics()["zk_version"] for member in HOSTS}) == 1:
+        host.shell("zkctl cluster passwords formula")
     change_version(host, "previous")
