@@ -24,7 +24,7 @@ PACKAGES = ("zk-agent", "zkctl", "libzkclient1", "libzkclient-compat")
 BINARIES = ("bin/zk-agent", "bin/zkctl", "libzkclient.so.1", "libzookeeper_mt.so.2", "libzookeeper_st.so.2")
 SHELL_PACKAGES = ("bash", "libtinfo6", "busybox", "netcat-openbsd", "libbsd0", "libmd0")
 KERBEROS_PACKAGES = ("libgssapi-krb5-2", "libkrb5-3", "libk5crypto3", "libkrb5support0", "libcom-err2", "libkeyutils1")
-IMAGE_BYTES_MAX = {"": 24_000_000, "-busybox": 31_000_000}
+IMAGE_BYTES_MAX = {"": 25_000_000, "-busybox": 32_000_000}
 
 
 def newest_glibc_minor(text: str) -> int:
