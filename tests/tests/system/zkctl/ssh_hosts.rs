@@ -42,7 +42,7 @@ status=$?
 exit $status
 "#;
 
-/// The server ends by itself if the test is killed. A zombie has closed its files.
+/// A watcher stops the server if the test is killed. A zombie has closed its files.
 const SYSTEMCTL: &str = r#"#!/bin/sh
 export RUNTIME_DIRECTORY="$HOME/run"
 cd "$HOME"
@@ -51,7 +51,9 @@ stop() { ! is_running || kill "$(cat pid)"; while is_running; do sleep 0.02; don
 start() {
     is_running && return
     rm -f pid run/admin.sock
-    timeout 3600 sh -c 'echo $$ > pid; exec zk-agent --config "$HOME/etc/zoo.cfg"' < /dev/null >> log 2>&1 &
+    setsid sh -c 'echo $$ > pid
+        while [ -e /proc/$$/cwd ]; do [ -e "/proc/$TEST_PID/cwd" ] || kill $$; sleep 1; done &
+        exec zk-agent --config "$HOME/etc/zoo.cfg"' < /dev/null >> log 2>&1 &
     until [ -S run/admin.sock ]; do
         [ -e /proc/$!/cwd ] || { echo 'Job for zk-agent.service failed.' >&2; return 1; }
         sleep 0.02
@@ -236,6 +238,7 @@ impl SshHosts {
         command.env("PATH", format!("{programs}:{}", std::env::var("PATH").unwrap()));
         command.env("TOP", top).env("PORT", self.port.to_string()).env("REAL_ZKCTL", binary());
         command.env("XDG_CONFIG_HOME", top).env("ZKCTL_ADMIN", top.join("absent.sock"));
+        command.env("TEST_PID", std::process::id().to_string());
         command.env_remove("RUST_LOG").stdin(Stdio::null());
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     }
