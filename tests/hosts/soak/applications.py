@@ -9,7 +9,7 @@ from pathlib import Path
 
 import jvm
 import zk
-from hosts import SERVERS, wait
+from hosts import HOSTS, SERVERS, wait
 from install import password
 from writer import Writer
 
@@ -85,6 +85,12 @@ class Solr(Writer):
         java = jvm.compiled([JOBS / "Job.java", JOBS / "SolrJob.java"], "solr", Path.cwd())
         serve(stack, self.name, *java, *options, "SolrJob", f"ZK_HOST={SERVERS}/solr", str(self.PORTS[0]))
         self.create_collection("soak")
+        self.first_sessions = self.sessions()
+        assert len(self.first_sessions) == len(self.PORTS), self.first_sessions
+
+    def sessions(self) -> list[str]:
+        """Returns the owner and the path of each node's ephemeral znode."""
+        return HOSTS[0].shell("zkctl sync / >&2; zkctl ephemerals /solr/live_nodes").splitlines()
 
     def administer(self, port: int, action: str) -> None:
         request(port, f"/solr/admin/collections?action={action}")

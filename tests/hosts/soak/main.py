@@ -53,7 +53,8 @@ class Soak:
     def run(self) -> None:
         with ExitStack() as stack:
             kazoo = Kazoo(stack, self.minutes)
-            self.writers = [kazoo, ClickHouse(stack), Solr(stack)]
+            solr = Solr(stack)
+            self.writers = [kazoo, ClickHouse(stack), solr]
             for writer in self.writers:
                 writer.thread.start()
                 stack.callback(writer.stopping.set)
@@ -65,14 +66,15 @@ class Soak:
                 writer.stop()
                 writer.check()
             say("every replica has every acknowledged write")
-            kept_session = kazoo.has_first_session()
+            # ClickHouse opens a new session whenever the session passwords change.
+            kept_session = {"kazoo": kazoo.has_first_session(), "Solr": solr.sessions() == solr.first_sessions}
         self.check_restore(kazoo)
         install.check_security()
         for host in HOSTS:
             alarms = re.findall(ALARMS, host.shell("journalctl --unit=zk-agent"))
             assert not alarms, f"{host} has logged {set(alarms)}"
         assert self.finding_count == 0, f"ensemble status has reported {self.finding_count} findings"
-        assert kept_session, "kazoo's session has expired"
+        assert all(kept_session.values()), f"not every client has kept its session: {kept_session}"
         for name, value, limit in self.resources.measurements():
             assert value <= limit, f"{name} is {value}, which exceeds {limit}"
 
