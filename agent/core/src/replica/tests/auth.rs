@@ -1,4 +1,5 @@
-//! Clients that authenticate by SASL; the test plays the shell that checks their tokens.
+//! Clients that authenticate by SASL or with a certificate; the test plays the shell that checks
+//! their credentials.
 
 use zk_wire::request::encode_auth;
 use zk_wire::{Code, Op};
@@ -116,5 +117,17 @@ fn a_malformed_request_closes_its_connection_without_a_reply() {
         driver.request(0, 1, op, |out| out.extend_from_slice(body));
         assert!(driver.sent.is_empty() && driver.tokens.is_empty());
         assert_eq!((driver.closed, driver.refusals), (vec![CLIENT], vec![Trouble::Malformed]));
+    }
+}
+
+#[test]
+fn a_certificate_is_an_identity_only_if_the_x509_scheme_is_enabled() {
+    for (x509, expected) in [(true, &["super", "x509", "ip"][..]), (false, &["ip"])] {
+        let x509_super = Some("CN=root".to_owned());
+        let mut driver = StandaloneDriver::new(Config { x509, x509_super, ..Config::default() });
+        driver.open(0, Some("CN=root"));
+        driver.greet(0, 0, None).unwrap();
+        let ids = driver.replica.conn_status(CLIENT).unwrap().ids.to_vec();
+        assert_eq!(Vec::from_iter(ids.iter().map(|id| id.scheme())), expected);
     }
 }

@@ -243,3 +243,34 @@ fn an_adopted_connection_keeps_its_key() {
         assert_eq!(new.closed.is_empty(), has_key);
     }
 }
+
+/// Goal: only the leader decides whether an ensemble accepts passwords that anyone can compute.
+#[test]
+fn a_member_keeps_its_keys_when_it_adopts_a_connection_without_a_key() {
+    let mut bed = TestEnsemble::with(&[1, 2, 3], |config| {
+        config.may_use_session_key = true;
+        config.startup_secret = config.session_tag.into();
+    });
+    bed.advance_time(3_000);
+    bed.open_session(1, CLIENT, 20_000);
+    let keys = bed.nodes[&1].config.session_keys;
+    assert!(keys.accepted().all(|key| key.is_secret()));
+
+    let (head, conn) = hand_over(&mut bed).unwrap();
+    bed.crash(1);
+    bed.start(1);
+    let conns = [(CLIENT, &conn[..conn.len() - 8])];
+    bed.step(1, Event::ConnectionsAdopted { head: &head, conns: &conns });
+    assert!(bed.replica(1).conn_status(CLIENT).is_some(), "{}", bed.logs());
+    assert_eq!(bed.nodes[&1].config.session_keys, keys);
+}
+
+#[test]
+fn a_server_that_uses_the_formula_begins_no_transition_for_a_connection_without_a_key() {
+    let mut old = StandaloneDriver::new(Config::default());
+    old.connect(CLIENT.0);
+    let (head, conn) = stop(&mut old);
+    let new = adopt(&old, &head, &conn[..conn.len() - 8]);
+    assert_eq!(new.closed, []);
+    assert_eq!(new.replica.passwords().keys, old.session_keys);
+}

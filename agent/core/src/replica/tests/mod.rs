@@ -47,6 +47,7 @@ mod statistics;
 mod swapped_addresses;
 mod syncs;
 mod throttle;
+mod tracked_membership;
 mod trouble;
 mod watch_events;
 mod warnings;
