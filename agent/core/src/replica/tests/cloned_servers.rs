@@ -6,23 +6,46 @@ use super::testbed::{TestEnsemble, voters};
 use crate::Replica;
 use crate::event::Event;
 use crate::ids::PeerPort;
+use crate::leader_command::LeaderCommand;
 use crate::members::Sid;
 
 /// A host that is in no membership, and on which no server runs at first.
 const SPARE: Sid = 9;
 
+/// Starts a copy of a running member on the spare host.
+fn start_clone(bed: &mut TestEnsemble, sid: Sid) {
+    let mut config = bed.nodes[&sid].config.clone();
+    config.ensemble.as_mut().unwrap().startup_nonce += 1_000;
+    let clone = Replica::new(config, bed.nodes[&sid].recover(), bed.now);
+    bed.add_server(SPARE, voters(&[1, 2, 3]));
+    bed.nodes.get_mut(&SPARE).unwrap().replica = Some(clone);
+}
+
 #[test]
 fn a_clone_of_a_running_member_is_reported_and_does_not_serve() {
     let mut bed = TestEnsemble::of(&[1, 2, 3]);
-    let mut config = bed.nodes[&2].config.clone();
-    config.ensemble.as_mut().unwrap().startup_nonce += 1_000;
-    let clone = Replica::new(config, bed.nodes[&2].recover(), bed.now);
-    bed.add_server(SPARE, voters(&[1, 2, 3]));
-    bed.nodes.get_mut(&SPARE).unwrap().replica = Some(clone);
+    start_clone(&mut bed, 2);
     bed.advance_time(3_000);
 
     assert_eq!(bed.count_lines(1, "duplicate_ignored server=2"), 1, "{}", bed.logs());
     assert!(bed.nodes[&2].serves && !bed.nodes[&SPARE].serves, "{}", bed.logs());
+}
+
+/// Goal: serving members still answer a known clone, so that its own log names the mistake.
+/// Method: the clone has the highest ID, so the members keep the connections that it opens.
+#[test]
+fn a_known_clone_still_finds_the_leader_and_learns_why_it_is_refused() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.command(1, &LeaderCommand::TransferLeadership(1)).unwrap();
+    bed.advance_time(1_000);
+    start_clone(&mut bed, 3);
+    bed.advance_time(3_000);
+    assert_eq!(bed.count_lines(1, "duplicate_ignored server=3"), 1, "{}", bed.logs());
+
+    bed.nodes.get_mut(&SPARE).unwrap().lines.clear();
+    bed.advance_time(15_000);
+    assert!(bed.count_lines(SPARE, "two servers have the id 3") > 0, "{}", bed.logs());
+    assert!(bed.nodes[&3].serves && !bed.nodes[&SPARE].serves, "{}", bed.logs());
 }
 
 /// Goal: servers with arbitrary IDs cannot make a member use more and more memory.

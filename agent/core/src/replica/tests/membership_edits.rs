@@ -11,6 +11,19 @@ fn without_reconfig() -> TestEnsemble {
     TestEnsemble::with(&[1, 2, 3], |config| config.reconfig_enabled = false)
 }
 
+/// Returns a membership of the servers 1 to `last`, of which the first three are voters.
+fn three_voters_among(last: Sid) -> EnsembleMembership {
+    let lines = (1..=last).map(|sid| line(sid, if sid > 3 { "observer" } else { "participant" }));
+    EnsembleMembership::parse(&Vec::from_iter(lines).join("\n")).unwrap()
+}
+
+fn with_one_observer() -> TestEnsemble {
+    TestEnsemble::with(&[1, 2, 3, 4], |config| {
+        config.ensemble.as_mut().unwrap().members = three_voters_among(4);
+        config.reconfig_enabled = false;
+    })
+}
+
 fn write_file(bed: &mut TestEnsemble, sid: Sid, members: EnsembleMembership) {
     bed.nodes.get_mut(&sid).unwrap().config.ensemble.as_mut().unwrap().members = members;
 }
@@ -73,15 +86,20 @@ fn the_file_of_another_ensemble_disconnects_clients_only_after_a_restart() {
 /// Goal: the new membership can count on the observer's acknowledgments when it is proposed.
 #[test]
 fn an_observer_reconnects_as_a_follower_when_its_file_promotes_it() {
-    let mut bed = TestEnsemble::with(&[1, 2, 3, 4], |config| {
-        let lines = (1..=4).map(|sid| line(sid, if sid == 4 { "observer" } else { "participant" }));
-        let members = EnsembleMembership::parse(&Vec::from_iter(lines).join("\n")).unwrap();
-        config.ensemble.as_mut().unwrap().members = members;
-        config.reconfig_enabled = false;
-    });
+    let mut bed = with_one_observer();
     assert_eq!(bed.replica(4).role(), ServerRole::Observing);
     reload_file(&mut bed, 4, &voters(&[1, 2, 3, 4]));
     assert_eq!(bed.replica(4).role(), ServerRole::Following, "{}", bed.logs());
+}
+
+#[test]
+fn only_the_file_of_a_voter_can_change_the_membership() {
+    for (editor, expected) in [(1, &[1, 2, 3, 4, 5][..]), (4, &[1, 2, 3, 4])] {
+        let mut bed = with_one_observer();
+        reload_file(&mut bed, editor, &three_voters_among(5));
+        bed.advance_time(2_000);
+        assert_eq!(bed.members(3), expected, "{}", bed.logs());
+    }
 }
 
 /// Goal: a server never serves in a role that the new leader's membership has taken from it.

@@ -635,6 +635,17 @@ fn a_withdrawn_server_stands_again_in_a_new_round_if_no_candidate_can_replace_it
     assert_eq!(server.election.current(), own);
 }
 
+/// Goal: a server under repair may have lost transactions, so it cannot judge another candidate.
+#[test]
+fn a_withdrawn_server_that_must_abstain_supports_no_candidate() {
+    let repairing =
+        ElectionCandidate { zxid: Zxid::new(1, 5), epoch: 1, disk: EmptyDiskPolicy::Abstains };
+    let mut server = withdrawn_server();
+    server.restart(Some(repairing));
+    assert_eq!(server.hear(2, Looking, vote_for(2, 1, 3)), []);
+    assert_eq!(server.election.current().zxid, Zxid::NONE);
+}
+
 #[test]
 fn a_withdrawal_ends_when_the_server_joins_a_leader() {
     let mut server = withdrawn_server();

@@ -392,7 +392,35 @@ fn a_logged_reconfig_is_proposed_again_when_an_older_membership_is_adopted() {
 
     assert!(member.hear_of(&reconfigured("a b c d", 7).text));
     assert_eq!(member.proposed(), Some(logged.clone()));
+    let proposal = Effect::MembershipProposed { members: Box::new(logged.clone()) };
+    assert!(member.effects.contains(&proposal), "the shell is not told: {:?}", member.effects);
     assert_eq!(member.restarted().proposed(), Some(logged));
+}
+
+/// Goal: a reconfig that ZooKeeper or an earlier release has begun still needs its quorum.
+#[test]
+fn a_proposal_in_a_dynamic_file_applies_unless_a_current_record_has_its_own() {
+    let in_record = reconfigured("a b c - e", 8);
+    let in_file = reconfigured("a b c d", 9);
+    let active = reconfigured("a b c", 5);
+    let without_proposal = with_stored(active.clone(), active.clone());
+    let mut current = without_proposal.clone();
+    current.stored_membership.as_mut().unwrap().proposed = Some(in_record.clone());
+    let mut outdated = current.clone();
+    outdated.provenance.floor = Zxid::new(1, 5);
+    let behind_file = EnsembleConfig { members: reconfigured("a b c", 6), ..current.clone() };
+
+    for (record, disk, expected) in [
+        ("missing", config(1, active), &in_file),
+        ("without a proposal", without_proposal, &in_file),
+        ("current", current, &in_record),
+        ("outdated", outdated, &in_file),
+        ("older than the file", behind_file, &in_file),
+    ] {
+        let disk = EnsembleConfig { proposed: Some(in_file.clone()), ..disk };
+        let proposed = TestMember::start(disk, true).proposed();
+        assert_eq!(proposed.as_ref(), Some(expected), "the record is {record}");
+    }
 }
 
 /// Starts a server with `reconfigEnabled` whose data an earlier release has used in the meantime.
