@@ -4,10 +4,12 @@ use zk_wire::request::encode_create;
 use zk_wire::{Acl, Code, Op, Zxid};
 
 use super::testbed::{TestEnsemble, line, withhold_new_leader};
+use crate::effect::Effect;
 use crate::event::Event;
 use crate::log_events::{LOOKING, SNAPSHOT_TAKEN};
 use crate::members::{EnsembleMembership, Sid};
 use crate::replica::ZabPhase;
+use crate::zab::extension::PING_MS;
 use crate::zab::packet::{self, kind};
 
 /// Returns the newest zxid on a server's disk, in its log or in a received snapshot.
@@ -237,6 +239,26 @@ fn a_learner_may_write_a_snapshot_slowly() {
     write_snapshot_slowly(&mut bed, 1);
     assert_eq!(role_exits(&bed, 1), exits, "{}", bed.logs());
     is_whole(&mut bed);
+}
+
+/// Method: the transfer takes less than one interval, and the first interval begins at its end.
+#[test]
+fn a_learner_that_writes_a_received_snapshot_reports_once_per_interval() {
+    let mut bed = one_is_away(None);
+    bed.stuck.insert(3);
+    bed.slow_snapshots.insert(1);
+    bed.start(1);
+    bed.advance_time(PING_MS / 2);
+    assert_eq!(bed.count_lines(1, "by=SNAP"), 1, "{}", bed.logs());
+    assert!(!bed.replica(1).pipeline.is_writing_received_snapshot());
+    bed.release(3);
+
+    for (elapsed_ms, reports) in [(PING_MS - 1, false), (1, true)].repeat(2) {
+        bed.now.mono_ms += elapsed_ms;
+        let effects = bed.effects_of(1, Event::SnapshotSlice { bytes_max: 2 });
+        let sends = effects.iter().any(|effect| matches!(effect, Effect::SendPeer { .. }));
+        assert_eq!(sends, reports, "{effects:?}");
+    }
 }
 
 /// Goal: a learner stays connected for as long as the end of the history keeps arriving.

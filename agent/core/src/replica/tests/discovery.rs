@@ -100,6 +100,16 @@ fn a_leader_names_the_phase_that_has_timed_out() {
     assert_eq!(bed.count_lines(3, reason), 1, "{}", bed.logs());
 }
 
+#[test]
+fn a_timeout_is_not_blamed_on_an_empty_voter_unless_the_membership_is_changing() {
+    let mut bed = elected(&[1, 2, 3, 4, 5]);
+    let [empty, _] = [1, 2].map(|sid| introduce(&mut bed, 5, sid));
+    empty.promise(&mut bed, 0, Zxid::ZERO);
+    bed.advance_time(5_000);
+    let reason = "\"no quorum within initLimit, in phase EpochAck\"";
+    assert_eq!(bed.count_lines(5, reason), 1, "{}", bed.logs());
+}
+
 /// Method: connections to the quorum port of server 3 lead to server 2, which is down.
 #[test]
 fn a_server_that_nobody_can_reach_lets_another_server_lead() {

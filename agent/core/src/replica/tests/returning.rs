@@ -11,6 +11,7 @@ use super::extra_client::ExtraClient;
 use super::testbed::{NEW_SESSION, TestEnsemble};
 use crate::ids::ConnId;
 use crate::members::Sid;
+use crate::zab::message::ExtensionMessage;
 
 const OLD: ConnId = ConnId(1);
 const NEW: ConnId = ConnId(2);
@@ -119,5 +120,26 @@ fn a_long_listing_on_a_connection_whose_session_has_moved_is_answered_at_once() 
     for (sid, replies) in [(1, 1), (2, 0)] {
         bed.send_read(sid, conn, Op::GET_CHILDREN, "/", false);
         assert_eq!(bed.results(sid, conn).len(), replies, "server {sid}");
+    }
+}
+
+/// Method: the leader's packets are recorded instead of delivered.
+#[test]
+fn a_move_is_announced_to_every_learner_except_the_one_that_resumes_the_session() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    let session = bed.open_session(2, ConnId(1), 20_000);
+    bed.resume_session(1, ConnId(1), session);
+    let learners = bed.replica(3).overview().unwrap().learners;
+    assert_eq!(learners.len(), 2);
+    for learner in &learners {
+        bed.links.remove(&(3, learner.peer));
+    }
+    bed.deliver();
+
+    let moved = ExtensionMessage::Moved(session).encode();
+    for learner in &learners {
+        let sent = &bed.nodes[&3].unlinked_output[&learner.peer];
+        let is_told = sent.windows(moved.len()).any(|bytes| bytes == moved);
+        assert_eq!(is_told, learner.sid == 2, "server {}", learner.sid);
     }
 }
