@@ -1,5 +1,7 @@
 //! The commands on a server's directories: backup, verify, recover, set-aside and move-data.
 
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
 
 use zk_tests::ensemble::TestEnsemble;
@@ -117,6 +119,17 @@ fn a_recovery_ends_sessions_raises_the_epoch_and_keeps_the_old_files() {
     sh(&server, 78, "agent recover --epoch 7");
 }
 
+/// Method: a sparse file stands in for a snapshot that fills half of the free space.
+#[test]
+fn setting_data_aside_warns_if_the_same_amount_would_not_fit_again() {
+    let mut server = used();
+    server.kill();
+    let half = "$(($(df --output=avail -k . | tail -1) / 2))K";
+    sh(&server, 0, &format!("truncate -s {half} data/zk-agent/snapshot-00000000000000ff"));
+    let output = sh(&server, 0, "agent set-aside");
+    assert!(output.contains("warning: with the old files set aside, dataDir has"), "{output}");
+}
+
 #[test]
 fn a_backup_needs_no_secret() {
     let server = used();
@@ -160,6 +173,47 @@ fn an_ensemble_is_saved_without_writes_and_without_a_quorum() {
         assert_eq!(names(server), ["kept", "zookeeper"]);
         sh(server, 0, "agent verify");
     }
+}
+
+/// Returns a port that relays a backup's three queries to `server`, and reports a full disk.
+fn report_full_disk(server: SocketAddr) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    std::thread::spawn(move || {
+        for client in listener.incoming().take(3) {
+            let mut client = client.unwrap();
+            let mut word = [0; 4];
+            client.read_exact(&mut word).unwrap();
+            let mut upstream = TcpStream::connect(server).unwrap();
+            upstream.write_all(&word).unwrap();
+            let mut response = std::io::read_to_string(upstream).unwrap();
+            if &word == b"srvr" {
+                response.push_str("Disk: full\n");
+            }
+            client.write_all(response.as_bytes()).unwrap();
+        }
+    });
+    port
+}
+
+/// Goal: a member with a full disk may lag behind, so its backup must not replace a complete one.
+#[test]
+fn the_backup_of_an_unhealthy_member_removes_no_older_backup() {
+    let mut ensemble = TestEnsemble::start(
+        &[(ServerKind::Ours, "participant"); 3],
+        &["initLimit=10", "syncLimit=5"],
+    );
+    let leader = ensemble.wait_serving(3);
+    let server = &ensemble.servers[leader];
+    sh(server, 0, "agent backup --to all");
+    RawSession::open(server.address()).create("/later", 0);
+
+    let port = server.address().port();
+    let relay = report_full_disk(server.address());
+    sh(server, 0, &format!(r"sed -E 's/([=:;]){port}$/\1{relay}/' zoo.cfg > relayed.cfg"));
+    let output = sh(server, 0, r#""$A" backup --to all --keep 1 --config relayed.cfg"#);
+    assert!(output.contains("is unhealthy (its disk is full)"), "{output}");
+    assert_eq!(sh(server, 0, "ls -d all/zk-*").lines().count(), 2, "{output}");
 }
 
 #[test]

@@ -483,6 +483,18 @@ mod tests {
     }
 
     #[test]
+    fn a_check_within_the_share_does_not_delay_the_next_one() {
+        let (mut clients, _readers) =
+            connect(Some(SocketMemoryLimits { unread_bytes: 4 << 20, ..BOUNDS }));
+        fill_sockets(&mut clients);
+        clients.check_budget(0);
+        assert!(!clients.is_budget_exhausted());
+        clients.set_tree_bytes(4 << 20);
+        clients.check_budget(1);
+        assert!(clients.is_budget_exhausted());
+    }
+
+    #[test]
     fn the_sent_part_of_an_unfinished_reply_counts() {
         let _compaction = lock_compaction();
         let (mut clients, mut readers) = connect(Some(PLENTIFUL));
