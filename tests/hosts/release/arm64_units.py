@@ -21,7 +21,11 @@ SKIPPED = (
     # These four exhaustive searches are too slow under emulation.
     "disk::tests::crash::",
     # qemu-user does not pass on SO_MEMINFO, the memory fields of /proc/self/stat, or NETLINK_SOCK_DIAG.
+    "a_check_within_the_share_does_not_delay_the_next_one",
+    "a_client_that_is_disconnected_for_its_unread_replies_counts_as_refused",
     "a_flush_ends_when_the_journal_has_read_everything",
+    "a_growing_tree_reduces_the_share",
+    "a_local_address_is_trusted_only_if_a_trusted_user_owns_the_connection",
     "only_as_many_slow_readers_as_necessary_are_disconnected",
     "readers_that_catch_up_stay_connected",
     "scarce_memory_is_noticed_without_new_output",
