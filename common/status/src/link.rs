@@ -71,13 +71,13 @@ impl LinkFailure {
     pub(crate) fn parse_all(lines: &LabeledLines<'_>, label: &str) -> BTreeMap<i64, LinkFailure> {
         use LinkCause::{Handshake, NoRoute, Refused, Timeout, UnknownHost};
         let failures = lines.map::<i64>(label).into_iter().map(|(id, text)| {
-            let (name, detail) = text.split_once(": ").unwrap_or(("", &text));
+            let (name, detail) = text.split_once(':').unwrap_or(("", &text));
             let is_quorum = name == LinkPort::Quorum.name();
             let port = if is_quorum { LinkPort::Quorum } else { LinkPort::Election };
             let code = lines.text(&format!("{label} {id} code"));
             let causes = [Refused, Timeout, NoRoute, UnknownHost, Handshake];
             let cause = causes.into_iter().find(|cause| code == Some(cause.code()));
-            (id, LinkFailure { port, cause, detail: detail.to_owned() })
+            (id, LinkFailure { port, cause, detail: detail.trim_start().to_owned() })
         });
         failures.collect()
     }

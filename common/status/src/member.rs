@@ -247,6 +247,13 @@ mod tests {
     }
 
     #[test]
+    fn a_link_failure_without_a_description_keeps_its_port() {
+        let text = format!("{REQUIRED}Unreachable 3: quorum port: \n");
+        let failure = &MemberStatus::parse(&text).unwrap().unreachable[&3];
+        assert_eq!(failure.to_string(), "quorum port: ");
+    }
+
+    #[test]
     fn other_releases_may_omit_or_add_lines() {
         let status = MemberStatus::parse(&format!("{REQUIRED}New: 1\n")).unwrap();
         assert_eq!(status.last_txn, status.zxid);
