@@ -66,7 +66,7 @@ class Soak:
                 writer.stop()
                 writer.check()
             say("every replica has every acknowledged write")
-            # ClickHouse opens a new session whenever the session passwords change.
+            # ClickHouse is left out, because it opens a new session whenever the session passwords change.
             kept_session = {"kazoo": kazoo.has_first_session(), "Solr": solr.sessions() == solr.first_sessions}
         self.check_restore(kazoo)
         install.check_security()
