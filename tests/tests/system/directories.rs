@@ -119,7 +119,7 @@ fn a_recovery_ends_sessions_raises_the_epoch_and_keeps_the_old_files() {
     sh(&server, 78, "agent recover --epoch 7");
 }
 
-/// Method: a sparse file stands in for a snapshot that fills half of the free space.
+/// Method: the test creates a sparse snapshot file whose size is half of the free space.
 #[test]
 fn setting_data_aside_warns_if_the_same_amount_would_not_fit_again() {
     let mut server = used();
