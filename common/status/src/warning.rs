@@ -148,9 +148,10 @@ impl Warning {
     pub fn to_record(&self) -> String {
         let mut record = format!("Warning: {}\n", printable(&self.to_string()));
         let recent = self.recurrence.as_ref();
+        let has_parts = self.code.is_some() || self.remedy.is_some() || recent.is_some();
         let fields = [
             ("code", self.code.clone()),
-            ("cause", self.code.as_ref().map(|_| self.cause.clone())),
+            ("cause", has_parts.then(|| self.cause.clone())),
             ("remedy", self.remedy.clone()),
             ("holder", self.holder.clone()),
             ("count", recent.map(|recent| recent.count.to_string())),
@@ -193,5 +194,13 @@ mod tests {
         assert_eq!(warnings[0], Warning { cause: "a: b; c".to_owned(), ..Warning::default() });
         assert!(warnings[1].is("quota"));
         assert_eq!(String::from_iter(warnings.iter().map(Warning::to_record)), record);
+    }
+
+    #[test]
+    fn warning_without_a_code_keeps_its_cause() {
+        for record in ["Warning: a\nWarning remedy: b\n", "Warning: a\nWarning count: 1\n"] {
+            let warnings = Warning::parse_all(record);
+            assert_eq!(Warning::parse_all(&warnings[0].to_record()), warnings);
+        }
     }
 }
