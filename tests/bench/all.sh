@@ -33,7 +33,7 @@ suites linearizable --suites cloud --systems 'ours etcd' --linearizable-reads --
 suites aged --suites cloud --aged --systems 'ours zookeeper nullsync' --workloads 'write of 500 KB' --job-rounds 11 \
     --chart "$target/bench/aged.svg"
 suites neighbors --suites neighbors --job-rounds 3
-suites sweep --suites sweep
+suites sweep --suites sweep --seeds 7100-7199
 suites trace --suites trace
 part clickhouse tests/bench/clickhouse/run.py --rounds 3
 suites full-load --rounds 3 --configs 'ours zookeeper nullsync' \
