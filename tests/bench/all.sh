@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# all.sh - the run of docs/reference/performance.md. After its builds it needs two idle cores for over an hour.
+# all.sh - the run of docs/reference/performance.md. After its builds it needs two idle cores for about two hours.
 # It installs what the tests need, for which it needs root; `cargo xtask bench` measures most parts without.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
