@@ -16,7 +16,7 @@ use crate::conn::{ClientConn, ConnPhase, SessionScope};
 use crate::effect::Effect;
 use crate::ids::ConnId;
 use crate::replica::context::StepContext;
-use crate::replica::pipeline::{CommitPipeline, TxnRole};
+use crate::replica::pipeline::CommitPipeline;
 use crate::trouble::Trouble;
 use crate::zab::extension::HUNG_MS;
 
@@ -108,14 +108,18 @@ impl ClientManager {
     #[cold]
     pub fn enforce_leases(&mut self, server: &mut ClientEventContext, first_effect: usize) {
         let now_ms = server.cx.now.mono_ms;
-        if let Some(confirmed_ms) = server.upstream.quorum_confirmed_ms(now_ms) {
+        let confirmed_ms = server.upstream.quorum_confirmed_ms(now_ms);
+        if let Some(confirmed_ms) = confirmed_ms {
             self.lease.advance(confirmed_ms, now_ms);
         }
+        // A leader that does not serve yet must not renew leases. It has not applied its whole log,
+        // which may end the session.
+        let is_leading = confirmed_ms.is_some();
         self.finish_synced_report(server.cx, server.pipeline);
 
         let delayed_before = self.delayed.outputs.len();
         for effect in server.cx.effects.list.split_off(first_effect) {
-            self.pass_or_delay(server.cx, server.pipeline, server.upstream.txn_role(), effect);
+            self.pass_or_delay(server.cx, server.pipeline, is_leading, effect);
         }
         let has_new_delay = self.delayed.outputs.len() > delayed_before;
 
@@ -123,14 +127,14 @@ impl ClientManager {
             std::mem::take(&mut self.lease.has_advanced) || now_ms >= self.delayed.next_check_ms;
         if is_check_due {
             self.delayed.next_check_ms = now_ms + CHECK_MS;
-            self.check_delayed(server.cx, server.pipeline, server.upstream.txn_role());
+            self.check_delayed(server.cx, server.pipeline, is_leading);
         }
 
         if !(has_new_delay || is_check_due) || self.delayed.outputs.is_empty() || !self.are_served()
         {
             return;
         }
-        if server.upstream.txn_role() == TxnRole::Leading {
+        if is_leading {
             server.upstream.ping_quorum(server.cx, server.pipeline);
         } else if !self.lease.awaits_sync() {
             let active = self.begin_synced_report(server.cx, server.pipeline);
@@ -142,7 +146,7 @@ impl ClientManager {
         &mut self,
         cx: &mut StepContext,
         pipeline: &mut CommitPipeline,
-        role: TxnRole,
+        is_leading: bool,
         effect: Effect,
     ) {
         let (id, frames) = match &effect {
@@ -173,7 +177,7 @@ impl ClientManager {
             }
         }
 
-        if !is_delayed && self.try_lease(cx, pipeline, role, id, is_response) {
+        if !is_delayed && self.try_lease(cx, pipeline, is_leading, id, is_response) {
             cx.push(effect);
             return;
         }
@@ -210,7 +214,7 @@ impl ClientManager {
         &mut self,
         cx: &StepContext,
         pipeline: &mut CommitPipeline,
-        role: TxnRole,
+        is_leading: bool,
         id: ConnId,
         is_response: bool,
     ) -> bool {
@@ -222,14 +226,13 @@ impl ClientManager {
 
         // A watch event alone must not keep the session of a silent client alive.
         let is_pinging = conn.lease.heard_ms >= now_ms - i64::from(conn.timeout_ms) / 3;
-        let is_unreported =
-            role != TxnRole::Leading && is_pinging && conn.lease.has_unconfirmed_activity();
+        let is_unreported = !is_leading && is_pinging && conn.lease.has_unconfirmed_activity();
         // A watch event also must not make a client trust a session that has already expired.
         let is_closing =
             || pipeline.sessions().find(conn.session).is_some_and(|session| session.closing);
         if !is_renewed(conn, now_ms) && (is_response || is_unreported || is_closing()) {
             let is_alive = self.touch(pipeline, id);
-            if !is_alive || role != TxnRole::Leading {
+            if !is_alive || !is_leading {
                 return false;
             }
             let conn = &mut self.conns[id];
@@ -242,14 +245,16 @@ impl ClientManager {
         &mut self,
         cx: &mut StepContext,
         pipeline: &mut CommitPipeline,
-        role: TxnRole,
+        is_leading: bool,
     ) {
         let ids: Vec<ConnId> = self.delayed.outputs.keys().copied().collect();
         for id in ids {
             let DelayedOutput { has_response, close_at_ms, .. } = self.delayed.outputs[&id];
             if self.conns[id].phase == ConnPhase::Closing {
                 self.delayed.take_frames(id);
-            } else if self.are_served() && self.try_lease(cx, pipeline, role, id, has_response) {
+            } else if self.are_served()
+                && self.try_lease(cx, pipeline, is_leading, id, has_response)
+            {
                 self.send_delayed(cx, id);
                 self.resume_if_possible(cx, pipeline, id);
             } else if cx.now.mono_ms >= close_at_ms {

@@ -1,7 +1,7 @@
 //! A member answers a client only while the session is safe from expiry.
 
 use zk_wire::header::xid;
-use zk_wire::request::{encode_create, encode_path_watch, flags};
+use zk_wire::request::{ReconfigRequest, encode_create, encode_path_watch, flags};
 use zk_wire::{Acl, Code, Op};
 
 use super::testbed::TestEnsemble;
@@ -130,6 +130,31 @@ fn a_short_lease_delays_neither_longer_leases_nor_local_sessions() {
         bed.send_ping(1, conn);
         assert_eq!(bed.results(1, conn).contains(&(xid::PING, Code::OK)), is_answered, "{conn:?}");
     }
+}
+
+/// Goal: an elected leader renews no lease before it serves, because the end of the session may be
+/// in its log, waiting to be committed.
+/// Method: an idle client removes the leader. Its server answers in the step that elects it.
+#[test]
+fn a_successor_answers_an_idle_client_only_once_it_has_a_quorum() {
+    let mut bed = TestEnsemble::of(&[1, 2, 3]);
+    bed.open_session(1, CLIENT, TIMEOUT_MS);
+    bed.advance_time(3_000);
+    let mut body = Vec::new();
+    ReconfigRequest { joining: None, leaving: Some("3".into()), members: None, config_id: -1 }
+        .encode(&mut body);
+    bed.slow.insert(1);
+    bed.send(1, CLIENT, 1, Op::RECONFIG, &body);
+    bed.deliver();
+
+    bed.delayed.insert(2);
+    bed.resume_disk(1);
+    assert_eq!(bed.count_lines(1, "elected leader=1"), 1, "{}", bed.logs());
+    assert_eq!(bed.results(1, CLIENT), []);
+
+    bed.release(2);
+    bed.advance_time(200);
+    assert_eq!(bed.results(1, CLIENT), [(1, Code::OK)], "{}", bed.logs());
 }
 
 /// Returns an ensemble in which server 1 delays the reply to a ping.
